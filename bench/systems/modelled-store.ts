@@ -16,6 +16,7 @@ import { reportMs } from '../../src/sim/pd-model/model-store.js'
 import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
 import type { StoreApi } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
+import { MismatchSearch } from '../../src/store/heartbeat/mismatch-search.js'
 import { resentPerReport } from '../../src/store/heartbeat/region-heartbeats.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
@@ -46,6 +47,7 @@ export class ModelledStore {
   readonly #groups: ModelGroups
   readonly #adapter: StorePdAdapter
   readonly #hello: () => Hello
+  readonly #search = new MismatchSearch(() => this.model.leadersByRecency())
   #server: RpcServer | undefined
   #log: Responses['SyncLogBackup'] | undefined
   #hasLogTask = false
@@ -79,7 +81,8 @@ export class ModelledStore {
       onLeaderFound: () => {
         this.#adapter.onLeaderFound()
         if (model.reportAtMs === 0) return
-        for (const region of [...model.led].slice(0, resentPerReport)) model.changed.add(region)
+        this.#search.onNewLeader()
+        for (const region of model.leadersByRecency().slice(0, resentPerReport)) model.changed.add(region)
         this.#send(true)
       },
     })
@@ -161,7 +164,9 @@ export class ModelledStore {
       beats,
       (operators, isKnown) => {
         for (const step of operators) if (step.kind !== 'other') this.#groups.carryOut(model, step)
-        if (isKnown === false) for (const region of model.led) model.changed.add(region)
+        const again = isKnown === undefined ? [] : this.#search.onDigest(isKnown)
+        for (const region of again) if (model.led.has(region)) model.changed.add(region)
+        if (again.length > 0) this.#send(true)
       },
       withDigest ? () => model.digest() : undefined,
     )

@@ -6,6 +6,7 @@ import { tsMax } from '../../src/common/keys/ts-codec.js'
 import { Advancer } from '../../src/logbackup/pd/advancer.js'
 import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import { Leadership } from '../../src/pd/leadership.js'
+import { evenly, PdModel } from '../../src/sim/pd-model/model.js'
 import type { Requests, StoreStats } from '../../src/wire/messages.js'
 import { SimLog } from '../logbackup/kit.js'
 import { engineKey, play, secret } from '../pd/cluster-kit.js'
@@ -102,6 +103,24 @@ t.test('with every region written to, and a continuous backup', async t => {
     const own = modelled.counts[name as keyof typeof real.counts]
     t.ok(count > 0 && own >= 0.75 * count && own <= 1.5 * count, `${name}: ${own} modelled, ${count} real`)
   }
+})
+
+t.test("like a real store's digest, a modelled one leaves out the changes that it has not sent", async t => {
+  const model = new PdModel(1)
+  const stores = [1, 2, 3].map(() => model.addStore())
+  model.fill(6, evenly(stores))
+  model.run(1_000)
+  const [own, other] = model.regions
+  const store = model.groups.storeOf(own!.leader!)
+  const before = store.digest()
+  model.groups.change(own!, { confVer: own!.confVer + 1 })
+  model.groups.lead(
+    other!,
+    other!.peers.find(peer => peer.storeId === store.storeId),
+  )
+  t.strictSame(store.digest(), before)
+  model.run(1_000)
+  t.equal(store.digest().count, before.count + 1)
 })
 
 t.test("the modelled stores carry out PD's repair of a lost host", t =>

@@ -2,6 +2,7 @@ import { peerId, regionId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { sameEpoch } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
+import { markOf } from '../../meta/led-regions.js'
 import { routineInTurn } from '../../store/heartbeat/region-heartbeats.js'
 import type { Operator, RegionBeat } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
@@ -41,8 +42,6 @@ export class ModelGroups {
   /** Receives the operators that split a region by load. */
   onLoadSplit: (region: ModelRegion, shares: readonly number[]) => void = () => {}
   readonly #time: ModelTime
-  /** When each region was last reported, and with how many down replicas. */
-  readonly #reported = new WeakMap<ModelRegion, { readonly atMs: number; readonly down: number }>()
   readonly #takeId: () => number
   readonly #onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void
 
@@ -76,6 +75,7 @@ export class ModelGroups {
       bytes,
       reads: 0,
       writes: 0,
+      reported: { atMs: 0, term: 0, down: 0, mark: 0 },
     }
     this.regions.set(region.regionId, region)
     this.#count(region, 1)
@@ -156,7 +156,7 @@ export class ModelGroups {
     const routine: { readonly region: ModelRegion; readonly atMs: number; readonly hasDown: boolean }[] = []
     for (const region of store.led) {
       const down = isAnyDead ? region.peers.filter(isDown).length : 0
-      const reported = this.#reported.get(region) ?? { atMs: 0, down: 0 }
+      const { reported } = region
       if (region.pending.length > 0 || down !== reported.down) store.changed.add(region)
       else if (down > 0 || region.writes > 0) routine.push({ region, atMs: reported.atMs, hasDown: down > 0 })
     }
@@ -165,8 +165,13 @@ export class ModelGroups {
 
   heartbeatOf(region: ModelRegion): RegionBeat {
     const down = this.#downOf(region)
-    if (down.length > 0 || region.writes > 0) this.#reported.set(region, { atMs: this.#time.now, down: down.length })
-    else this.#reported.delete(region)
+    const { reported } = region
+    // A real store repeats the last heartbeat of a region without news, which keeps its time.
+    const mark = markOf(region.regionId, region, region.leader!.peerId, region.term) | 0
+    if (mark !== reported.mark || down.length > 0 || region.writes > 0) reported.atMs = Math.floor(this.#time.now)
+    reported.term = region.term
+    reported.down = down.length
+    reported.mark = mark
     return {
       region: shapeOf(region),
       leader: region.leader!,

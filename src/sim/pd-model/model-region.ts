@@ -20,6 +20,8 @@ export interface ModelRegion {
   /** Reads per second. */
   reads: number
   writes: number
+  /** Of its last heartbeat: the time, the term, the number of down replicas, and its part of the store's digest. */
+  readonly reported: { atMs: number; term: number; down: number; mark: number }
 }
 
 export const keysEnd = 2 ** 30

@@ -1,5 +1,4 @@
 import type { StoreId } from '../../common/ids.js'
-import { markOf } from '../../meta/led-regions.js'
 import type { Traffic } from '../../common/cluster/traffic.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { LedRegions, StoreStats } from '../../wire/messages.js'
@@ -45,10 +44,21 @@ export class ModelStore {
     return [...this.led].reduce((sum, region) => sum + region.reads + region.writes, 0)
   }
 
+  /** Like that of a real store, it covers each region as it was last reported in the current term. */
   digest(): LedRegions {
+    let count = 0
     let digest = 0
-    for (const region of this.led) digest ^= markOf(region.regionId, region, region.leader!.peerId, region.term)
-    return { storeId: this.storeId, count: this.led.size, digest: digest >>> 0 }
+    for (const { reported, term } of this.led) {
+      if (reported.term !== term) continue
+      count++
+      digest ^= reported.mark
+    }
+    return { storeId: this.storeId, count, digest: digest >>> 0 }
+  }
+
+  /** The most recently reported come first. */
+  leadersByRecency(): ModelRegion[] {
+    return [...this.led].sort((left, right) => right.reported.atMs - left.reported.atMs)
   }
 
   /** Assumes that the store has led the same regions at the same rates since its last report. */

@@ -1,7 +1,7 @@
 import { storeId } from '../../common/ids.js'
 import { defaultPdConfig } from '../../pd/config.js'
 import type { PdConfig } from '../../pd/config.js'
-import type { LedRegions, ReceivedOperator } from '../../wire/messages.js'
+import type { ReceivedOperator } from '../../wire/messages.js'
 import { slowMsMin } from '../../wire/schedule-messages.js'
 import { OracleFailure } from '../failure.js'
 import { SimRandom } from '../random.js'
@@ -163,7 +163,7 @@ export class PdModel {
     if (now >= store.reportAtMs) {
       store.reportAtMs = now + reportMs
       groups.planReport(store)
-      if (!this.#report(store, store.digest())) for (const region of store.led) store.changed.add(region)
+      if (!this.#report(store, () => store.digest())) for (const region of store.led) store.changed.add(region)
     } else if (store.changed.size > 0) {
       this.#report(store, undefined)
     }
@@ -174,12 +174,12 @@ export class PdModel {
   }
 
   /** @returns true if the digest matches what PD knows */
-  #report(store: ModelStore, led: LedRegions | undefined): boolean {
+  #report(store: ModelStore, led: ModelStore['digest'] | undefined): boolean {
     const all = [...store.changed].map(region => this.groups.heartbeatOf(region))
     store.changed.clear()
     for (;;) {
       const beats = all.splice(0, heartbeatsPerRequest)
-      const request = { beats, led: all.length === 0 ? led : undefined }
+      const request = { beats, led: all.length === 0 ? led?.() : undefined }
       const { operators, knowsAll } = this.meter('beats', () => this.pd.leadership.regionHeartbeat(request))
       this.#carryOut(store, operators)
       if (all.length === 0) return knowsAll

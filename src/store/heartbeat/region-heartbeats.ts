@@ -11,6 +11,7 @@ import type { Peer } from '../peer/peer.js'
 import { busyPerSecond } from '../split/region-load.js'
 import { bytesOf, sizeOf } from '../split/region-size.js'
 import type { StoreShared } from '../shared.js'
+import { MismatchSearch } from './mismatch-search.js'
 
 const knobs = {
   /** Region heartbeats built per turn. */
@@ -74,7 +75,7 @@ interface Reported {
 
 /**
  * Sends heartbeats for the regions that this store leads: at once for those that change, and periodically a digest of all. Idle
- * regions send nothing as long as PD confirms the digest. If it does not, all regions are sent.
+ * regions send nothing as long as PD confirms the digest. If it does not, regions are sent again until it does.
  */
 export class RegionHeartbeats {
   readonly #limits: KnobValues<typeof knobs>
@@ -86,8 +87,9 @@ export class RegionHeartbeats {
   #isSendScheduled = false
   #isReportDue = false
   #hasReported = false
-  /** The regions still to be resent to a new PD leader. The most recently reported are last, and are sent first. */
+  /** The regions still to be resent to a new PD leader. */
   #toResend: Peer[] = []
+  readonly #search = new MismatchSearch(() => this.#leadersByRecency())
 
   constructor(shared: Shared, events: HeartbeatEvents) {
     this.#limits = knobValues(knobs, shared.env.knobs)
@@ -132,15 +134,27 @@ export class RegionHeartbeats {
   resend(): void {
     // A digest claims to cover all of the store's leaders, which a store that has just started does not know yet.
     if (!this.#hasReported) return this.#reportAll()
-    const reportedAtMs = (peer: Peer): number => this.#reported.get(peer)?.atMs ?? 0
-    this.#toResend = [...this.#shared.peers.values()]
-      .filter(peer => peer.isLeader)
-      .sort((left, right) => reportedAtMs(left) - reportedAtMs(right))
+    this.#search.onNewLeader()
+    this.#toResend = this.#leadersByRecency()
     this.#retellSome()
   }
 
+  /** The most recently reported come first, after those that were never reported. */
+  #leadersByRecency(): Peer[] {
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    return [...this.#shared.peers.values()]
+      .filter(peer => peer.isLeader)
+      .map(peer => ({ peer, atMs: this.#reported.get(peer)?.atMs ?? nowMs }))
+      .sort((left, right) => right.atMs - left.atMs)
+      .map(({ peer }) => peer)
+  }
+
   #retellSome(): void {
-    for (const peer of this.#toResend.splice(-resentPerReport)) this.#due.add(peer)
+    this.#sendWithDigest(this.#toResend.splice(0, resentPerReport))
+  }
+
+  #sendWithDigest(peers: readonly Peer[]): void {
+    for (const peer of peers) this.#due.add(peer)
     this.#isReportDue = true
     if (!this.#isSendScheduled) this.#send()
   }
@@ -171,7 +185,6 @@ export class RegionHeartbeats {
 
   /** Sends a heartbeat for every region, because PD may know none. Unchanged regions repeat their last heartbeat. */
   #reportAll(): void {
-    this.#toResend = []
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#due.add(peer)
     if (!this.#isSendScheduled) this.#send()
   }
@@ -223,7 +236,8 @@ export class RegionHeartbeats {
       (operators, isKnown) => {
         this.#shared.guarded(() => {
           for (const operator of operators) this.#events.onOperator(operator)
-          if (isKnown === false) this.#reportAll()
+          const again = isKnown === undefined ? [] : this.#search.onDigest(isKnown)
+          if (again.length > 0) this.#sendWithDigest(again)
         })
       },
       isReport ? this.#led : undefined,

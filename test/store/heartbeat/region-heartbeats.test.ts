@@ -2,6 +2,7 @@
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { regionId } from '../../../src/common/ids.js'
+import { MismatchSearch, resentPerMismatch } from '../../../src/store/heartbeat/mismatch-search.js'
 import { resentPerReport, routinePerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
 import { StoreCluster } from '../kit.js'
 import { LeasedStores } from '../liveness/kit.js'
@@ -71,6 +72,38 @@ t.test(
     t.end()
   },
 )
+
+t.test(
+  'a mismatch that passes has only the latest regions resent; a lasting one has each resent once a report',
+  async t => {
+    const [cluster, keys] = [new StoreCluster(1), names('k', 299)]
+    const { reportedRegions, world } = cluster
+    cluster.bootstrap(1)
+    cluster.elect().store!.splitRegion(cluster.context(cluster.region()), keys.map(utf8), () => {})
+    world.runFor(8 * intervalMs)
+    cluster.mustPut(keys[200]!, 'news')
+    world.runFor(2 * intervalMs)
+    reportedRegions.length = 0
+    let mismatches = 1
+    Object.defineProperty(cluster, 'pdForgets', { get: () => mismatches-- > 0 })
+    world.runFor(3 * intervalMs)
+    t.strictSame([reportedRegions.length, reportedRegions[0]], [resentPerMismatch, cluster.at(keys[200]!)])
+    reportedRegions.length = 0
+    mismatches = Infinity
+    while (reportedRegions.length === 0) world.runFor(10)
+    world.runFor(intervalMs / 2)
+    t.strictSame([reportedRegions.length, new Set(reportedRegions).size], [300, 300])
+  },
+)
+
+t.test('a new PD leader in the middle of a resend gets the rest first, and then what the old one got', async t => {
+  const all = Array.from({ length: 2 * resentPerMismatch }, (_, at) => at)
+  const search = new MismatchSearch(() => all)
+  const first = search.onDigest(false)
+  search.onNewLeader()
+  const later = [false, false, false].map(isKnown => search.onDigest(isKnown))
+  t.strictSame(later, [all.slice(resentPerMismatch), first, []])
+})
 
 t.test('a replica that is down is reported until it is back', t => {
   const cluster = quietCluster()
