@@ -31,6 +31,7 @@ export interface HealthPort {
   readonly state: () => ClusterState
   readonly stores: () => ReadonlyMap<StoreId, StoreView>
   readonly nowMs: () => number
+  readonly isSettled: (region: RegionRecord) => boolean
   /** Describes the placement rules that no store matches, if any. */
   readonly unmatchedRules: () => string | undefined
   /** Names the limits of resource groups that are not enforced, if any. */
@@ -80,9 +81,20 @@ export class Health {
     return this.#census.has(id)
   }
 
-  /** Brings a region's part of the totals up to date. @param region  its current record; undefined if it no longer exists */
-  recount(id: RegionId, region: RegionRecord | undefined, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
-    this.#census.update(id, region && this.#classify(region, stores))
+  /** A quick test for a region that adds to no total, and needs no operator. */
+  isSound(region: RegionRecord): boolean {
+    return this.#port.isSettled(region) && this.isLed(region)
+  }
+
+  /**
+   * Brings a region's part of the totals up to date.
+   * @param region  its current record; undefined if it no longer exists
+   * @returns whether it had to be examined in full, because it exists and is not sound
+   */
+  recount(id: RegionId, region: RegionRecord | undefined, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): boolean {
+    const isDoubtful = region !== undefined && !this.isSound(region)
+    this.#census.update(id, isDoubtful ? this.#classify(region, stores) : undefined)
+    return isDoubtful
   }
 
   #verdicts(): VerdictOf {
@@ -112,12 +124,15 @@ export class Health {
     return isOverdue ? Math.floor(agoMs / regionHeartbeatMsDefault) : 0
   }
 
-  /** The region's leader; undefined if none is known, its store is a tombstone or disconnected, or its last report is too old. */
+  /** False if no leader is known, its store is a tombstone or disconnected, or its last report is too old. */
+  isLed(region: RegionRecord): boolean {
+    const store = region.leaderStore
+    if (store === undefined || !this.#isThere(store)) return false
+    return this.#port.nowMs() - this.#port.tree.contactAtMs(region) < this.#contactMsMax(store)
+  }
+
   leaderOf(region: RegionRecord): PeerRef | undefined {
-    const leader = region.leader
-    if (leader === undefined || !this.#isThere(leader.storeId)) return undefined
-    const agoMs = this.#port.nowMs() - this.#port.tree.contactAtMs(region)
-    return agoMs < this.#contactMsMax(leader.storeId) ? leader : undefined
+    return this.isLed(region) ? region.leader : undefined
   }
 
   #contactMsMax(store: StoreId): number {

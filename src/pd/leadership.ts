@@ -10,7 +10,7 @@ import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { describeFeatures, features as featureBits, hasFeature } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
-import type { Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
+import type { LedRegions, Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import { BoundaryRepair } from './scheduling/boundary-repair.js'
 import { Coordinator } from './scheduling/coordinator.js'
@@ -107,7 +107,8 @@ export class Leadership {
     readonly term: Term,
     inherited?: RegionTree,
   ) {
-    this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited })
+    this.slices = new Slices(port.env)
+    this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited, slices: this.slices })
     this.#port = port
     const { env, state, notLeader, propose } = port
     const waitMsMax = (): number => port.config.waitMsMax + port.slackMs()
@@ -135,7 +136,7 @@ export class Leadership {
       settings: () => state().scheduling,
       leadsNot: store => this.coordinator.leaderBar(store),
       isBarred: store => this.coordinator.cluster.conditions.of(store).replicaBar !== undefined,
-      isLed: region => this.health.leaderOf(region) !== undefined,
+      isLed: region => this.health.isLed(region),
       onHeartbeat: (before, after) => {
         this.flows.onRegionHeartbeat(before, after)
         this.coordinator.onHeartbeat(before, after)
@@ -155,7 +156,6 @@ export class Leadership {
     })
     this.groups = new ResourceGroups({ config, state, nowMs: () => this.#nowMs })
     this.health = this.#newHealth()
-    this.slices = new Slices(env)
     this.#patrol = new RegionPatrol(env, this, () => state().changes)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
@@ -169,7 +169,7 @@ export class Leadership {
       checker: this.scheduler,
       merger: this.merger,
       takeId: () => this.ids.take(),
-      isLed: region => this.health.leaderOf(region) !== undefined,
+      isLed: region => this.health.isLed(region),
       onChanged: () => {
         this.placement.reconfigure()
       },
@@ -207,6 +207,7 @@ export class Leadership {
       state,
       stores: () => this.scheduler.storeViews(),
       nowMs: () => this.#nowMs,
+      isSettled: region => this.scheduler.settled.has(region),
       unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
       unenforcedLimits: () => this.groups.unenforced(),
       verdicts: () => this.coordinator.cluster.conditions.refresh(),
@@ -409,11 +410,18 @@ export class Leadership {
    */
   regionHeartbeat({ beats, led }: Requests['RegionHeartbeat']): Responses['RegionHeartbeat'] {
     const operators = this.scheduler.onHeartbeats(beats)
-    const knowsAll = led !== undefined && this.tree.confirm(led.storeId, led, this.#nowMs)
-    if (led !== undefined) this.coordinator.onDigest(led.storeId, knowsAll)
+    const knowsAll = led !== undefined && this.#confirm(led)
+    if (led !== undefined) this.coordinator.onDigest(led, knowsAll)
     const all = knowsAll ? [...operators, ...this.dispatch.operatorsFor(led.storeId, beats)] : operators
     this.dispatch.sent(all)
     return { operators: all, knowsAll }
+  }
+
+  #confirm(led: LedRegions): boolean {
+    const { tree, health } = this
+    if (tree.claimedBy(led.storeId) > led.count && health.missedDigests(led.storeId) > 0)
+      tree.disown(led.storeId, region => !health.isLed(region))
+    return tree.confirm(led.storeId, led, this.#nowMs)
   }
 
   /** Runs a request's check that may have to read many regions. */

@@ -7,6 +7,7 @@ import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
 import { WaitingRegions } from '../../src/pd/core/waiting-regions.js'
 import { Routes } from '../../src/pd/regions/routes.js'
 import { hotRegions } from '../../src/pd/scheduling/schedule-views.js'
+import { Slices } from '../../src/pd/slices.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
 import { TestEnv, World } from './kit.js'
 import { Model } from './model-kit.js'
@@ -127,18 +128,112 @@ t.test('the census follows a store that fails, and regions that lose their quoru
   t.equal(health.describe().problems.length, 100)
 })
 
-t.test('no event checks more regions than a slice, however many have to be seen', async t => {
-  for (const regions of sizes) {
+t.test('no event examines more regions than a slice, and none in full that is sound', async t => {
+  for (const [regions, isSound] of [
+    [2_400, true],
+    [600, false],
+    [2_400, false],
+  ] as const) {
     const model = filled(regions)
-    const { work } = model.pd.leadership.scheduler
-    const [from, untilMs] = [work.checks, model.time.now + 3_000]
+    const { scheduler, health } = model.pd.leadership
+    if (!isSound) for (const region of model.regions) model.groups.change(region, { pending: region.peers.slice(2) })
+    model.run(1_000)
+    const recounts = t.capture(health, 'recount', health.recount)
+    const [from, untilMs] = [scheduler.work.checks, model.time.now + 3_000]
     model.steer('pause', 'balance-region')
-    let most = 0
-    for (let before = work.checks; model.time.step(untilMs); before = work.checks)
-      most = Math.max(most, work.checks - before)
-    t.ok(work.checks - from >= regions, 'a changed setting has all regions checked')
-    t.equal(most, 128)
+    const seen: number[] = []
+    while (model.time.step(untilMs)) seen.push(recounts().length)
+    t.ok(seen.reduce((sum, count) => sum + count) >= regions, 'a changed setting has all regions examined')
+    t.equal(Math.max(...seen), isSound ? 1_024 : 128)
+    t.equal(scheduler.work.checks > from, !isSound)
   }
+})
+
+t.test('however many regions are in trouble, a tick examines only so many in full', async t => {
+  const model = filled(2_400)
+  const { health } = model.pd.leadership
+  const recounts = t.capture(health, 'recount', health.recount)
+  for (const region of model.regions) model.groups.change(region, { pending: region.peers.slice(2) })
+  const seen = Array.from({ length: 7 }, () => {
+    model.run(100)
+    return recounts().length
+  })
+  t.equal(Math.max(...seen), 512)
+  t.equal(health.counts.withPendingReplicas, 2_400)
+})
+
+t.test('rounds of the schedulers that take long are rarer', async t => {
+  const rounds = [0, 20].map(roundMs => {
+    const model = filled(600)
+    const { clock } = model.pd.env
+    const { coordinator } = model.pd.leadership
+    const observe = coordinator.progress.observe.bind(coordinator.progress)
+    let count = 0
+    // Simulated time stands still during a round, so the clock jumps near the end of each one.
+    coordinator.progress.observe = round => {
+      observe(round)
+      count++
+      clock.monotonicMs = () => model.time.now + (model.time.now === round.nowMs ? roundMs : 0)
+    }
+    model.groups.snapshotBytesPerSecond = 1
+    model.steer('add', 'shuffle-region')
+    model.run(4_000)
+    return count
+  })
+  t.ok(rounds[0]! >= 30 && rounds[1]! <= 11, `${rounds.join(' and ')} rounds`)
+})
+
+t.test("a region without a quorum does not make its last leader's store resend its other regions for ever", async t => {
+  const model = filled(600, { maxStoreDownMs: 600_000 })
+  const { leadership } = model.pd
+  model.groups.lead(model.regions[0]!, undefined)
+  model.run(45_000)
+  const requests = t.capture(leadership, 'regionHeartbeat', leadership.regionHeartbeat)
+  model.run(60_000)
+  t.equal(requests().flatMap(({ args: [{ beats }] }) => beats).length, 0)
+  t.equal(leadership.health.counts.withoutLeader, 1)
+  t.notOk(leadership.health.isLed(leadership.tree.byId(model.regions[0]!.regionId)!), 'no digest confirms it')
+  model.groups.elect(model.regions[0]!)
+  model.run(60_000)
+  t.equal(requests().flatMap(({ args: [{ beats }] }) => beats).length, 1)
+  t.equal(leadership.health.counts.withoutLeader, 0)
+})
+
+t.test(
+  "a new leader's balancers wait for a store that is still resending, and not for a dead one without leaders",
+  async t => {
+    const model = filled(600)
+    const [slow, dead] = model.first
+    model.kill(dead)
+    slow.isMute = true
+    model.pd.changeLeader()
+    for (const store of model.first) store.reportAtMs = model.time.now
+    const { leadership } = model.pd
+    const resend = (count: number): void => {
+      const beats = [...slow.led].slice(0, count).map(region => model.groups.heartbeatOf(region))
+      leadership.regionHeartbeat({ beats, led: slow.digest() })
+    }
+    resend(1)
+    model.run(11_000)
+    resend(2)
+    t.match(leadership.coordinator.unknown(), `store ${slow.storeId} has not confirmed`)
+    resend(Infinity)
+    t.equal(leadership.coordinator.unknown(), undefined)
+  },
+)
+
+t.test('in a large cluster, only the stores that get operators poll at the full rate', async t => {
+  const model = new Model(100)
+  model.fill(3_000, evenly(model.first))
+  model.run(12_000)
+  const [{ dispatch }, [evicted, other]] = [model.pd.leadership, model.first]
+  model.steer('add', `evict-leader-${evicted.storeId}`)
+  const leaders = evicted.led.size
+  while (evicted.led.size === leaders) model.run(100)
+  t.strictSame(
+    [evicted, other].map(({ storeId: id }) => dispatch.poll(id).pollMs),
+    [100, 400],
+  )
 })
 
 t.test('a replica that is down and behind counts as pending too, as in 0.6.0', async t => {
@@ -154,7 +249,8 @@ t.test('the census hears of a region that is gone when a new leader takes over i
   const [confirmed, inherited] = [new RegionTree(), new RegionTree()]
   const merged = beat({ id: 1, version: 5, peers: [peer(11, 1)] })
   inherited.putHeartbeat(merged)
-  const routes = new Routes(new TestEnv(new World(1), 'pd'), 2, { confirmed, inherited })
+  const env = new TestEnv(new World(1), 'pd')
+  const routes = new Routes(env, 2, { confirmed, inherited, slices: new Slices(env) })
   confirmed.putHeartbeat(beat({ id: 2, start: 'm', version: 4, peers: [peer(21, 1)] }))
   const changed: number[] = []
   confirmed.onChange = id => changed.push(id)

@@ -32,7 +32,12 @@ export class Learners {
   readonly #joining = new Map<RegionId, Joining>()
   readonly #perStore = new Map<StoreId, number>()
   readonly #perSource = new Map<StoreId, number>()
+  #repairs = 0
 
+  /** The number of learners that the replica checker has requested. */
+  get repairs(): number {
+    return this.#repairs
+  }
   get size(): number {
     return this.#joining.size
   }
@@ -112,14 +117,20 @@ export class Learners {
       contactAtMs: nowMs,
     })
     this.#perStore.set(storeId, this.on(storeId) + 1)
-    if (source !== undefined) this.#perSource.set(source, this.from(source) + 1)
+    this.#countSource(source, 1)
+  }
+
+  #countSource(source: StoreId | undefined, by: 1 | -1): void {
+    if (source === undefined) return
+    this.#perSource.set(source, this.from(source) + by)
+    this.#repairs += by
   }
 
   #end(region: RegionId): void {
     const joining = this.#joining.get(region)
     if (joining === undefined) return
     this.#joining.delete(region)
-    if (joining.source !== undefined) this.#perSource.set(joining.source, this.from(joining.source) - 1)
+    this.#countSource(joining.source, -1)
     const left = this.on(joining.storeId) - 1
     if (left > 0) this.#perStore.set(joining.storeId, left)
     else this.#perStore.delete(joining.storeId)

@@ -4,6 +4,7 @@ import { knob, knobValue } from '../../common/knobs.js'
 import { PatrolPace } from '../core/patrol-pace.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
+import { lookupUnits } from '../core/steps.js'
 import type { StoreView } from '../core/stores/store-view.js'
 import { UniqueQueue } from '../core/unique-queue.js'
 import type { Health } from '../health.js'
@@ -13,7 +14,10 @@ import type { Slices } from '../slices.js'
 
 /** The most regions that a walk checks from one tick to the next. */
 const regionsPerTick = knob('pd.silent-regions.regions', { usual: 2_048, least: 1 })
+/** A slice examines this many regions in full. A sound one takes only a fraction of that work. */
 const regionsPerSlice = 128
+/** A lost host puts a large share of all regions in trouble. Examining them must leave time for their heartbeats and their repair. */
+const slicesPerTick = 4
 
 export interface PatrolPort {
   readonly tree: RegionTree
@@ -47,6 +51,7 @@ export class RegionPatrol {
   #after: string | undefined
   #allowed = 0
   #walkBeganAtMs = 0
+  #slicesLeft = 0
 
   /** @param stateChanges  increases when the replicated state changes */
   constructor(env: Env, port: PatrolPort, stateChanges: () => number) {
@@ -54,7 +59,7 @@ export class RegionPatrol {
     this.#stateChanges = stateChanges
     this.#pace = new PatrolPace(knobValue(regionsPerTick, env.knobs))
     port.tree.onChange = (id, isRoutine) => {
-      if (!isRoutine || port.health.isTroubled(id)) this.#changed.add(id)
+      if (port.health.isTroubled(id) || (!isRoutine && this.#isDoubtful(id))) this.#changed.add(id)
     }
   }
 
@@ -63,9 +68,15 @@ export class RegionPatrol {
     const regions = this.#pace.step(nowMs, this.#port.tree.size, isWalking, this.#sample)
     if (!isWalking) this.#walkBeganAtMs = nowMs
     this.#allowed = Math.max(this.#allowed, regions)
+    this.#slicesLeft = slicesPerTick
     if (this.#hasBacklog || this.#allowed > 0) this.#port.slices.run(this.#slice)
     const isHurried = this.#pace.isHurried(this.#after !== undefined || this.#allowed > 0)
     if (!this.#hasBacklog && !isHurried) this.#port.health.countedAsOf(nowMs)
+  }
+
+  #isDoubtful(id: RegionId): boolean {
+    const region = this.#port.tree.byId(id)
+    return region !== undefined && !this.#port.health.isSound(region)
   }
 
   get #hasBacklog(): boolean {
@@ -88,16 +99,19 @@ export class RegionPatrol {
     return [this.#stateChanges(), scheduler.circumstances(views), ...all].join()
   }
 
-  readonly #slice = (): boolean => {
+  readonly #slice = (): boolean => this.#examineSome() && --this.#slicesLeft > 0
+
+  /** @returns whether more is left for this tick */
+  #examineSome(): boolean {
     const { tree, scheduler, health } = this.#port
     const views: Views = new Lazy(() => scheduler.storeViews())
-    for (let left = regionsPerSlice; left > 0; left--) {
+    for (let left = regionsPerSlice; left > 0; ) {
       const changed = this.#changed.shift()
       const id = changed ?? this.#nextOfStores()
       if (id === undefined) return this.#walk(left, views)
       const region = tree.byId(id)
-      if (changed !== undefined || region === undefined) health.recount(id, region, views)
-      else this.#check(region, views)
+      if (changed === undefined && region !== undefined) left -= this.#check(region, views)
+      else left -= health.recount(id, region, views) ? 1 : lookupUnits
     }
     return true
   }
@@ -118,8 +132,8 @@ export class RegionPatrol {
     let left = regionsMax
     this.#after = undefined
     this.#port.tree.walkAfter(from, region => {
-      this.#check(region, views)
-      if (--this.#allowed > 0 && --left > 0) return true
+      left -= this.#check(region, views)
+      if (--this.#allowed > 0 && left > 0) return true
       this.#after = region.start
       return false
     })
@@ -129,8 +143,10 @@ export class RegionPatrol {
     return false
   }
 
-  #check(region: RegionRecord, views: Views): void {
-    this.#port.health.recount(region.regionId, region, views)
+  /** @returns the work, in regions that are examined in full */
+  #check(region: RegionRecord, views: Views): number {
+    if (!this.#port.health.recount(region.regionId, region, views)) return lookupUnits
     this.#port.scheduler.consider(region, views)
+    return 1
   }
 }

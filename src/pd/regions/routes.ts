@@ -1,4 +1,4 @@
-import type { Env, Timer } from '../../common/env.js'
+import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
@@ -6,10 +6,11 @@ import type { LedRegions } from '../../wire/messages.js'
 import { RegionFeed } from '../core/regions/region-feed.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
+import type { Slices } from '../slices.js'
 
 const knobs = {
-  /** Regions processed in one event-loop turn, which takes a few milliseconds. */
-  regionsPerStep: knob('pd.routes.step-regions', { usual: 4_096, least: 1 }),
+  /** The inherited regions that one slice confirms. */
+  regionsPerStep: knob('pd.routes.step-regions', { usual: 256, least: 1 }),
 }
 
 /**
@@ -22,28 +23,29 @@ export class Routes {
   readonly #limits: KnobValues<typeof knobs>
   readonly feed: RegionFeed
   readonly #env: Env
+  readonly #slices: Slices
   readonly #confirmed: RegionTree
   /** The region tree from this member's time as a follower. It also receives every update of `#confirmed`. */
   #inherited: RegionTree | undefined
-  /** Matching digests that wait for the next walk over the inherited tree. */
-  #matched = new Map<StoreId, LedRegions>()
+  /** The matching digests whose regions have not all been confirmed yet, each with the regions that are left. */
+  readonly #matched = new Map<StoreId, { readonly led: LedRegions; ids?: RegionId[] }>()
   /** All stores whose digest has matched. */
   readonly #vouching = new Set<StoreId>()
   /** Confirmed regions of which the inherited tree has a newer record, or a successor. */
   readonly #outdated = new Set<RegionId>()
-  #walk: Timer | undefined
   #isAdopting = false
 
   constructor(
     env: Env,
     term: number,
-    trees: { readonly confirmed: RegionTree; readonly inherited: RegionTree | undefined },
+    parts: { readonly confirmed: RegionTree; readonly inherited: RegionTree | undefined; readonly slices: Slices },
   ) {
     this.#limits = knobValues(knobs, env.knobs)
     this.#env = env
     this.feed = new RegionFeed(term)
-    this.#confirmed = trees.confirmed
-    this.#inherited = trees.inherited?.size === 0 ? undefined : trees.inherited
+    this.#slices = parts.slices
+    this.#confirmed = parts.confirmed
+    this.#inherited = parts.inherited?.size === 0 ? undefined : parts.inherited
     this.#confirmed.onPut = (record, before) => {
       if (this.#isAdopting) return
       this.feed.note(record, this.#inherited?.byId(record.regionId) ?? before)
@@ -74,52 +76,44 @@ export class Routes {
     if (inherited?.confirm(led.storeId, led, this.#env.clock.monotonicMs()) !== true) return false
     this.#vouching.add(led.storeId)
     let vouchedFor = 0
-    for (const store of this.#vouching) vouchedFor += inherited.countsOf(store).leaders
+    for (const store of this.#vouching) vouchedFor += inherited.claimedBy(store)
     if (vouchedFor === inherited.size) this.#adoptAll(inherited)
     else if (!isConfirmed) {
-      this.#matched.set(led.storeId, led)
-      if (this.#walk === undefined) this.#beginWalk()
+      this.#matched.set(led.storeId, { ...this.#matched.get(led.storeId), led })
+      this.#slices.run(this.#adoptSome)
     }
     return true
   }
 
   /** Takes over the whole tree. Copying a million regions would take many seconds and double the memory. */
   #adoptAll(inherited: RegionTree): void {
-    this.#walk?.cancel()
     // `become` reports no changes, and a walk does not meet a region that is gone, so the census would go on counting it.
     for (const id of this.#outdated) this.#confirmed.forget(id)
     this.#confirmed.become(inherited)
     this.#inherited = undefined
   }
 
-  #beginWalk(): void {
-    const stores = this.#matched
-    this.#matched = new Map()
-    this.#walk = undefined
-    if (stores.size > 0) this.#adopt(stores, undefined)
-  }
-
-  #adopt(stores: ReadonlyMap<StoreId, LedRegions>, after: string | undefined): void {
+  /** Confirms the next regions of the first store whose digest has matched. @returns whether more are left */
+  readonly #adoptSome = (): boolean => {
+    const inherited = this.#inherited
+    const [first] = this.#matched.values()
+    if (inherited === undefined || first === undefined) return false
     const nowMs = this.#env.clock.monotonicMs()
-    let left = this.#limits.regionsPerStep
-    let last = after
+    const { storeId } = first.led
+    first.ids ??= [...inherited.byStore.ledBy(storeId)]
     this.#isAdopting = true
-    this.#inherited?.walkAfter(after, record => {
-      const store = record.leaderStore
-      const isNew = store !== undefined && stores.has(store) && this.#confirmed.byId(record.regionId) === undefined
-      if (isNew) this.#confirmed.putRecord(record.confirmedAt(nowMs))
-      last = record.start
-      return --left > 0
-    })
-    this.#isAdopting = false
-    if (left === 0) {
-      this.#walk = this.#env.setTimer(1, () => {
-        this.#adopt(stores, last)
-      })
-      return
+    for (const id of first.ids.splice(-this.#limits.regionsPerStep)) {
+      const record = inherited.byId(id)
+      if (record?.leaderStore !== storeId || this.#confirmed.byId(id) !== undefined) continue
+      // The digest does not cover a disowned region.
+      if (inherited.contactAtMs(record) >= inherited.confirmedAtMs(storeId))
+        this.#confirmed.putRecord(record.confirmedAt(nowMs))
     }
-    for (const led of stores.values()) this.#confirmed.confirm(led.storeId, led, nowMs)
-    this.#beginWalk()
+    this.#isAdopting = false
+    if (first.ids.length > 0) return true
+    this.#confirmed.confirm(storeId, first.led, nowMs)
+    this.#matched.delete(storeId)
+    return this.#matched.size > 0
   }
 
   patrol(): void {
@@ -129,7 +123,7 @@ export class Routes {
 
   /** @returns the tree to continue with as a follower */
   end(): RegionTree {
-    this.#walk?.cancel()
+    this.#matched.clear()
     this.#confirmed.onPut = undefined
     return this.tree
   }

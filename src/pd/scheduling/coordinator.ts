@@ -4,6 +4,7 @@ import { Histogram } from '../../common/metrics/histogram.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import { hasFeature } from '../../wire/features.js'
+import type { LedRegions } from '../../wire/messages.js'
 import { scatterName } from '../../wire/schedule-messages.js'
 import type { StoreLoad } from '../../wire/schedule-messages.js'
 import type { PdConfig } from '../config.js'
@@ -57,8 +58,10 @@ export interface Running {
 
 /** The interval between rounds while no operator is running. */
 const idleMs = 1_000
-/** A store is assumed to have reported all its regions this long after its first digest. */
-const fullReportMs = 5_000
+/** Rounds take longer with more stores. Up to `idleMs`, they start at least this many times their duration apart. */
+const intervalPerRound = 20
+/** Without a match, a store counts as fully reported this long after its first digest: `least` if PD has as many of its regions. */
+const fullReportMs = { least: 5_000, most: 60_000 }
 
 export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, until every node is upgraded' }
 const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, until every node is upgraded' }
@@ -82,6 +85,7 @@ export class Coordinator {
   readonly #reportedWeights = new Map<StoreId, number>()
   #knowsAll = false
   #roundAtMs = -Infinity
+  #roundMs = 0
   #isBusy = false
   #isEvaluating = false
   #rules: PdConfig['rules']
@@ -168,7 +172,10 @@ export class Coordinator {
     return this.cluster.conditions.of(store).leaderBar
   }
 
-  /** Why the store totals are still incomplete in this leadership. A silent store is waited for until it counts as disconnected. */
+  /**
+   * Why the store totals are still incomplete in this leadership. A silent store is waited for until it counts as disconnected, or until it
+   * has missed a heartbeat if the other stores lead all regions.
+   */
   unknown(): string | undefined {
     const { state, liveness, config, tree } = this.#port
     if (this.#knowsAll) return undefined
@@ -178,7 +185,8 @@ export class Coordinator {
       ({ storeId, state: storeState }) =>
         storeState !== 'tombstone' &&
         !this.#fullyReported.has(storeId) &&
-        liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs,
+        liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs &&
+        !(tree.coversAllKeys() && liveness.isOverdue(storeId, this.nowMs) && tree.countsOf(storeId).leaders === 0),
     )
     if (awaited !== undefined) return `store ${awaited.storeId} has not confirmed its regions to this PD leader yet`
     this.#knowsAll = this.#fullyReported.size > 0
@@ -197,7 +205,8 @@ export class Coordinator {
       nowMs,
       cluster: { operators, cooldowns },
     } = this
-    const busyMs = pollIntervalMs(this.#port.state().stores.size)
+    const restMs = Math.min(idleMs, intervalPerRound * this.#roundMs)
+    const busyMs = Math.max(restMs, pollIntervalMs(this.#port.state().stores.size))
     // Add half a tick, because ticks come a little early or late.
     const sinceMs = nowMs - this.#roundAtMs + this.#port.config.tickMs / 2
     if (sinceMs < (this.#isBusy || this.scatterer.size > 0 ? busyMs : Math.max(idleMs, busyMs))) return
@@ -214,7 +223,8 @@ export class Coordinator {
     }
     if (this.unknown() === undefined) this.progress.observe(round)
     this.#isBusy = operators.countOf('scheduler') > 0
-    this.roundTimes.observe(this.nowMs - nowMs)
+    this.#roundMs = this.nowMs - nowMs
+    this.roundTimes.observe(this.#roundMs)
   }
 
   /** @returns true if any operator was cancelled */
@@ -295,11 +305,12 @@ export class Coordinator {
     if (load !== undefined) this.cluster.heat.onHeartbeat(store, load, this.nowMs)
   }
 
-  /** After a mismatch, the store reports all its regions. Later digests may keep differing while some region has no leader. */
-  onDigest(store: StoreId, isSame: boolean): void {
+  /** After a mismatch, the store reports its regions again. Later digests may keep differing while some region has no leader. */
+  onDigest({ storeId: store, count }: LedRegions, isSame: boolean): void {
     const firstAtMs = this.#firstDigestAtMs.get(store) ?? this.nowMs
     this.#firstDigestAtMs.set(store, firstAtMs)
-    if (isSame || this.nowMs - firstAtMs >= fullReportMs) this.#fullyReported.add(store)
+    const waitMs = this.#port.tree.claimedBy(store) >= count ? fullReportMs.least : fullReportMs.most
+    if (isSame || this.nowMs - firstAtMs >= waitMs) this.#fullyReported.add(store)
   }
 
   onSplit(regions: readonly Region[], isAutomatic: boolean): void {

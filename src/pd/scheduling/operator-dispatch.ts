@@ -14,6 +14,10 @@ export interface DispatchPort {
 /** How often stores poll. The interval grows with the cluster, so that PD gets at most 1,000 polls per second. */
 export const pollIntervalMs = (stores: number): number => Math.max(100, stores)
 
+/** A store that got no operator in its last two polls waits longer, so that a few operators do not cost a poll from every store. */
+const idlePollIntervalMs = (stores: number): number => Math.max(pollIntervalMs(stores), Math.min(4 * stores, 1_000))
+const emptyPollsMax = 2
+
 /** Polling continues this long after the last step, because another operator often follows. */
 const lingerMs = 2_000
 /** A step without effect is resent after `resendMs`. Once it is `eagerMs` old, it is sent only in heartbeat responses. */
@@ -38,6 +42,8 @@ export class OperatorDispatch {
   /** The delivery state of each operator step. */
   readonly #deliveries = new WeakMap<Operator, Delivery>()
   readonly #due = new Map<StoreId, RegionId[]>()
+  /** How many polls of each store have returned nothing since its last operator. */
+  readonly #emptyPolls = new Map<StoreId, number>()
   #nowMs = 0
   #activeAtMs = -Infinity
 
@@ -80,7 +86,11 @@ export class OperatorDispatch {
       if (scheduler.operatorFor(region, views) !== undefined && operators.push(step) === operatorsMax) break
     }
     this.sent(operators)
-    return { operators, pollMs: this.pollMs }
+    const emptyPolls = operators.length > 0 ? 0 : (this.#emptyPolls.get(store) ?? emptyPollsMax) + 1
+    if (emptyPolls < emptyPollsMax) this.#emptyPolls.set(store, emptyPolls)
+    else this.#emptyPolls.delete(store)
+    const isIdle = emptyPolls >= emptyPollsMax && this.pollMs > 0
+    return { operators, pollMs: isIdle ? idlePollIntervalMs(this.#port.storeCount()) : this.pollMs }
   }
 
   /** The operators for a store whose digest has matched. @param but  regions whose operators are already in the response */

@@ -22,6 +22,7 @@ import { missingVoters, RepairPriority } from '../core/repair-priority.js'
 import { checkReplicas } from '../core/replica-checker.js'
 import type { CheckContext, ReplicaStep } from '../core/replica-checker.js'
 import { CopysetMap, voterStoresOf } from '../core/rules/copysets.js'
+import { SettledRegions } from '../core/rules/settled.js'
 import type { SchedulingState } from '../core/schedule/scheduling-state.js'
 import { StoreLimits } from '../core/schedule/store-limits.js'
 import { StepBudget } from '../core/steps.js'
@@ -65,7 +66,8 @@ export class ReplicaScheduler {
   readonly learners = new Learners()
   readonly priority = new RepairPriority()
   readonly limits: StoreLimits
-  /** How many regions were checked, and for how many of them the stores were scored. */
+  readonly settled: SettledRegions
+  /** How many regions were checked in full, and for how many of them the stores were scored. */
   readonly work = { checks: 0, scorings: 0 }
   readonly #port: SchedulerPort
   readonly #lateRegions: Backoffs<RegionId>
@@ -83,6 +85,7 @@ export class ReplicaScheduler {
       this.#waiting.add(otherSteps, operator.regionId, undefined)
     })
     this.limits = new StoreLimits(store => port.settings().limitOf(store) ?? port.config.storeLimit)
+    this.settled = new SettledRegions({ ...port, isResponsive: store => port.liveness.of(store, this.#nowMs) === 'up' })
     this.#lateRegions = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
     this.#badStores = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
   }
@@ -357,6 +360,7 @@ export class ReplicaScheduler {
   #schedule(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>, nowMs: number): Operator | undefined {
     const { regionId } = record
     if (this.#port.settings().isPaused) return undefined
+    if (this.settled.has(record)) return this.#rest(record)
     if (this.#lateRegions.isPaused(regionId, nowMs)) return this.#wait(otherSteps, record)
     const { step, urgency, isPostponed } = this.#check(record, views.value, nowMs)
     const missing = missingIn(urgency)
@@ -368,10 +372,7 @@ export class ReplicaScheduler {
     }
     // The store for a learner or for better isolation may be receiving other replicas, which the checker reports only for voters.
     if (step.kind === 'none' && missing === 0 && this.learners.size > 0) return this.#wait(urgency, record)
-    if (step.kind === 'none') {
-      this.#waiting.delete(regionId)
-      return undefined
-    }
+    if (step.kind === 'none') return this.#rest(record)
     // Promoting or removing a learner needs no slot, because it frees one.
     const mayStart =
       step.kind === 'addLearner'
@@ -396,6 +397,11 @@ export class ReplicaScheduler {
     this.operators.add(plan, 'checker', nowMs, step.reason)
     this.#log(plan, 'checker', step.reason)
     return operator
+  }
+
+  #rest({ regionId }: RegionRecord): undefined {
+    this.#waiting.delete(regionId)
+    return undefined
   }
 
   #wait(urgency: number, { regionId, leaderStore }: RegionRecord): undefined {
@@ -450,7 +456,8 @@ export class ReplicaScheduler {
   get #mayAdd(): boolean {
     const beyond = this.learners.size - this.#port.config.replicaScheduleLimit
     if (beyond < 0) return true
-    if (beyond >= this.operators.countOf('scheduler')) return false
+    if (beyond >= Math.min(this.operators.countOf('scheduler'), this.learners.size - this.learners.repairs))
+      return false
     // A scheduler's leader transfer has no learner, so it frees no slot.
     const moves = this.operators
       .all()

@@ -6,6 +6,7 @@ import type { Region } from '../../../src/common/cluster/region.js'
 import { RegionFeed } from '../../../src/pd/core/regions/region-feed.js'
 import { RegionTree } from '../../../src/pd/core/regions/region-tree.js'
 import { Routes } from '../../../src/pd/regions/routes.js'
+import { Slices } from '../../../src/pd/slices.js'
 import { pdMetrics } from '../../../src/http/pd-pages.js'
 import type { SyncPosition } from '../../../src/wire/member-messages.js'
 import { play, refusalOf } from '../cluster-kit.js'
@@ -80,12 +81,13 @@ t.test('a matching digest confirms the inherited regions of its store, a piece a
     led.digest = (led.digest ^ markOf(regionId(id), { confVer: 1, version: id }, peerId(3 * id), 0)) >>> 0
   }
   const before = process.cpuUsage()
-  const routes = new Routes(new TestEnv(world, 'pd'), 2, { confirmed, inherited })
+  const env = new TestEnv(world, 'pd')
+  const routes = new Routes(env, 2, { confirmed, inherited, slices: new Slices(env) })
   t.ok(routes.onDigest(digests[0]!))
   routes.onDigest(digests[1]!)
   t.notOk(routes.onDigest({ ...digests[2]!, digest: 1 }))
-  t.ok(confirmed.size < each)
-  world.runFor(1_000)
+  t.equal(confirmed.size, 256, "the first slice reads only the store's own regions")
+  world.runFor(each / 5)
   t.same(
     digests.map(led => confirmed.countsOf(led.storeId).leaders),
     [each, each, 0],

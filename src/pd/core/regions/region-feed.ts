@@ -13,7 +13,8 @@ export interface FeedLimits {
   readonly pageRegionsMax: number
   readonly pageKeyBytesMax: number
 }
-const defaultLimits: FeedLimits = { changesMax: 1 << 16, pageRegionsMax: 1_024, pageKeyBytesMax: 1 << 20 }
+/** A lost host changes a large share of all regions within seconds. That must fit, or followers would copy the other regions too. */
+const defaultLimits: FeedLimits = { changesMax: 1 << 20, pageRegionsMax: 1_024, pageKeyBytesMax: 1 << 20 }
 
 /**
  * Streams regions from the PD leader to its followers. They pull and keep their own position, so a slow one costs the leader nothing. Order

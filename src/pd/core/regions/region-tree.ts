@@ -15,8 +15,17 @@ export interface StoreCounts {
   readonly leaders: number
 }
 
-/** `digest` covers the regions that the store leads. `knownAtMs` is when the store last reported the same digest. */
-type Counts = { regions: number; leaders: number; digest: number; knownAtMs: number }
+interface Counts {
+  regions: number
+  leaders: number
+  /** Covers the regions that the store leads, except those that are `disowned`. */
+  digest: number
+  /** The regions that the store no longer claims to lead, each with the time of its last confirmation. */
+  readonly disowned: Map<RegionId, number>
+  /** When the store last reported the same digest. */
+  knownAtMs: number
+}
+const markOfRecord = (record: RegionRecord): number => markOf(record.regionId, record, record.leaderId, record.term)
 const nothing: StoreCounts = { regions: 0, leaders: 0 }
 
 export type PutResult = 'accepted' | 'stale'
@@ -37,7 +46,7 @@ export class RegionTree {
   /** Called for each accepted record, with the region's previous one. */
   onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
 
-  /** Called for each region that is put or removed. @param isRoutine  the record `standsAs` its previous one */
+  /** Called for each region that is put, removed or disowned. @param isRoutine  the record `standsAs` its previous one */
   onChange: ((id: RegionId, isRoutine: boolean) => void) | undefined
 
   /** Increases when a region changes in anything but its size. */
@@ -140,12 +149,14 @@ export class RegionTree {
     for (let i = 0; i < record.peerCount; i++) {
       const store = record.storeAt(i)
       let counts = this.#counts.get(store)
-      if (counts === undefined)
-        this.#counts.set(store, (counts = { regions: 0, leaders: 0, digest: 0, knownAtMs: -Infinity }))
+      if (counts === undefined) {
+        counts = { regions: 0, leaders: 0, digest: 0, disowned: new Map(), knownAtMs: -Infinity }
+        this.#counts.set(store, counts)
+      }
       counts.regions += by
       if (record.peerIdAt(i) !== record.leaderId) continue
       counts.leaders += by
-      counts.digest = (counts.digest ^ markOf(record.regionId, record, record.leaderId, record.term)) >>> 0
+      if (!counts.disowned.delete(record.regionId)) counts.digest = (counts.digest ^ markOfRecord(record)) >>> 0
     }
   }
 
@@ -155,18 +166,38 @@ export class RegionTree {
    */
   confirm(store: StoreId, led: LedSummary, nowMs: number): boolean {
     const counts = this.#counts.get(store)
-    if ((counts?.leaders ?? 0) !== led.count || (counts?.digest ?? 0) !== led.digest) return false
+    if (this.claimedBy(store) !== led.count || (counts?.digest ?? 0) !== led.digest) return false
     if (counts !== undefined) counts.knownAtMs = nowMs
     return true
+  }
+
+  /** The number of regions that the store's digest is expected to cover. */
+  claimedBy(store: StoreId): number {
+    const counts = this.#counts.get(store)
+    return counts === undefined ? 0 : counts.leaders - counts.disowned.size
+  }
+
+  /**
+   * Leaves regions out of the store's digest until their next heartbeat. A region that has lost its quorum gets no new leader to report it,
+   * so the digest of its last leader's store would never match again.
+   */
+  disown(store: StoreId, isLeaderless: (record: RegionRecord) => boolean): void {
+    const counts = this.#counts.get(store)
+    if (counts === undefined) return
+    for (const id of this.byStore.ledBy(store)) {
+      const record = this.#byId.get(id)!
+      if (counts.disowned.has(id) || !isLeaderless(record)) continue
+      counts.disowned.set(id, this.contactAtMs(record))
+      counts.digest = (counts.digest ^ markOfRecord(record)) >>> 0
+      this.onChange?.(id, false)
+    }
   }
 
   /** When the record was last confirmed, by its leader's heartbeat or by its store's digest. */
   contactAtMs(record: RegionRecord): number {
     const store = record.leaderStore
-    return Math.max(
-      record.contactAtMs,
-      store === undefined ? -Infinity : (this.#counts.get(store)?.knownAtMs ?? -Infinity),
-    )
+    const counts = store === undefined ? undefined : this.#counts.get(store)
+    return counts?.disowned.get(record.regionId) ?? Math.max(record.contactAtMs, counts?.knownAtMs ?? -Infinity)
   }
 
   /** When a digest of the store last matched; -Infinity if none has. */

@@ -29,8 +29,12 @@ export class StoreRegions {
     return this.#stores.get(store)?.weight ?? 0
   }
 
+  ledBy(store: StoreId): Iterable<RegionId> {
+    return this.#stores.get(store)?.led ?? []
+  }
+
   *on(store: StoreId): Generator<RegionId> {
-    yield* this.#stores.get(store)?.led ?? []
+    yield* this.ledBy(store)
     yield* this.#stores.get(store)?.followed ?? []
   }
 
