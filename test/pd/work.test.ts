@@ -149,6 +149,16 @@ t.test('no event examines more regions than a slice, and none in full that is so
   }
 })
 
+t.test("the stores' first heartbeats to a leader do not have each region examined once for each replica", async t => {
+  const model = new Model(6)
+  model.fill(6_000, evenly(model.first))
+  for (const store of model.first) store.reportAtMs = 0
+  const { health } = model.pd.leadership
+  const recounts = t.capture(health, 'recount', health.recount)
+  model.run(5_000)
+  t.equal(recounts().length, 6_000)
+})
+
 t.test('however many regions are in trouble, a tick examines only so many in full', async t => {
   const model = filled(2_400)
   const { health } = model.pd.leadership

@@ -90,7 +90,7 @@ export class RegionPatrol {
     // A small cluster is simply walked.
     const isSmall = tree.size <= this.#pace.regionsPerStep
     const all = [...views].map(([id, { meta, standing }]) => {
-      const now = [meta.state, standing.isResponsive, standing.isDown, health.missedDigests(id)].join()
+      const now = [meta.state, standing.isSilent, standing.isDown, health.missedDigests(id)].join()
       if (!isSmall && now !== (this.#standings.get(id) ?? now)) this.#stores.add(id)
       this.#standings.set(id, now)
       // A store's first matching digest can confirm inherited regions, which no heartbeat has shown to the checker.
