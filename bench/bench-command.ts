@@ -16,7 +16,7 @@ import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/row
 import { shapeMibMin, shapeRows } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
 import { targets } from './targets/rows.js'
-import { findTikvRow, sqlRows, statementRows, tikvRows, type TikvRow } from './tikv/rows.js'
+import { clientGoRows, findTikvRow, sqlRows, statementRows, tikvRows, type TikvRow } from './tikv/rows.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
 
 interface Special {
@@ -215,7 +215,7 @@ misses its required value.
 ${feedParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
 regions PART... compares get, put and txn-write-2 on all --regions with the same load on ${fewRegions} of them, and counts the Raft messages
-of idle regions. It defaults to 10,000 regions, 64 in flight and a --warm-up of 5 s before each run. It exits with 1 if an operation fails.
+of idle regions. It defaults to 10,000 regions, 64 in flight, and runs of 2 s after a --warm-up of 1 s. It exits with 1 if an operation fails.
 ${spreadParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
 shape [ROW...] measures a store's background work with a tenth of --mib and with all of it. The store is scaled down, so that the default
@@ -225,6 +225,8 @@ ${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')
 --vs tikv --tikv-dir FOLDER [ROW...] runs karst and TiKV in turn, with 16 regions and 50,000 keys. It exits with 1 if an operation fails.
 A row is any optimistic transaction workload, or one of these, which are the default:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
+client-go [ROW...] runs the client-go rows above on karst alone.
 
 sql [ROW...] prints the CPU time of PD and the stores for each operation, alone or against the checkout in --vs. A row is any TiDB row
 above. The default is the last five, on 100,000 rows, in 9 rounds. It also runs queue on a new table, and group-by without the write.
@@ -271,6 +273,11 @@ export function register(program: Command): void {
     .option('--rate <n>', 'open loop: operations per second, sent without waiting for responses', parse.rate, 0)
     .option('--seconds <n>', 'duration of each run', parse.seconds, 5)
     .option('--warm-up <n>', "seconds of unmeasured load before each client's first round", parse.warmUp, 1)
+    .option(
+      '--warm-up-ops <n>',
+      'workloads, --vs tikv, client-go, sql: unmeasured operations before each workload, for at most 120 s; default: those on 120,000 keys, or none with --warm-up',
+      parse.warmUpOps,
+    )
     .option('--rounds <n>', 'runs of each configuration; the table shows medians', parse.rounds, 3)
     .option('--records <n>', 'number of keys to preload', parse.records, 100_000)
     .option('--rows <n>', 'coprocessor, bulk: rows in the table', parse.records, 1_000_000)
@@ -379,6 +386,7 @@ const withArguments = new Map<string | undefined, typeof chartOf>([
   ['geo', geoOf],
   ['shape', shapeOf],
   ['sql', sqlOf],
+  ['client-go', clientGoOf],
 ])
 
 async function main(
@@ -400,6 +408,8 @@ async function main(
   }
   if (options.profile === true && special?.name !== 'sql')
     command.error('error: --profile needs the workload sql', usage)
+  if (options.warmUpOps !== undefined && special !== undefined && !['tikv', 'client-go', 'sql'].includes(special.name))
+    command.error(`error: ${special.name} does not warm up by count; use --warm-up`, usage)
   if (options.openLoop === true && special?.name !== 'overload')
     command.error('error: --open-loop needs the workload overload; other workloads take --rate', usage)
   if (options.client.includes('light') && options.openLoop !== true)
@@ -498,6 +508,16 @@ function sqlOf(names: readonly string[], options: BenchOptions, command: Command
   const rows = names.length === 0 ? statementRows : sqlRows.filter(row => names.includes(row.name))
   checkRecords(rows, options.records, command)
   return { name: 'sql', run: async (...of) => await (await import('./sql/run.js')).runSql(rows, ...of) }
+}
+
+function clientGoOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const known = clientGoRows.map(row => row.name)
+  const unknown = names.find(name => !known.includes(name))
+  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd || options.vs !== undefined || options.rate > 0 || options.client.length > 0)
+    command.error('error: client-go starts its own clusters and clients; remove --pd, --vs, --rate and --client', usage)
+  const rows = clientGoRows.filter(row => names.length === 0 || names.includes(row.name))
+  return { name: 'client-go', run: async (...of) => await (await import('./tikv/alone.js')).runAlone(rows, ...of) }
 }
 
 const pitrParts = ['cpu', 'age', 'replay']

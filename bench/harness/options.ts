@@ -10,7 +10,9 @@ export interface BenchOptions {
   readonly inFlight: readonly number[]
   readonly rate: number
   readonly seconds: number
+  /** In seconds. */
   readonly warmUp: number
+  readonly warmUpOps?: number
   readonly rounds: number
   readonly records: number
   /** Of the coprocessor's table, or of the table that `bulk` imports. */
@@ -121,6 +123,7 @@ export const parse = {
   rate: positive(10_000_000),
   seconds: positive(3_600),
   warmUp: (text: string): number => (text === '0' ? 0 : positive(600)(text)),
+  warmUpOps: whole(0, 100_000_000),
   minutes: positive(7 * 24 * 60),
   warehouses: whole(1, 10_000),
   rounds: whole(1, 1_000),

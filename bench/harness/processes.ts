@@ -85,6 +85,22 @@ export function residentBytes(pid: number, of: 'VmRSS' | 'VmHWM' = 'VmRSS'): num
 
 export const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, ms))
 
+/** Waits for a second in which the processes together use little CPU time. @returns false if none came in time */
+export async function untilQuiet(
+  pids: readonly number[],
+  { coreShareMax, msMax }: { readonly coreShareMax: number; readonly msMax: number },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const used = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
+  for (const untilMs = performance.now() + msMax; performance.now() < untilMs; ) {
+    const before = used()
+    await pause(1_000)
+    signal.throwIfAborted()
+    if (used() - before <= coreShareMax) return true
+  }
+  return false
+}
+
 /** Runs `one` for 0 .. count - 1, at most `lanes` at a time. */
 export async function inParallel(count: number, lanes: number, one: (at: number) => Promise<void>): Promise<void> {
   let next = 0

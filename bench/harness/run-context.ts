@@ -11,6 +11,10 @@ export interface RunContext {
   readonly isGiven: (option: keyof BenchOptions) => boolean
 }
 
+/** `--warm-up-ops`, or else `usual`. A command that gives only `--warm-up` warms up for those seconds and no longer. */
+export const warmUpCount = ({ warmUpOps }: BenchOptions, { isGiven }: RunContext, usual: number): number =>
+  warmUpOps ?? (isGiven('warmUp') ? 0 : usual)
+
 /** Replaces the command's defaults with those of one benchmark. */
 export const withDefaults = (
   given: BenchOptions,

@@ -13,12 +13,12 @@ import { programOf, type BenchOptions } from './options.js'
 import { pairedMarkdown, pairedTable, pairRounds } from './paired.js'
 import { Progress } from './progress.js'
 import { remarks, summarize, summaryMarkdown, summaryTable } from './report.js'
-import type { RunContext } from './run-context.js'
+import { warmUpCount, type RunContext } from './run-context.js'
 import type { Cell, RunSettings, System } from './subject.js'
 import { stampOf } from '../workloads/templates.js'
 import { startTimedAndUntimed } from '../systems/timing-switch.js'
 import { missingForEtcd } from './tools.js'
-import { isTxn, type Workload } from '../workloads/workloads.js'
+import { isTxn, warmUpOperationsOf, type Workload } from '../workloads/workloads.js'
 
 /** In flight at most in an open loop. */
 const openLoopInFlight = 1_024
@@ -120,12 +120,23 @@ async function measure(
   works: readonly Workload[],
   systems: readonly System[],
   options: BenchOptions,
-  { signal }: RunContext,
+  context: RunContext,
 ): Promise<Comparison> {
+  const { signal } = context
   const { records, theta, seed, batchKeys, scanRows, valueBytes, rate, rounds, seconds, warmUp } = options
   const inFlights = rate > 0 ? [openLoopInFlight] : options.inFlight
   const cells: Cell[] = works.flatMap(work => inFlights.map(inFlight => ({ work, inFlight, rate })))
-  const plan: Plan = { cells, systems, rounds, seconds, warmUpSeconds: warmUp, clients: options.client }
+  // A running cluster is warm already, and an open loop's rate may be too low for a count.
+  const isCounted = options.pd === undefined && rate === 0
+  const plan: Plan = {
+    cells,
+    systems,
+    rounds,
+    seconds,
+    warmUpSeconds: warmUp,
+    warmUpOperations: work => warmUpCount(options, context, isCounted ? warmUpOperationsOf(work, options) : 0),
+    clients: options.client,
+  }
   const settings: Omit<RunSettings, 'seconds' | 'stamp'> = {
     records,
     theta,
@@ -182,7 +193,7 @@ function report(
         : ['ws', 'karst'].flatMap(other =>
             pairRounds(measurements, 'tls', other).map(pair => ({ ...pair, work: `${pair.work}, tls/${other}` })),
           )
-  const notes = [...comparison.notes, ...remarks(summary, availableParallelism())]
+  const notes = [...comparison.notes, ...comparison.shortWarmUps, ...remarks(summary, availableParallelism())]
   if (summary.length > 0) context.print(summaryTable(summary))
   if (pairs.length > 0) context.print(`\n${pairedTable(pairs)}`)
   for (const note of notes) context.print(`- ${note}`)

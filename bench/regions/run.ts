@@ -11,8 +11,8 @@ import type { SpreadPart } from './parts.js'
 import { failuresOf, spreadSection, type Round, type SpreadResults } from './report.js'
 import { SpreadCluster, type KeyMode, type Work } from './spread-cluster.js'
 
-/** The warm-up is as long as a region stays awake, so the number of awake regions is steady when a measurement starts. */
-const defaults = { regions: 10_000, inFlight: [64], warmUp: 5 }
+/** Each round warms up and measures twice, so the runs are short. */
+const defaults = { regions: 10_000, inFlight: [64], warmUp: 1, seconds: 2 }
 
 /** Raw and transactional keys lie in different ranges. Each mode gets its own cluster, so that a load reaches all regions. */
 const works: Readonly<Record<KeyMode, readonly Work[]>> = { raw: ['get', 'put'], txn: ['txn-write-2'] }

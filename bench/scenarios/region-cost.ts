@@ -1,12 +1,13 @@
 /** What many regions cost on three stores, each of which has all of them: one row of a table a run. */
 import { join, resolve } from 'node:path'
-import { karstOutage, writeEach } from './failover.js'
+import { karstOutage, writeEach, type Outage } from './failover.js'
 import { median } from '../harness/figures.js'
 import { KarstCluster } from '../systems/karst-cluster.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'
 import { asTable, markdownTable } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
+import { saveFigures } from '../harness/section.js'
 import { idleOf, type Idle } from './startup.js'
 import { keyOf } from '../workloads/workloads.js'
 
@@ -17,6 +18,15 @@ const unmeetableRule = { group_id: 'pd', id: 'fourth', start_key: '', end_key: '
 
 type Note = (head: string, value: string) => void
 
+/** For `--json`. In each list of processes, PD comes first. */
+export interface RegionCost {
+  readonly regions: number
+  readonly idle: readonly Idle[]
+  readonly outage: Outage
+  readonly restartMs: number
+  readonly idleAfterRestart: readonly Idle[]
+}
+
 export async function runRegionCost(options: BenchOptions, context: RunContext): Promise<void> {
   const folder = resolve(options.dir)
   const machine = describe(machineFacts(folder))
@@ -26,8 +36,9 @@ export async function runRegionCost(options: BenchOptions, context: RunContext):
     folder: join(folder, `karst-${process.pid}`),
     keyspace: options.keyspace,
   })
+  let cost: RegionCost
   try {
-    await measure(
+    cost = await measure(
       cluster,
       Array.from({ length: options.regions }, (_, at) => keyOf(at)),
       context.signal,
@@ -42,9 +53,15 @@ export async function runRegionCost(options: BenchOptions, context: RunContext):
   const [heads, rows] = [[...cells.keys()], [[...cells.values()]]]
   context.print(`${asTable(heads, rows)}\n${machine}`)
   if (options.markdown) context.print(`\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, rows)}\n`)
+  saveFigures(cost, machine, options, context)
 }
 
-async function measure(cluster: KarstCluster, keys: readonly string[], signal: AbortSignal, note: Note): Promise<void> {
+async function measure(
+  cluster: KarstCluster,
+  keys: readonly string[],
+  signal: AbortSignal,
+  note: Note,
+): Promise<RegionCost> {
   await cluster.replicated(keyOf(0))
   await cluster.split(keys.slice(1))
   await cluster.leadersSpread()
@@ -57,13 +74,15 @@ async function measure(cluster: KarstCluster, keys: readonly string[], signal: A
   const startMs = performance.now()
   await cluster.restart()
   await writeEach(cluster, keys)
-  note('full restart: s until writable', ((performance.now() - startMs) / 1_000).toFixed(1))
+  const restartMs = performance.now() - startMs
+  note('full restart: s until writable', (restartMs / 1_000).toFixed(1))
   await cluster.leadersSpread()
   const again = await idleOf(cluster.named(), signal)
   note('RSS after restart', memoryOf(again))
   note('idle CPU after restart', cpuOf(again))
   await cluster.connection.pd.setPlacement(JSON.stringify(unmeetableRule))
   note('idle CPU with an unsatisfiable rule', cpuOf(await idleOf(cluster.named(), signal, 5_000)))
+  return { regions: keys.length, idle, outage, restartMs, idleAfterRestart: again }
 }
 
 const memoryOf = (idle: readonly Idle[]): string => idle.map(one => one.residentMib.toFixed(0)).join(', ')

@@ -18,6 +18,7 @@ export async function runSql(rows: readonly TikvRow[], given: BenchOptions, cont
   const trial = new Trial(options, context, {
     systems: options.vs === undefined ? ['karst'] : ['karst', 'before'],
     hasBaselines: true,
+    countsWarmUp: false,
     outcomesOf: (row, measurements) => sqlOutcomesOf(row.name, measurements),
     tableOf: sqlTableOf,
   })
@@ -35,6 +36,7 @@ export async function runSql(rows: readonly TikvRow[], given: BenchOptions, cont
       ({ row, inFlight, system, busy, transport }) =>
         `${row} ×${inFlight}, ${system}: the transport has ${((100 * transport) / busy).toFixed(1)}% of ${busy} samples of the stores' event loops.`,
     ),
+    ...trial.caveats,
     ...problems,
   ]
   printSection(

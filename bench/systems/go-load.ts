@@ -1,8 +1,9 @@
-import { writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { builtPath, sourcePath } from '../harness/built-programs.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
+import { pause } from '../harness/processes.js'
 import { run, runLoader } from './native-load.js'
 import type { Cell, Driver, RunSettings } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
@@ -53,16 +54,42 @@ export interface GoPlan {
   readonly splitKeys?: readonly string[]
 }
 
-export async function runGo(plan: GoPlan, signal?: AbortSignal): Promise<LoadFigures> {
-  return await runLoader(
-    programPath('load'),
-    folder => {
-      writeFileSync(join(folder, 'plan'), JSON.stringify({ ...plan, latencies: join(folder, 'latencies') }))
-      return [join(folder, 'plan')]
-    },
-    plan.seconds,
-    signal,
-  )
+/** @returns the program's arguments */
+function writePlan(plan: GoPlan & { readonly leadIn?: LeadIn & { readonly gate: string } }, folder: string): string[] {
+  writeFileSync(join(folder, 'plan'), JSON.stringify({ ...plan, latencies: join(folder, 'latencies') }))
+  return [join(folder, 'plan')]
+}
+
+export const runGo = (plan: GoPlan, signal?: AbortSignal): Promise<LoadFigures> =>
+  runLoader(programPath('load'), folder => writePlan(plan, folder), plan.seconds, signal)
+
+/** What a client does before it is measured: each of `operations` once, and then the plan's load for `seconds`. */
+export interface LeadIn {
+  readonly operations: readonly GoOperation[]
+  readonly seconds: number
+}
+
+const leadInSecondsMax = 300
+
+/**
+ * Starts a client, and resolves after its lead-in. The client then waits at a gate, so that the caller can sample the servers' CPU time.
+ * @returns what lets it run the plan
+ */
+export async function startGo(plan: GoPlan, leadIn: LeadIn, signal: AbortSignal): Promise<() => Promise<LoadFigures>> {
+  let gate = ''
+  let hasEnded = false
+  const prepare = (folder: string): string[] => {
+    gate = join(folder, 'gate')
+    return writePlan({ ...plan, leadIn: { ...leadIn, gate } }, folder)
+  }
+  const figures = runLoader(programPath('load'), prepare, plan.seconds + leadInSecondsMax, signal)
+  void Promise.allSettled([figures]).then(() => (hasEnded = true))
+  while (!hasEnded && !existsSync(gate)) await pause(10)
+  if (hasEnded) await figures
+  return () => {
+    rmSync(gate, { force: true })
+    return figures
+  }
 }
 
 export const goRunsTxns = ({ work, rate }: Cell): boolean => isTxn(work) && work.name !== 'txn-row' && rate === 0

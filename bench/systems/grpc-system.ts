@@ -1,9 +1,9 @@
 import { freePorts } from '../../src/verify/free-ports.js'
-import { BenchError } from '../harness/figures.js'
+import { BenchError, type LoadFigures } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { isTxn, keyDigits } from '../workloads/workloads.js'
-import { drawOperations, goRunsTxns, runGo, type GoPlan } from './go-load.js'
+import { drawOperations, goRunsTxns, runGo, startGo, type GoPlan } from './go-load.js'
 import { KarstCluster, type KarstOptions } from './karst-cluster.js'
 
 type Mode = 'raw' | 'txn'
@@ -11,15 +11,20 @@ type Mode = 'raw' | 'txn'
 const batchKeys = 100
 const loadLanes = 8
 const loadSecondsMax = 3_600
-/** The region's number takes two base-36 digits of a key. */
-const regionsMax = 36 ** 2
+/** The region's number takes two base-36 digits of a key, or three if there are more regions than this. */
+const fewRegionsMax = 36 ** 2
+const regionsMax = 36 ** 3
+const leadInSeconds = 1
 /** As in the transactional workloads on the benchmark's own cluster. */
 const txnRegionsMin = 3
 
 const modeOf = ({ work }: Cell): Mode => (isTxn(work) ? 'txn' : 'raw')
 
 /** Eight bytes, which is one group of the key encoding: an encoded boundary then also separates API V1's raw keys. */
-const prefixOf = (mode: Mode, region: number): string => `bench${mode.charAt(0)}${region.toString(36).padStart(2, '0')}`
+export function prefixOf(mode: Mode, region: number, regions: number): string {
+  const start = `${regions > fewRegionsMax ? 'bnch' : 'bench'}${mode.charAt(0)}`
+  return start + region.toString(36).padStart(8 - start.length, '0')
+}
 
 /** A cluster that is loaded and measured through client-go alone, so it may be TiKV. */
 export class GrpcSystem implements System {
@@ -31,18 +36,20 @@ export class GrpcSystem implements System {
         goRunsTxns(cell) || (['put', 'get'].includes(cell.work.name) && cell.rate === 0)
           ? undefined
           : 'Go runs only put, get and optimistic transactions in a closed loop',
-      run: async (cell, settings) => {
-        const mode = modeOf(cell)
-        const operations = drawOperations(cell, settings).map(one => ({
-          ...one,
-          keys: one.keys.map(key => this.#key(mode, Number(key.slice(-keyDigits)), settings.records)),
-        }))
-        return await runGo({ ...this.#plan(mode, settings), inFlight: cell.inFlight, operations }, settings.signal)
+      prepare: async (cell, settings) => {
+        if (this.regions > fewRegionsMax) this.#started = await this.#startWithRoutes(cell, settings)
+      },
+      run: (cell, settings) => {
+        const started = this.#started
+        this.#started = undefined
+        return started?.() ?? runGo(this.#loadPlan(cell, settings), settings.signal)
       },
     },
   ]
 
   readonly #loaded = new Map<Mode, RunSettings>()
+  /** The client that waits for the next run. */
+  #started: (() => Promise<LoadFigures>) | undefined
 
   private constructor(
     readonly name: string,
@@ -86,7 +93,7 @@ export class GrpcSystem implements System {
     const mode = modeOf(cell)
     if (this.#loaded.has(mode)) return
     const { cluster } = this
-    const starts = Array.from({ length: this.#regionsOf(mode) }, (_, region) => prefixOf(mode, region))
+    const starts = Array.from({ length: this.#regionsOf(mode) }, (_, region) => this.#prefix(mode, region))
     await (mode === 'raw' ? cluster?.split(starts) : cluster?.splitTxns(starts))
     await this.#onAllRecords('write', mode, settings, cluster ? [] : starts)
     this.#loaded.set(mode, settings)
@@ -108,8 +115,32 @@ export class GrpcSystem implements System {
     return mode === 'txn' ? Math.max(txnRegionsMin, this.regions) : this.regions
   }
 
+  #prefix(mode: Mode, region: number): string {
+    return prefixOf(mode, region, this.regions)
+  }
+
+  #loadPlan(cell: Cell, settings: RunSettings): GoPlan {
+    const mode = modeOf(cell)
+    const operations = drawOperations(cell, settings).map(one => ({
+      ...one,
+      keys: one.keys.map(key => this.#key(mode, Number(key.slice(-keyDigits)), settings.records)),
+    }))
+    return { ...this.#plan(mode, settings), inFlight: cell.inFlight, operations }
+  }
+
+  /** Each run has a new client. With many regions, it would spend the run on looking them up in PD, so it first reads a key of each. */
+  #startWithRoutes(cell: Cell, settings: RunSettings): Promise<() => Promise<LoadFigures>> {
+    const { records, signal } = settings
+    const count = Math.min(records, this.regions)
+    const operations = Array.from({ length: count }, (_, at) => ({
+      does: 'read',
+      keys: [this.#key(modeOf(cell), Math.ceil((at * records) / count), records)],
+    }))
+    return startGo(this.#loadPlan(cell, settings), { operations, seconds: leadInSeconds }, signal)
+  }
+
   #key(mode: Mode, number: number, records: number): string {
-    return `${prefixOf(mode, Math.floor((number * this.#regionsOf(mode)) / records))}${String(number).padStart(12, '0')}`
+    return `${this.#prefix(mode, Math.floor((number * this.#regionsOf(mode)) / records))}${String(number).padStart(12, '0')}`
   }
 
   #plan(mode: Mode, { seconds, valueBytes }: RunSettings): Omit<GoPlan, 'inFlight' | 'operations'> {

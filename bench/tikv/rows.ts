@@ -1,5 +1,5 @@
 import { statements } from '../sql/statements.js'
-import { findWorkload, isTxn, sqlWorkload, type Workload } from '../workloads/workloads.js'
+import { findWorkload, isTxn, pairTxn, sqlWorkload, type Workload } from '../workloads/workloads.js'
 
 export interface TikvRow {
   readonly name: string
@@ -13,6 +13,10 @@ export interface TikvRow {
   readonly seconds: number
   /** The default of `--records`, if the row has its own. */
   readonly records?: number
+  /** The default of `--regions` for a row that is spread over many regions. Such a row has its own clusters. */
+  readonly regions?: number
+  /** The default of `--warm-up-ops` for a row of SQL. That of client-go follows from its workload. */
+  readonly warmUpOperations?: number
   /** All connections of both systems use mutual TLS. */
   readonly hasTls?: true
 }
@@ -41,7 +45,27 @@ const tlsRow = (row: TikvRow): TikvRow => ({
   hasTls: true,
 })
 
-function sysbenchRow(name: string): TikvRow {
+/** Ten records for each region, so that `pairTxn` stays within one. */
+const spreadRow = (name: string, work: Workload): TikvRow => ({
+  ...goRow(work),
+  name: `${name}-spread`,
+  about: `client-go: ${work.about}, over 10,000 regions`,
+  title: `client-go ${name}`,
+  inFlight: [64],
+  regions: 10_000,
+  records: 100_000,
+})
+
+/** The rows of `karst bench client-go`. */
+export const clientGoRows: readonly TikvRow[] = [
+  ...goRows,
+  ...goRows.map(tlsRow),
+  spreadRow('put', findWorkload('put')!),
+  spreadRow('get', findWorkload('get')!),
+  spreadRow('txn-2', pairTxn),
+]
+
+function sysbenchRow(name: string, warmUpOperations: number): TikvRow {
   const script = `oltp_${name.replace('-', '_')}`
   return {
     name,
@@ -51,6 +75,7 @@ function sysbenchRow(name: string): TikvRow {
     work: sqlWorkload(script),
     inFlight: [16],
     seconds: 5,
+    warmUpOperations,
   }
 }
 
@@ -64,13 +89,16 @@ export const statementRows: readonly TikvRow[] = statements.map(({ name, about, 
   inFlight: [inFlight],
   seconds: 1.5,
   records: 100_000,
+  // The statements with one in flight read thousands of rows each.
+  warmUpOperations: inFlight === 1 ? 100 : 30_000,
 }))
 
 /** The default rows of `--vs tikv`. */
 export const tikvRows: readonly TikvRow[] = [
-  ...goRows,
-  ...goRows.map(tlsRow),
-  ...['point-select', 'write-only', 'read-write'].map(sysbenchRow),
+  ...clientGoRows,
+  sysbenchRow('point-select', 60_000),
+  sysbenchRow('write-only', 8_000),
+  sysbenchRow('read-write', 3_000),
   {
     name: 'tpcc',
     about: 'TiDB: TPC-C on --warehouses, without think times; an operation is a New-Order transaction',
@@ -79,6 +107,7 @@ export const tikvRows: readonly TikvRow[] = [
     work: sqlWorkload('tpcc'),
     inFlight: [8],
     seconds: 10,
+    warmUpOperations: 800,
   },
   ...statementRows,
 ]

@@ -11,7 +11,7 @@ import type { TikvRow } from './rows.js'
 import { outcomeOf, tableOf } from './table.js'
 import { buildClients, Trial } from './trial.js'
 
-const defaults = { warmUp: 4, rounds: 5, records: 50_000, regions: 16 } as const
+export const defaults = { warmUp: 4, rounds: 5, records: 50_000, regions: 16 } as const
 
 /** What has been measured is reported even if a later row fails or is interrupted. */
 export async function runBesideTikv(rows: readonly TikvRow[], given: BenchOptions, context: RunContext): Promise<void> {
@@ -25,19 +25,26 @@ export async function runBesideTikv(rows: readonly TikvRow[], given: BenchOption
   const trial = new Trial(options, context, {
     systems: ['karst', 'tikv'],
     hasBaselines: false,
+    countsWarmUp: true,
     outcomesOf: (row, measurements) => [outcomeOf(row.title, measurements) ?? []].flat(),
     tableOf,
   })
   await trial.run(rows)
   const { outcomes, measurements, problems } = trial
+  const caveats = [...trial.caveats]
   const peer = `TiKV ${version ?? '(unknown version)'}`
   const notes = [
     `${peer}. Medians of ${options.rounds} interleaved rounds. CPU and resident memory are the sums over PD and three stores.`,
+    ...caveats,
     ...problems,
   ]
   const subject = `${peer}, three stores each, on one machine with ${machine.cores} cores`
   printSection(
-    { ...tableOf(outcomes), notes, figures: { machine, options, subject, outcomes, notes, measurements } },
+    {
+      ...tableOf(outcomes),
+      notes,
+      figures: { machine, options, peer, subject, outcomes, notes, caveats, measurements },
+    },
     describe(machine),
     options,
     context,

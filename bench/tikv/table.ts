@@ -47,7 +47,7 @@ export function outcomeOf(title: string, measurements: readonly Measurement[]): 
   }
 }
 
-const fixed = (value: number, digits: number): string =>
+export const fixed = (value: number, digits: number): string =>
   value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
 
 export function tableOf(outcomes: readonly Outcome[]): Pick<Section, 'heads' | 'rows' | 'left'> {
@@ -86,3 +86,41 @@ export function tableOf(outcomes: readonly Outcome[]): Pick<Section, 'heads' | '
   })
   return { heads, rows, left: new Set(['workload']) }
 }
+
+/** One workload at one concurrency on karst alone: the medians of the rounds, and the interval of the rate's median. */
+export interface AloneOutcome extends Readonly<Record<Exclude<FigureName, 'perSecond'> | 'p50', number>> {
+  readonly title: string
+  readonly inFlight: number
+  readonly perSecond: Ratio
+}
+
+/** @param measurements  at least one */
+export function aloneOutcomeOf(title: string, measurements: readonly Measurement[]): AloneOutcome {
+  const medianOf = (name: FigureName | 'p50'): number => median(measurements.map(one => one[name] ?? NaN))
+  return {
+    title,
+    inFlight: measurements[0]!.inFlight,
+    perSecond: ratioOf(measurements.map(one => one.perSecond)),
+    p50: medianOf('p50'),
+    p99: medianOf('p99'),
+    serverCpuUs: medianOf('serverCpuUs'),
+    serverMib: medianOf('serverMib'),
+  }
+}
+
+export const rateText = (perSecond: number): string => fixed(perSecond, perSecond < 100 ? 1 : 0)
+export const latencyText = (ms: number): string => fixed(ms, ms < 10 ? 2 : 1)
+
+export const aloneTableOf = (outcomes: readonly AloneOutcome[]): Pick<Section, 'heads' | 'rows' | 'left'> => ({
+  heads: ['Workload', 'In flight', 'ops/s (95% interval)', 'p50, ms', 'p99, ms', 'CPU µs/op', 'Memory, MiB'],
+  rows: outcomes.map(({ title, inFlight, perSecond, p50, p99, serverCpuUs, serverMib }) => [
+    title,
+    String(inFlight),
+    `${rateText(perSecond.median)} (${rateText(perSecond.low)}–${rateText(perSecond.high)})`,
+    latencyText(p50),
+    latencyText(p99),
+    fixed(serverCpuUs, 0),
+    fixed(serverMib, 0),
+  ]),
+  left: new Set(['Workload']),
+})

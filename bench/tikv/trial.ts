@@ -6,12 +6,13 @@ import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
 import { Comparison, secondsOf } from '../harness/comparison.js'
 import { BenchError, succeeded } from '../harness/figures.js'
 import { programOf, type BenchOptions } from '../harness/options.js'
+import { untilQuiet } from '../harness/processes.js'
 import { Progress } from '../harness/progress.js'
 import { asTable, type Measurement } from '../harness/report.js'
-import type { RunContext } from '../harness/run-context.js'
+import { warmUpCount, type RunContext } from '../harness/run-context.js'
 import { unsplit } from '../harness/run.js'
 import type { Section } from '../harness/section.js'
-import type { Cell, RunSettings } from '../harness/subject.js'
+import type { Cell, RunSettings, System } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
 import { baselineClient, statementClient } from '../sql/driver.js'
 import { profileDuring, profilingEnvironment, type LoopSamples } from '../sql/loop-profile.js'
@@ -20,6 +21,7 @@ import { KarstCluster, withTls, type KarstOptions } from '../systems/karst-clust
 import { TikvCluster } from '../systems/tikv-cluster.js'
 import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
 import { stampOf } from '../workloads/templates.js'
+import { isTxn, warmUpOperationsOf } from '../workloads/workloads.js'
 import { spreadLeaders } from './leaders.js'
 import type { TikvRow } from './rows.js'
 import { GoSide, SqlSide, type Cluster, type Side } from './sides.js'
@@ -34,6 +36,8 @@ export interface TrialPlan<Outcome> {
    * work behind, such as a new region and code to compile again, which the next round of the statement pays for.
    */
   readonly hasBaselines: boolean
+  /** Whether each row has its default warm-up by count. */
+  readonly countsWarmUp: boolean
   /** @param measurements  of one row at one concurrency */
   outcomesOf(row: TikvRow, measurements: readonly Measurement[]): readonly Outcome[]
   tableOf(outcomes: readonly Outcome[]): Pick<Section, 'heads' | 'rows' | 'left'>
@@ -41,9 +45,24 @@ export interface TrialPlan<Outcome> {
 
 /** Each group of rows gets new clusters: raw keys and TiDB's cannot share one, and the statements change TiDB's settings. */
 const groups = { 'client-go': 'go', sysbench: 'sql', 'go-tpc': 'sql', mysql2: 'statements' } as const
-type Group = (typeof groups)[keyof typeof groups] | 'tls'
-const groupOf = (row: TikvRow): Group => (row.hasTls ? 'tls' : groups[row.client])
-const groupTitles = { go: 'client-go', tls: 'TLS', sql: 'SQL', statements: 'statement' } as const
+const groupTitles = {
+  go: 'client-go',
+  tls: 'TLS',
+  'raw-spread': 'raw spread',
+  'txn-spread': 'transactional spread',
+  sql: 'SQL',
+  statements: 'statement',
+} as const
+type Group = keyof typeof groupTitles
+
+/** Raw and transactional keys lie in different ranges, so one cluster for both spread loads would have twice the regions. */
+function groupOf(row: TikvRow): Group {
+  if (row.regions !== undefined) return isTxn(row.work) ? 'txn-spread' : 'raw-spread'
+  return row.hasTls ? 'tls' : groups[row.client]
+}
+
+/** After a spread load, the heartbeats of thousands of awake regions would take CPU time from the other system's run. */
+const quiet = { coreShareMax: 0.15, msMax: 45_000 } as const
 
 /** Loading TPC-C takes minutes, in which the system that loaded first is idle and returns memory. The last one gets time for that too. */
 const afterTpccLoadMs = 45_000
@@ -68,6 +87,8 @@ export class Trial<Outcome> {
   readonly outcomes: Outcome[] = []
   readonly measurements: Measurement[] = []
   readonly problems: string[] = []
+  /** What a reader should know about measurements that still count. */
+  readonly caveats = new Set<string>()
   readonly profiles: (LoopSamples & { readonly row: string; readonly inFlight: number; readonly system: string })[] = []
 
   constructor(
@@ -90,7 +111,7 @@ export class Trial<Outcome> {
     if (rows.length === 0 || this.context.signal.aborted) return
     const sides: Side[] = []
     try {
-      for (const name of this.plan.systems) sides.push(await this.#start(kind, name))
+      for (const name of this.plan.systems) sides.push(await this.#start(kind, name, rows[0]!))
       for (const row of rows) await this.#compare(row, sides)
     } catch (error) {
       if (!this.context.signal.aborted)
@@ -100,11 +121,16 @@ export class Trial<Outcome> {
     }
   }
 
-  async #start(kind: Group, name: SystemName): Promise<Side> {
-    const { dir, tikvDir, vs, keyspace, set = [], regions, warehouses } = this.options
+  #regionsOf(row: TikvRow): number {
+    return this.context.isGiven('regions') ? this.options.regions : (row.regions ?? this.options.regions)
+  }
+
+  /** @param row  any row of the group */
+  async #start(kind: Group, name: SystemName, row: TikvRow): Promise<Side> {
+    const { dir, tikvDir, vs, keyspace, set = [], warehouses } = this.options
     const { signal } = this.context
     const folder = join(resolve(dir), `${name}-${process.pid}-${kind}`)
-    const program = kind === 'go' || kind === 'tls' ? undefined : await tidbProgram()
+    const program = row.client === 'client-go' ? undefined : await tidbProgram()
     const plain: KarstOptions = {
       pd: [],
       folder,
@@ -122,7 +148,7 @@ export class Trial<Outcome> {
     try {
       // Regions that split from the first one inherit its three replicas.
       await spreadLeaders(cluster.pd[0]!, signal, tls)
-      if (program === undefined) return new GoSide(name, cluster, regions, tls)
+      if (program === undefined) return new GoSide(name, cluster, this.#regionsOf(row), tls)
       const flags = kind === 'statements' ? withoutCoprocessorCache(folder) : []
       const tidb = await TidbProcess.spawn({ program, folder: join(folder, 'tidb'), pd: cluster.pd, flags })
       return new SqlSide(name, cluster, tidb, new Tpcc(tidb.port, warehouses, signal), this.plan.hasBaselines)
@@ -141,6 +167,15 @@ export class Trial<Outcome> {
     this.profiles.push({ row: row.name, inFlight: cell.inFlight, system: side.name, ...samples })
   }
 
+  async #untilOthersAreQuiet(row: TikvRow, next: System, systems: readonly System[]): Promise<void> {
+    for (const other of systems.filter(system => system !== next)) {
+      if (await untilQuiet(other.serverPids(), quiet, this.context.signal)) continue
+      this.caveats.add(
+        `${row.name}: idle ${other.name} still used over ${quiet.coreShareMax} of a core when a run of ${next.name} began`,
+      )
+    }
+  }
+
   async #compare(row: TikvRow, systems: readonly Side[]): Promise<void> {
     const { theta, seed, batchKeys, scanRows, valueBytes, rounds, warmUp } = this.options
     const { signal, isGiven } = this.context
@@ -156,6 +191,8 @@ export class Trial<Outcome> {
       })
     }
     if (row.client === 'go-tpc' && systems.length > 1) await sleep(afterTpccLoadMs, undefined, { signal })
+    const usualCount = this.plan.countsWarmUp ? (row.warmUpOperations ?? warmUpOperationsOf(row.work, settings)) : 0
+    const isSpread = row.regions !== undefined
     // The highest concurrency runs first, because it warms up the servers' code fastest.
     const plan = {
       cells: cells.toSorted((left, right) => right.inFlight - left.inFlight),
@@ -163,6 +200,8 @@ export class Trial<Outcome> {
       rounds,
       seconds,
       warmUpSeconds: warmUp,
+      warmUpOperations: () => warmUpCount(this.options, this.context, usualCount),
+      ...(isSpread && { beforeRun: (next: System) => this.#untilOthersAreQuiet(row, next, systems) }),
       clients: ['Go', 'sysbench', 'go-tpc', statementClient, baselineClient],
     }
     const progress = new Progress(secondsOf(plan))
@@ -172,9 +211,11 @@ export class Trial<Outcome> {
     })
     const { measurements, notes } = comparison
     this.measurements.push(...measurements)
+    for (const text of comparison.shortWarmUps) this.caveats.add(text)
+    const title = isSpread ? `${row.title}, ${this.#regionsOf(row).toLocaleString('en')} regions` : row.title
     const outcomes = inFlights.flatMap(inFlight =>
       this.plan.outcomesOf(
-        row,
+        { ...row, title },
         measurements.filter(one => one.inFlight === inFlight),
       ),
     )

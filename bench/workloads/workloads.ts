@@ -108,7 +108,7 @@ const neighbours =
   (count: number) =>
   (first: number): string[] =>
     Array.from({ length: count }, (_, at) => keyOf(first + at))
-/** Over all records, and so over all regions. */
+/** Evenly spaced over all records: in all 3 regions of the usual cluster, but in 10 of the 16 of `--vs tikv`. */
 const spread =
   (count: number) =>
   (first: number, { records }: WorkloadSettings): string[] =>
@@ -152,6 +152,13 @@ export const uniformTxn = (count: number): Workload => ({
   },
 })
 
+/** As txn-2, but the first key is even. If each region has an even number of records, both keys are therefore in one region. */
+export const pairTxn: Workload = {
+  name: 'txn-pair',
+  about: 'transactions that read and write 2 keys of one region',
+  ...txns('update', first => neighbours(2)(first - (first % 2))),
+}
+
 /** A workload of sysbench or go-tpc. Only its name is used. */
 export const sqlWorkload = (name: string): Workload => ({
   name,
@@ -164,14 +171,18 @@ export const sqlWorkload = (name: string): Workload => ({
 
 const txnWorkloads: readonly Workload[] = [
   { name: 'txn-2', about: 'transactions that read and write 2 adjacent keys', ...txns('update', neighbours(2)) },
-  { name: 'txn-10', about: 'transactions that read and write 10 keys in 3 regions', ...txns('update', spread(10)) },
+  {
+    name: 'txn-10',
+    about: 'transactions that read and write 10 keys, spread over the regions',
+    ...txns('update', spread(10)),
+  },
   { name: 'txn-write-2', about: 'transactions that write 2 keys without reading', ...txns('write', neighbours(2)) },
   {
     name: 'txn-write-10',
-    about: 'transactions that write 10 keys in 3 regions without reading',
+    about: 'transactions that write 10 keys without reading, spread over the regions',
     ...txns('write', spread(10)),
   },
-  { name: 'txn-read', about: 'snapshot reads of 10 keys in 3 regions', ...txns('read', spread(10)) },
+  { name: 'txn-read', about: 'snapshot reads of 10 keys, spread over the regions', ...txns('read', spread(10)) },
   {
     name: 'txn-hot',
     about: 'like txn-2, zipf over 1,000 keys: many conflicts',
@@ -303,6 +314,15 @@ export const isTxn = (work: Workload): boolean => families.some(family => isOf(f
 
 export function findWorkload(name: string): Workload | undefined {
   return workloads.find(workload => workload.name === name)
+}
+
+/** A store still compiles code after 45,000 transactions on two keys. */
+const warmUpKeys = 120_000
+
+/** The default of `--warm-up-ops`: an operation on many keys repeats most of its code for each. */
+export function warmUpOperationsOf(work: Workload, settings: WorkloadSettings): number {
+  const sample = work.make(settings)()
+  return Math.ceil(warmUpKeys / ('keys' in sample ? sample.keys.length : 'rows' in sample ? sample.rows : 1))
 }
 
 /** What a native client writes into the template's places: the drawn number plus this. */

@@ -26,6 +26,7 @@ export const programs = {
     named: {
       'backup-model': { path: 'dist/bench/backup-model/main.js' },
       dashboard: { path: 'dist/bench/dashboard/main.js', setUp: ['--browser'] },
+      figures: { path: 'dist/bench/figures/main.js', setUp: ['--pinned'] },
       micro: { path: 'dist/bench/micro/main.js' },
       'pd-http': { path: 'dist/bench/scenarios/pd-http.js' },
       snapshots: { path: 'dist/bench/scenarios/snapshot-cost.js' },

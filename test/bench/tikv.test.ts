@@ -4,8 +4,11 @@ import t from 'tap'
 import type { Measurement } from '../../bench/harness/report.js'
 import { trendsOf, type Sample } from '../../bench/soak/level.js'
 import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
+import { prefixOf } from '../../bench/systems/grpc-system.js'
 import { redraw } from '../../bench/tikv/chart-files.js'
 import { outcomeOf, tableOf } from '../../bench/tikv/table.js'
+import { findTikvRow } from '../../bench/tikv/rows.js'
+import { keyDigits, type TxnOperation } from '../../bench/workloads/workloads.js'
 import { folder } from '../../bench/harness/cli-service.js'
 
 const measured = (system: string, round: number, perSecond: number): Measurement => ({
@@ -43,6 +46,26 @@ t.test('a row compares the rounds that both systems finished', async t => {
     ['put', '64', '4,000', '2,000', '2.00', '2.00–2.00', '2.00', '4.00', '50', '50', '1.00', '1.00–1.00', '900', '600'],
   ])
   t.equal(outcomeOf('put', [rounds[0]!]), undefined)
+})
+
+t.test('region boundaries have eight bytes and ascend, also for 10,000 regions', async t => {
+  for (const regions of [16, 1_296, 1_297, 10_000]) {
+    const prefixes = Array.from({ length: regions }, (_, at) => prefixOf('raw', at, regions))
+    t.ok(
+      prefixes.every((prefix, at) => prefix.length === 8 && prefix > (prefixes[at - 1] ?? '')),
+      String(regions),
+    )
+  }
+  t.equal(prefixOf('txn', 15, 16), 'bencht0f')
+})
+
+t.test('a spread transaction stays in one region', async t => {
+  const { work, records, regions } = findTikvRow('txn-2-spread')!
+  const next = work.make({ records: records!, seed: 1, theta: 0.99, batchKeys: 2, scanRows: 1 })
+  const regionOf = (key: string): number => Math.floor((Number(key.slice(-keyDigits)) * regions!) / records!)
+  const drawn = Array.from({ length: 2_000 }, () => (next() as TxnOperation).keys.map(regionOf))
+  t.equal(drawn.filter(([first, second]) => first !== second).length, 0)
+  t.ok(new Set(drawn.flat()).size > 1_700)
 })
 
 t.test('the chart draws saved results, and escapes their text', async t => {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,22 +28,49 @@ func keysOf(texts []string) [][]byte {
 	return keys
 }
 
+const splitTimeout = 2 * time.Minute
+
+// PD's client gives a request three seconds, which is too short for thousands of splits.
+const splitKeysMax = 128
+
+// More regions than this are not scattered, because waiting for each takes too long.
+const scatteredMax = 2000
+
+// Repeats the request until PD has made all splits. Returns the regions that PD named.
+func split(through pd.Client, texts []string) (ids []uint64) {
+	ctx, cancel := context.WithTimeout(context.Background(), splitTimeout)
+	defer cancel()
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		response, err := through.SplitRegions(ctx, keysOf(texts))
+		if err == nil {
+			ids = append(ids, response.RegionsId...)
+			if response.FinishedPercentage >= 100 {
+				slices.Sort(ids)
+				return slices.Compact(ids)
+			}
+			err = fmt.Errorf("PD made %d %% of the splits; check that all regions have a leader", response.FinishedPercentage)
+		}
+		if ctx.Err() != nil {
+			must(err)
+		}
+	}
+}
+
 // PD may refuse to scatter, for example a region that it considers hot. The leaders then stay where they are.
 func splitAndScatter(client *tikv.KVStore, through pd.Client, texts []string) {
-	if len(texts) == 0 {
+	var ids []uint64
+	for some := range slices.Chunk(texts, splitKeysMax) {
+		ids = append(ids, split(through, some)...)
+	}
+	if len(ids) == 0 || len(ids) > scatteredMax {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), splitTimeout)
 	defer cancel()
-	split, err := through.SplitRegions(ctx, keysOf(texts))
-	must(err)
-	if split.FinishedPercentage < 100 {
-		must(fmt.Errorf("PD made %d %% of the splits; check that all regions have a leader", split.FinishedPercentage))
-	}
-	if _, err = through.ScatterRegions(ctx, split.RegionsId); err != nil {
+	if _, err := through.ScatterRegions(ctx, ids); err != nil {
 		return
 	}
-	for _, id := range split.RegionsId {
+	for _, id := range ids {
 		must(client.WaitScatterRegionFinish(ctx, id, 0))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"math/rand"
 	"os"
 	"sync"
@@ -41,6 +42,16 @@ type plan struct {
 	SplitKeys []string
 	// Taken in turn, and from the beginning again.
 	Operations []operation
+	// Nil: the measurement starts at once.
+	LeadIn *leadIn
+}
+
+// Unmeasured work: each operation once, and then the plan's load for Seconds. The program then creates the file Gate, and measures
+// when that has been removed.
+type leadIn struct {
+	Operations []operation
+	Seconds    float64
+	Gate       string
 }
 
 type account struct {
@@ -55,6 +66,8 @@ type account struct {
 type attempt func(ctx context.Context, op operation, value func() []byte) (isDone bool, err error)
 
 const operationTimeout = 20 * time.Second
+const gateTimeout = 20 * time.Second
+const leadInLanes = 64
 
 func must(err error) {
 	if err != nil {
@@ -116,6 +129,25 @@ func measure(p plan, try attempt) (total account, latencies []byte) {
 	return total, latencies
 }
 
+func runLeadIn(p plan, try attempt) {
+	once, load := p, p
+	once.IsOnce, once.InFlight, once.Operations = true, leadInLanes, p.LeadIn.Operations
+	// The measurement starts at the first operation, and should not find its keys in a cache.
+	load.Seconds, load.Operations = p.LeadIn.Seconds, p.Operations[len(p.Operations)/2:]
+	for _, part := range []plan{once, load} {
+		if total, _ := measure(part, try); total.Failed > 0 {
+			must(errors.New("the lead-in failed: " + total.FirstError))
+		}
+	}
+	must(os.WriteFile(p.LeadIn.Gate, nil, 0o600))
+	for until := time.Now().Add(gateTimeout); time.Now().Before(until); time.Sleep(time.Millisecond) {
+		if _, err := os.Stat(p.LeadIn.Gate); err != nil {
+			return
+		}
+	}
+	must(errors.New("the benchmark did not start the run after the lead-in"))
+}
+
 func main() {
 	logger, properties, err := log.InitLogger(&log.Config{Level: "fatal"})
 	must(err)
@@ -132,7 +164,11 @@ func main() {
 	} else if p.IsRaw {
 		open = openRaw
 	}
-	total, latencies := measure(p, open(p))
+	try := open(p)
+	if p.LeadIn != nil {
+		runLeadIn(p, try)
+	}
+	total, latencies := measure(p, try)
 	// Secondary keys are still being committed: the next run would meet their locks.
 	time.Sleep(300 * time.Millisecond)
 	must(os.WriteFile(p.Latencies, latencies, 0o600))

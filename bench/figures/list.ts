@@ -1,0 +1,119 @@
+/** The figures of docs/evaluate: the command that measures each, and the table that its `--json` file becomes. */
+import { median } from '../harness/figures.js'
+import type { Ratio } from '../harness/paired.js'
+import type { Section } from '../harness/section.js'
+import type { Outage } from '../scenarios/failover.js'
+import type { RegionCost } from '../scenarios/region-cost.js'
+import type { Idle } from '../scenarios/startup.js'
+import { tikvRows } from '../tikv/rows.js'
+import { aloneTableOf, fixed, latencyText, rateText } from '../tikv/table.js'
+import type { AloneOutcome, Compared, Outcome } from '../tikv/table.js'
+
+export type Table = Pick<Section, 'heads' | 'rows' | 'left'>
+
+export interface Figure {
+  /** Also the name of its result file, and of its markers in the page. */
+  readonly name: string
+  readonly page: string
+  /** Of `karst bench`. */
+  readonly args: readonly string[]
+  /** The command also gets `--tikv-dir`, and does not run without one. */
+  readonly needsTikv?: true
+  /** The image that is drawn from its outcomes. */
+  readonly chart?: string
+  /** @param json  what the command wrote */
+  tableOf(json: never): Table
+}
+
+const pair = ({ karst, tikv }: Compared, text: (value: number) => string): string => `${text(karst)} / ${text(tikv)}`
+const whole = (value: number): string => fixed(value, 0)
+const ratioText = ({ median: middle, low, high }: Ratio): string =>
+  `${fixed(middle, 2)} (${fixed(low, 2)}–${fixed(high, 2)})`
+
+const workTitles: Readonly<Record<string, string>> = {
+  put: 'raw puts',
+  get: 'raw gets',
+  'txn-2': 'transactions on 2 adjacent keys',
+  'txn-10': 'transactions on 10 keys',
+}
+/** The command's titles have the names of its rows, which a reader of the manual does not know. */
+const inWords = (title: string): string =>
+  title.replace(/^client-go ([\w-]+)/, (all, name: string) => workTitles[name] ?? all)
+
+const besideTikv = ({ outcomes }: { readonly outcomes: readonly Outcome[] }): Table => ({
+  heads: ['Workload', 'In flight', 'ops/s', 'Ratio', 'p99, ms', 'CPU µs/op', 'Ratio', 'Memory, MiB'],
+  rows: outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib }) => [
+    inWords(title),
+    String(inFlight),
+    pair(perSecond, rateText),
+    ratioText(perSecond.ratio),
+    pair(p99, latencyText),
+    pair(serverCpuUs, whole),
+    ratioText(serverCpuUs.ratio),
+    pair(serverMib, whole),
+  ]),
+  left: new Set(['Workload']),
+})
+
+const alone = ({ outcomes }: { readonly outcomes: readonly AloneOutcome[] }): Table =>
+  aloneTableOf(outcomes.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
+
+const failover = ({ outages }: { readonly outages: Readonly<Record<string, readonly Outage[]>> }): Table => ({
+  heads: ['System', 'Median time to the first write, ms', 'Range, ms'],
+  rows: Object.entries(outages).map(([system, kills]) => {
+    const times = kills.map(({ firstMs }) => firstMs)
+    return [system, whole(median(times)), `${whole(Math.min(...times))} to ${whole(Math.max(...times))}`]
+  }),
+  left: new Set(['System']),
+})
+
+function manyRegions({ idle, outage, restartMs, idleAfterRestart }: RegionCost): Table {
+  const largestStore = ([, ...stores]: readonly Idle[]): string =>
+    `${whole(Math.max(...stores.map(({ residentMib }) => residentMib)))} MiB`
+  const idleCpuPercent = idle.reduce((sum, { cpuPercent }) => sum + cpuPercent, 0)
+  const seconds = (ms: number): string => `${fixed(ms / 1_000, 1)} s`
+  return {
+    heads: ['Measure', 'Result'],
+    rows: [
+      ['RSS of the largest store, after the splits', largestStore(idle)],
+      ['RSS of the largest store, after a restart', largestStore(idleAfterRestart)],
+      ['CPU use of PD and the stores when idle', `${fixed(idleCpuPercent, 1)}% of a core`],
+      [`time until the ${whole(outage.regions)} regions that a killed store led accept writes`, seconds(outage.allMs)],
+      ['time until all regions accept writes, after all processes restart', seconds(restartMs)],
+    ],
+    left: new Set(['Measure']),
+  }
+}
+
+const benchmarks = 'docs/evaluate/benchmarks.md'
+const rounds = ['--rounds', '9']
+const spreadRows = tikvRows.filter(row => row.regions !== undefined).map(row => row.name)
+const otherRows = tikvRows.filter(row => row.regions === undefined).map(row => row.name)
+
+/** In the order in which they run. Those that need TiKV take longest, and come last. */
+export const figures: readonly Figure[] = [
+  {
+    name: 'throughput',
+    page: benchmarks,
+    args: ['client-go', 'put', 'get', 'txn-2', 'txn-10', 'put-tls', 'get-tls', 'txn-2-tls', ...rounds],
+    tableOf: alone,
+  },
+  { name: 'spread', page: benchmarks, args: ['client-go', ...spreadRows, ...rounds], tableOf: alone },
+  { name: 'failover', page: benchmarks, args: ['failover', ...rounds], tableOf: failover },
+  { name: 'regions', page: 'docs/evaluate/scale.md', args: ['regions', '--regions', '10000'], tableOf: manyRegions },
+  {
+    name: 'tikv-spread',
+    page: benchmarks,
+    args: [...spreadRows, '--vs', 'tikv', ...rounds],
+    needsTikv: true,
+    tableOf: besideTikv,
+  },
+  {
+    name: 'tikv',
+    page: benchmarks,
+    args: [...otherRows, '--vs', 'tikv', ...rounds],
+    needsTikv: true,
+    chart: 'docs/images/tikv.svg',
+    tableOf: besideTikv,
+  },
+]

@@ -1,0 +1,79 @@
+import t from 'tap'
+import { Comparison } from '../../bench/harness/comparison.js'
+import { BenchError, figuresOf } from '../../bench/harness/figures.js'
+import type { BenchOptions } from '../../bench/harness/options.js'
+import { Progress } from '../../bench/harness/progress.js'
+import { warmUpCount, type RunContext } from '../../bench/harness/run-context.js'
+import type { System } from '../../bench/harness/subject.js'
+import { findWorkload, warmUpOperationsOf } from '../../bench/workloads/workloads.js'
+
+const settings = { records: 1_000, theta: 0.99, seed: 1, batchKeys: 100, scanRows: 50, valueBytes: 8 }
+const roundSeconds = 0.5
+
+/** Runs puts with 1 and 64 in flight on systems with these rates. A rate of 0 fails. @returns also the seconds of each warm-up run */
+async function compare(wanted: number, ...rates: readonly number[]): Promise<[Comparison, string[]]> {
+  const warmUps: string[] = []
+  const systems = rates.map(
+    (perSecond): System => ({
+      name: `at ${perSecond}`,
+      drivers: [
+        {
+          client: 'fake',
+          sharing: 'shared',
+          skips: () => undefined,
+          run: async ({ inFlight }, { seconds }) => {
+            if (seconds !== roundSeconds) warmUps.push(`${perSecond}/s ×${inFlight}: ${seconds}`)
+            if (perSecond === 0) throw new BenchError('down')
+            return figuresOf(new Uint32Array(), { operations: perSecond * seconds, failed: 0, seconds, cpuSeconds: 0 })
+          },
+        },
+      ],
+      serverPids: () => [],
+      preload: async () => {},
+      audit: async () => undefined,
+      stop: async () => {},
+    }),
+  )
+  const cells = [1, 64].map(inFlight => ({ work: findWorkload('put')!, inFlight, rate: 0 }))
+  const plan = { cells, systems, rounds: 1, seconds: roundSeconds, warmUpSeconds: 0, clients: [] }
+  const comparison = new Comparison(
+    { ...plan, warmUpOperations: () => wanted },
+    { ...settings, signal: new AbortController().signal },
+    new Progress(1, false),
+  )
+  await comparison.run()
+  return [comparison, warmUps]
+}
+
+t.test('the systems take turns at the highest concurrency, until the slowest has the count', async t => {
+  const [{ measurements, shortWarmUps }, warmUps] = await compare(1_350, 900, 100)
+  t.strictSame(
+    warmUps,
+    [1, 10, 3].flatMap(seconds => [`900/s ×64: ${seconds}`, `100/s ×64: ${seconds}`]),
+  )
+  t.strictSame(
+    measurements.map(({ seconds }) => seconds),
+    Array<number>(4).fill(roundSeconds),
+  )
+  t.strictSame(shortWarmUps, [])
+  t.strictSame((await compare(0, 900))[1], [])
+})
+
+t.test('a warm-up ends at its time limit with a note, and at once if a system fails', async t => {
+  const [slow] = await compare(1_000, 900, 2)
+  t.strictSame(slow.shortWarmUps, ['put, at 2: the warm-up ended after 120 s, with 240 of 1000 operations'])
+  t.equal(slow.notes.size, 0)
+  const [failing, warmUps] = await compare(1_000, 900, 0)
+  t.strictSame(warmUps, ['900/s ×64: 1', '0/s ×64: 1'])
+  t.match([...failing.notes].join(), /down/)
+})
+
+t.test('the default count follows the keys of an operation, and --warm-up alone turns it off', async t => {
+  t.strictSame(
+    ['put', 'txn-2', 'txn-10', 'batch-get', 'scan'].map(name => warmUpOperationsOf(findWorkload(name)!, settings)),
+    [120_000, 60_000, 12_000, 1_200, 2_400],
+  )
+  const countWith = (given: Partial<BenchOptions>): number =>
+    warmUpCount(given as BenchOptions, { isGiven: name => name in given } as RunContext, 500)
+  t.strictSame([{}, { warmUp: 3 }, { warmUpOps: 0 }, { warmUp: 3, warmUpOps: 7 }].map(countWith), [500, 0, 0, 7])
+})
