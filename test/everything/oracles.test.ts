@@ -135,10 +135,12 @@ t.test('each round has every step once, and a seed repeats the plan', async t =>
 })
 
 t.test('options', async t => {
-  t.strictSame(optionsOf([], 5), { minutes: 60, seed: 5, cdc: undefined, parts: partNames })
+  t.strictSame(optionsOf([], 5), { minutes: 60, seed: 5, regions: 0, cdc: undefined, parts: partNames })
+  t.equal(optionsOf(['--regions', '2000'], 5).regions, 2_000)
   t.strictSame(optionsOf(['--only', 'gc,overload'], 5).parts, ['overload', 'gc'])
   for (const [args, message] of [
     [['--minutes', '0'], /from 1 to 1440, not "0"/],
+    [['--regions', '10001'], /from 0 to 10000, not "10001"/],
     [['--seed', '1.5'], /--seed must be/],
     [['--short', '--minutes', '5'], /not both/],
     [['--only', 'kill'], /no part "kill"/],

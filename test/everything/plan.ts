@@ -27,26 +27,30 @@ export interface Options {
   /** Undefined in the short form. */
   readonly minutes: number | undefined
   readonly seed: number
+  /** The regions that are added to those of the load. */
+  readonly regions: number
   /** The path of TiCDC's program. */
   readonly cdc: string | undefined
   readonly parts: readonly PartName[]
 }
 
-export const usage = `Usage: npm run compat -- everything [--minutes 60 | --short] [--seed N] [--cdc PATH] [--only PART,…]
+export const usage = `Usage: npm run compat -- everything [--minutes 60 | --short] [--regions N] [--seed N] [--cdc PATH] [--only PART,…]
   --minutes  the time after the upgrade and before the final checks. Each quarter of it has every step once
   --short    every step once, without pauses. It does not check that resource use stays level
+  --regions  adds this many regions before the upgrade. Each is read and written after every step
   --seed     repeats the transfers, the order of the steps, their targets and their lengths, but not their timing
   --cdc      TiCDC's program, which then copies TiDB's tables. Without it, karst's watches do
   --only     some of: ${partNames.join(' ')}`
 
 const minutesMax = 1_440
+const regionsMax = 10_000
 
 /** @throws Error for a usage error */
 export function optionsOf(args: readonly string[], defaultSeed: number): Options {
   const text = { type: 'string' } as const
   const { values } = parseArgs({
     args: [...args],
-    options: { minutes: text, short: { type: 'boolean' }, seed: text, cdc: text, only: text },
+    options: { minutes: text, short: { type: 'boolean' }, regions: text, seed: text, cdc: text, only: text },
   })
   const whole = (flag: string, given: string, least: number, most: number): number => {
     if (/^\d+$/.test(given) && Number(given) >= least && Number(given) <= most) return Number(given)
@@ -59,6 +63,7 @@ export function optionsOf(args: readonly string[], defaultSeed: number): Options
   return {
     minutes: values.short === true ? undefined : whole('minutes', values.minutes ?? '60', 1, minutesMax),
     seed: whole('seed', values.seed ?? String(defaultSeed), 0, 2 ** 32 - 1),
+    regions: whole('regions', values.regions ?? '0', 0, regionsMax),
     cdc: values.cdc,
     parts: partNames.filter(name => named.includes(name)),
   }

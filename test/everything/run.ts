@@ -13,6 +13,7 @@ import { Load } from './load.js'
 import { checkNames, roundsOf } from './plan.js'
 import type { Options } from './plan.js'
 import { Site } from './site.js'
+import { Spread } from './spread.js'
 import { withSql } from './sql-bank.js'
 import { steps, upgrade } from './steps.js'
 import { diskMib, growthMax, memoryMib, openFiles, trendsOf } from './usage.js'
@@ -26,6 +27,7 @@ export class Run {
   readonly #owned: Parameters<Own>[0][] = []
   readonly #samples: Sample[] = []
   readonly #startedMs = performance.now()
+  #spread: Spread | undefined
   #part = 'start'
   /** 0 outside the rounds. */
   #quarter = 0
@@ -129,7 +131,8 @@ export class Run {
 
   async #start(): Promise<Load> {
     const root = this.options.parts.includes('upgrade') ? buildRelease(releases.at(-1)!) : currentRoot
-    this.#say(`seed ${this.options.seed}; starting ${manifestOf(root).version} in ${this.folder}`)
+    const { seed, regions } = this.options
+    this.#say(`seed ${seed}; starting ${manifestOf(root).version} on ${process.execPath} in ${this.folder}`)
     const site = await Site.prepare(this.folder, { hosts: 3, disks: 2 })
     this.#own(site)
     await site.start(root)
@@ -138,6 +141,10 @@ export class Run {
     this.#own({ close: () => Promise.all(load.feeds.map(feed => feed.close())) })
     const timer = setInterval(() => this.#sample(site), sampleMs)
     this.#own({ close: () => clearInterval(timer) })
+    if (regions > 0) {
+      this.#say(`adding ${regions} regions`)
+      this.#spread = await Spread.create(site, regions)
+    }
     this.#say('starting the load, the feed and the continuous backup')
     await load.start(root)
     await this.#recover(load)
@@ -155,6 +162,7 @@ export class Run {
   async #recover(load: Load): Promise<void> {
     await load.site.untilWhole()
     await load.workers.progress()
+    await this.#spread?.visit()
     await Promise.all([load.compareFeeds(), load.untilLogged()])
     const figures = Object.entries(this.#figuresOf(load.site)).slice(0, 3)
     this.#say(`  ${load.summary}; ${figures.map(([name, value]) => `${value} ${name}`).join(', ')}`)
