@@ -133,7 +133,7 @@ export class Run {
     const root = this.options.parts.includes('upgrade') ? buildRelease(releases.at(-1)!) : currentRoot
     const { seed, regions } = this.options
     this.#say(`seed ${seed}; starting ${manifestOf(root).version} on ${process.execPath} in ${this.folder}`)
-    const site = await Site.prepare(this.folder, { hosts: 3, disks: 2 })
+    const site = await Site.prepare(this.folder, { hosts: 3, disks: 2, regions })
     this.#own(site)
     await site.start(root)
     this.#say('three PD members and three nodes of two stores are ready; starting TiDB')

@@ -43,6 +43,7 @@ const nodeSettings = {
 /** Each index build splits regions, so PD has to merge them within the run. */
 const pdSettings = { 'schedule.split-merge-interval': '1m', 'schedule.max-merge-region-size': '1MiB' }
 const commandMsMax = 600_000
+const rebuildMsPerRegion = 300
 
 export const nameOf = ({ kind, index }: NodeProcess): string => `${kind === 'pd' ? 'pd' : 'node'}-${index}`
 
@@ -50,6 +51,8 @@ export interface SiteShape {
   readonly hosts: number
   /** On each node. Each has one store. */
   readonly disks: number
+  /** Those of `--regions`. */
+  readonly regions?: number
 }
 
 export class Site {
@@ -108,6 +111,10 @@ export class Site {
   }
   get all(): readonly NodeProcess[] {
     return [...this.processes.members, ...this.nodes]
+  }
+  /** How long PD may take to rebuild the replicas of a lost store. */
+  get rebuildMsMax(): number {
+    return patienceMs + rebuildMsPerRegion * (this.shape.regions ?? 0)
   }
   get masterKeyPath(): string {
     return join(this.folder, `master-${this.#masterKeys}.key`)
@@ -280,7 +287,7 @@ export class Site {
       assert.ok(covered?.length === 0, 'PD lacks the last region')
       return true
     }
-    await waitFor('a whole cluster', patienceMs, poll, 500)
+    await waitFor('a whole cluster', this.rebuildMsMax, poll, 500)
     this.assertRunning()
     // A node restarts a store that has crashed, which would otherwise go unnoticed.
     for (const [node, stores] of this.#stores) {

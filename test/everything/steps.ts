@@ -144,7 +144,7 @@ async function replaceDisk({ site, workers }: Load, { host, forMs }: Step): Prom
     (await site.admin.pd.getStores()).every(
       ({ storeId, state }) => storeId !== lost.storeId || state === 'tombstone',
     ) || undefined
-  await waitFor(`store ${lost.storeId} is a tombstone`, patienceMs, isRemoved, 500)
+  await waitFor(`store ${lost.storeId} is a tombstone`, site.rebuildMsMax, isRemoved, 500)
   return `store ${added.storeId} on a new disk of ${nameOf(node)} replaces store ${lost.storeId}`
 }
 
