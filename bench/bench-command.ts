@@ -275,7 +275,8 @@ export function register(program: Command): void {
     .option('--warm-up <n>', "seconds of unmeasured load before each client's first round", parse.warmUp, 1)
     .option(
       '--warm-up-ops <n>',
-      'workloads, --vs tikv, client-go, sql: unmeasured operations before each workload, for at most 120 s; default: those on 120,000 keys, or none with --warm-up',
+      'workloads, --vs tikv, client-go, sql: unmeasured operations before each workload, for at most 120 s; ' +
+        'default: those on 120,000 keys, or none with --warm-up',
       parse.warmUpOps,
     )
     .option('--rounds <n>', 'runs of each configuration; the table shows medians', parse.rounds, 3)
