@@ -46,12 +46,12 @@ class Setup {
   readonly begun: string[] = []
   rpc!: Awaited<ReturnType<typeof listenRpc>>
 
-  async serve(handlers: RpcHandlers = {}): Promise<this> {
+  async serve(handlers: RpcHandlers = {}, role: Hello['role'] = 'store'): Promise<this> {
     this.rpc = await listenRpc({
       env: this.env,
       address,
       secret,
-      hello: () => hello('store', 1),
+      hello: () => hello(role, 1),
       onRaft: () => {
         this.begun.push('raft')
       },
@@ -110,6 +110,30 @@ class Setup {
 }
 
 const framesOfTurn = turnUnits / frameUnits
+
+t.test("PD decodes one store's large input in each iteration, in order, and others' small requests first", async t => {
+  const s = await new Setup().serve({}, 'pd')
+  const stores = Array.from({ length: 9 }, (_, at) => s.connect(hello('store', 2 + at)))
+  const [client, quiet] = [s.connect(), stores.pop()!]
+  const served: number[] = []
+  const { defer } = s.env
+  s.env.defer = run => {
+    defer.call(s.env, () => {
+      const before = s.begun.length
+      run()
+      served.push(s.begun.length - before)
+    })
+  }
+  for (const store of stores) {
+    store.say(requestFrame('RawGet', 1, { context, key: new Uint8Array(16 << 10) }))
+    store.say(ping(2))
+  }
+  for (const one of [client, quiet]) one.say(get(1))
+  s.world.run(10)
+  t.strictSame(served.filter(Boolean), Array(8).fill(1), 'only the two small ones were served on arrival')
+  t.equal(s.begun.length, 10)
+  for (const { heard } of stores) t.match(heard, [/^RawGet 1/, /^Ping 2/])
+})
 
 t.test(
   'a message of very many frames is served over many turns; a ping of another connection is not behind them',

@@ -31,6 +31,8 @@ import { RequestDispatcher } from './request-dispatcher.js'
 
 /** Frame kinds from this up to the response bit are requests. Lower ones are control frames. */
 const requestKindMin = 16
+/** The size of a store's input from which it waits for its turn on PD. */
+const bulkyBytesMin = 16 << 10
 
 /**
  * One accepted connection: its handshake, the routing of its frames, its flow control and its end. `RequestDispatcher`
@@ -93,6 +95,14 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   /** Whether the remote side is an authenticated node. Its claimed role does not count before the proof. */
   get isPeer(): boolean {
     return this.#peer !== undefined && this.#peer.role !== 'client'
+  }
+  /**
+   * All stores may send PD large reports at the same moment, and timestamps must not wait until all are decoded. While much input is
+   * queued nothing more waits, so that no store's connection is closed for that.
+   */
+  get isBulky(): boolean {
+    if (this.#inbox.bytes < bulkyBytesMin || this.#handshake.ownRole !== 'pd') return false
+    return this.#peer?.role === 'store' && this.#parts.held.inboxBytes <= this.#parts.budgets.inboxBytesMax / 8
   }
   get isLimited(): boolean {
     return isLimited(this.#caller)

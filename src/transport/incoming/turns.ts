@@ -5,6 +5,8 @@ import type { WorkClock } from '../../common/flow/work-clock.js'
 export interface Schedulable {
   /** Other nodes are served at once, because all clients' requests depend on Raft messages and heartbeats. */
   readonly isPeer: boolean
+  /** A peer whose input is large and can wait for a later iteration. */
+  readonly isBulky: boolean
   /** Serves queued requests until none is left or `limit` is spent. @returns the cost in units */
   serve(limit: number): number
   readonly hasMore: boolean
@@ -46,6 +48,8 @@ export class Turns {
   /** The connections with waiting large reads, in round-robin order. Those that have not been tried yet go first. */
   readonly #freshLarge = new Set<Schedulable>()
   readonly #large = new Set<Schedulable>()
+  readonly #bulky = new Set<Schedulable>()
+  #isBulkyDue = false
   #spent = 0
   #isDue = false
   #turnsWithoutLarge = 0
@@ -74,7 +78,8 @@ export class Turns {
   /** Serves or queues a connection that has received input. */
   arrived(taker: Schedulable): void {
     if (taker.isPeer) {
-      taker.serve(Infinity)
+      if (taker.isBulky) this.#addBulky(taker)
+      else taker.serve(Infinity)
       return
     }
     if (this.#fresh.has(taker) || this.#rest.has(taker)) return
@@ -89,6 +94,21 @@ export class Turns {
     if (taker.hasMore) this.#rest.add(taker)
     // Also schedule a turn if only the budget is spent, so that it is reset.
     if (taker.hasMore || this.#spent >= turnUnits) this.#schedule()
+  }
+
+  #addBulky(taker: Schedulable): void {
+    this.#bulky.add(taker)
+    if (!this.#isBulkyDue) this.#env.defer(this.#serveBulky)
+    this.#isBulkyDue = true
+  }
+
+  /** Serves one in each iteration. That is apart from the clients' budget, so neither can starve the other. */
+  readonly #serveBulky = (): void => {
+    const taker = first(this.#bulky)
+    if (taker !== undefined) this.#bulky.delete(taker)
+    this.#isBulkyDue = this.#bulky.size > 0
+    if (this.#isBulkyDue) this.#env.defer(this.#serveBulky)
+    taker?.serve(Infinity)
   }
 
   /** Queues a connection that has a waiting large read. */
@@ -110,6 +130,7 @@ export class Turns {
     this.#rest.delete(taker)
     this.#freshLarge.delete(taker)
     this.#large.delete(taker)
+    this.#bulky.delete(taker)
   }
 
   /** Resets the budget at the end of a turn. */
