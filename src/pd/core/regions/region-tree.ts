@@ -179,6 +179,11 @@ export class RegionTree {
     return this.confirmedAtMs(store) > -Infinity
   }
 
+  /** Changes when the store gains or loses a leader, or the epoch or the term of one of those regions changes. */
+  digestOf(store: StoreId): number {
+    return this.#counts.get(store)?.digest ?? 0
+  }
+
   countsOf(store: StoreId): StoreCounts {
     return this.#counts.get(store) ?? nothing
   }

@@ -142,7 +142,8 @@ export class BalanceHot implements Scheduler {
         from[load] > Math.max(loadMin[load], relievedRatio * mean) &&
         (isLevelling || isLongHot(from)),
       candidates: from =>
-        from.hot
+        round.cluster.heat
+          .on(from.storeId, round.nowMs)
           .filter(region => load === 'writtenBytes' || region.leaderStore === from.storeId)
           .sort((left, right) => weight(right) - weight(left))
           .slice(0, candidatesMax),

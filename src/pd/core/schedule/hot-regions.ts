@@ -18,6 +18,13 @@ interface Heat {
   readonly movedAtMs: number
 }
 
+/** The load of the hot regions that one store leads. */
+export interface LedLoad {
+  readonly requests: number
+  /** For each store that has replicas of them: which regions, and the bytes written to those. */
+  readonly replicas: ReadonlyMap<StoreId, { readonly regionIds: readonly RegionId[]; readonly writtenBytes: number }>
+}
+
 /**
  * The busiest regions according to store heartbeats, tracked whether or not a scheduler uses them. Load belongs to the region,
  * so it moves with the leader at once and is counted once, however old the two stores' reports are.
@@ -29,6 +36,8 @@ export class HotRegions {
   readonly #heat = new Map<StoreId, Map<RegionId, Heat>>()
   /** The requests per second of all regions that a store did not list individually. */
   readonly #rest = new Map<StoreId, number>()
+  /** Every round needs these sums. They hold until the store's heat or the digest of its regions changes, or some heat is stale. */
+  readonly #loads = new Map<StoreId, LedLoad & { readonly digest: number; readonly untilMs: number }>()
 
   constructor(tree: RegionTree) {
     this.#tree = tree
@@ -46,6 +55,7 @@ export class HotRegions {
       heat.set(flow.regionId, { flow, contactAtMs: nowMs, movedAtMs: -Infinity })
     }
     this.#heat.set(store, heat)
+    this.#loads.delete(store)
     this.#rest.set(store, Math.max(0, rest))
   }
 
@@ -55,12 +65,15 @@ export class HotRegions {
     if (heat === undefined) return
     this.#heat.get(from)?.delete(region)
     this.#heat.get(to)?.set(region, { ...heat, movedAtMs: nowMs })
+    this.#loads.delete(from)
+    this.#loads.delete(to)
   }
 
   forget(store: StoreId): void {
     this.busy.forget(store)
     this.#heat.delete(store)
     this.#rest.delete(store)
+    this.#loads.delete(store)
   }
 
   restOn(store: StoreId): number {
@@ -85,11 +98,40 @@ export class HotRegions {
   }
 
   each(nowMs: number, visit: (region: RegionRecord, flow: RegionFlow, leader: StoreId) => void): void {
-    for (const [store, heat] of this.#heat) {
-      for (const { flow, contactAtMs } of heat.values()) {
-        const region = this.#tree.byId(flow.regionId)
-        if (region?.leaderStore === store && nowMs - contactAtMs < staleMs) visit(region, flow, store)
+    for (const store of this.#heat.keys())
+      this.#eachLedBy(store, nowMs, (region, { flow }) => visit(region, flow, store))
+  }
+
+  /** The hot regions that have a replica on the store. */
+  on(store: StoreId, nowMs: number): RegionRecord[] {
+    return [...this.#heat.keys()]
+      .flatMap(leader => this.ledBy(leader, nowMs).replicas.get(store)?.regionIds ?? [])
+      .flatMap(id => this.#tree.byId(id) ?? [])
+  }
+
+  ledBy(store: StoreId, nowMs: number): LedLoad {
+    const [known, digest] = [this.#loads.get(store), this.#tree.digestOf(store)]
+    if (known?.digest === digest && nowMs < known.untilMs) return known
+    const replicas = new Map<StoreId, { regionIds: RegionId[]; writtenBytes: number }>()
+    const load = { requests: 0, replicas, digest, untilMs: Infinity }
+    this.#eachLedBy(store, nowMs, (region, { flow, contactAtMs }) => {
+      load.requests += requestsOf(flow)
+      load.untilMs = Math.min(load.untilMs, contactAtMs + staleMs)
+      for (let at = 0; at < region.peerCount; at++) {
+        let replica = replicas.get(region.storeAt(at))
+        if (replica === undefined) replicas.set(region.storeAt(at), (replica = { regionIds: [], writtenBytes: 0 }))
+        replica.regionIds.push(region.regionId)
+        replica.writtenBytes += flow.writtenBytes
       }
+    })
+    this.#loads.set(store, load)
+    return load
+  }
+
+  #eachLedBy(store: StoreId, nowMs: number, visit: (region: RegionRecord, heat: Heat) => void): void {
+    for (const heat of this.#heat.get(store)?.values() ?? []) {
+      const region = this.#tree.byId(heat.flow.regionId)
+      if (region?.leaderStore === store && nowMs - heat.contactAtMs < staleMs) visit(region, heat)
     }
   }
 }

@@ -21,8 +21,6 @@ export interface StoreSums {
   transfers: number
   incoming: number
   outgoing: number
-  /** Hot regions that have a replica here now. */
-  readonly hot: RegionRecord[]
 }
 
 /** What an operator's remaining steps will change in a region. */
@@ -62,18 +60,16 @@ export function sumsOf(
       transfers: 0,
       incoming: 0,
       outgoing: 0,
-      hot: [],
     })
   }
-  heat.each(nowMs, (region, flow, leader) => {
-    for (let at = 0; at < region.peerCount; at++) {
-      const store = sums.get(region.storeAt(at))
-      if (store === undefined) continue
-      store.hot.push(region)
-      store.writtenBytes += flow.writtenBytes
-      if (store.storeId === leader) store.requests += requestsOf(flow)
-    }
-  })
+  for (const leader of sums.values()) {
+    const { requests, replicas } = heat.ledBy(leader.storeId, nowMs)
+    leader.requests += requests
+    replicas.forEach(({ writtenBytes }, storeId) => {
+      const store = sums.get(storeId)
+      if (store !== undefined) store.writtenBytes += writtenBytes
+    })
+  }
   return sums
 }
 
