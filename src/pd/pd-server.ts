@@ -441,7 +441,7 @@ export class PdServer {
   }
 
   #storeResponse(
-    { liveness, dispatch, gc, placement, coordinator, tsoGaps, groups }: Leadership,
+    { liveness, dispatch, gc, placement, coordinator, tsoGaps, groups, heat }: Leadership,
     { stats: { storeId: to }, registryRevision = 0, storesDigest }: Requests['StoreHeartbeat'],
   ): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
@@ -450,6 +450,7 @@ export class PdServer {
     return {
       stores: storesDigest === listed.digest ? [] : listed.stores,
       storesDigest: listed.digest,
+      sampledRowsMax: heat.sampledRowsMax,
       fullStoreIds: full,
       lowStoreIds: low,
       features,

@@ -45,7 +45,7 @@ export interface LogBackupRequests {
     /** The revision of the task that the store runs, or 0. PD ignores the other fields unless it is the current one. */
     readonly revision: bigint
     readonly startTs: Ts
-    /** Counts the store's flushes. 0: the request has no `spans` and no `head`. */
+    /** Counts the store's flushes. 0: the request has no `spans`, and a `head` only with `packedFlush`. */
     readonly flush: number
     readonly spans: readonly CheckpointSpan[]
     readonly head: string
@@ -62,6 +62,9 @@ export interface LogBackupRequests {
     readonly flushIntervalMs?: number | undefined
     /** The `registryTs` of the last checkpoint that this store has written. */
     readonly storedRegistryTs?: Ts | undefined
+    /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). An older PD finds no flush in such a request. */
+    readonly packedFlush?: number | undefined
+    readonly packedSpans?: Uint8Array | undefined
   }
   /** Shows or changes the task. */
   ControlLogBackup: {
@@ -95,6 +98,7 @@ export interface LogBackupResponses {
     readonly isBackingUp: boolean
     /** PD computes the next checkpoint only in several seconds, so the store should not report its flushes yet. */
     readonly defersSpans?: boolean | undefined
+    readonly takesPackedSpans?: boolean | undefined
   }
   ControlLogBackup: {
     readonly task: LogTask | undefined

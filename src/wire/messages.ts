@@ -484,6 +484,8 @@ interface NarrowedResponses
     readonly stores: readonly StoreMeta[]
     /** A checksum of the list of stores. If the request had the same, `stores` is empty. */
     readonly storesDigest?: number | undefined
+    /** Beside its busiest regions, the store's traffic needs only a sample of this many rows. Absent: PD wants all. */
+    readonly sampledRowsMax?: number | undefined
     readonly fullStoreIds: readonly StoreId[]
     readonly lowStoreIds: readonly StoreId[]
     /** The features enabled in the cluster (wire/features.ts). */

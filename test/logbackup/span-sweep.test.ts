@@ -4,11 +4,12 @@ import t from 'tap'
 import { compareBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import { allKeys } from '../../src/common/keys/key-range.js'
+import type { Knob } from '../../src/common/knobs.js'
+import { packSpans } from '../../src/logbackup/packed-spans.js'
 import { Advancer } from '../../src/logbackup/pd/advancer.js'
 import type { AdvancerPorts } from '../../src/logbackup/pd/advancer.js'
-import { PackedSpans } from '../../src/logbackup/pd/packed-spans.js'
 import { SpanSweep } from '../../src/logbackup/pd/span-sweep.js'
-import type { TaskRecord } from '../../src/logbackup/pd/task-record.js'
+import { TaskRecord } from '../../src/logbackup/pd/task-record.js'
 import { coveredTs } from '../../src/logbackup/spans.js'
 import { isWanted } from '../../src/logbackup/store/log-backup.js'
 import type { CheckpointSpan } from '../../src/wire/log-backup-messages.js'
@@ -25,7 +26,7 @@ const spanOf = (from: number, to: number, last: number, at: number): CheckpointS
 })
 
 function swept(reports: readonly (readonly CheckpointSpan[])[], spansMax: number): { ts: bigint; steps: number } {
-  const sweep = new SpanSweep(reports.map(spans => new PackedSpans(spans)))
+  const sweep = new SpanSweep(reports.map(packSpans))
   for (let steps = 1; ; steps++) {
     const reached = sweep.step(spansMax)
     if (reached !== undefined) return { ts: reached, steps }
@@ -47,6 +48,44 @@ t.test('the result is that of one pass, and never higher for reports that are no
     { numRuns: 500 },
   )
   t.ok(covered > 50, `${covered} cases cover all keys`)
+})
+
+t.test(
+  'keys of any length and any timestamps survive packing, and a report that is cut off claims no more',
+  async t => {
+    const key = fc
+      .tuple(fc.constantFrom(0, 3, 31, 200), fc.uint8Array({ minLength: 1, maxLength: 5, max: 2 }))
+      .map(([length, tail]) => Uint8Array.from([...Array<number>(length).fill(255), ...tail]))
+    const time = fc.oneof(fc.constant(1n << 60n), fc.bigInt(1n, (1n << 63n) - 1n)).map(ts)
+    let covered = 0
+    fc.assert(
+      fc.property(fc.array(fc.tuple(key, time, fc.nat(2), fc.nat(20))), fc.nat(), (rows, cut) => {
+        const borders = [new Uint8Array(), ...rows.map(([border]) => border).sort(compareBytes)]
+        const reports: CheckpointSpan[][] = [[], [], []]
+        for (const [at, start] of borders.entries()) {
+          const [, time, store, shape] = rows[at] ?? [start, ts(1n << 62n), 0, 9]
+          // Some spans are missing, and some overlap the next.
+          const end = borders[at + (shape < 5 ? 2 : 1)] ?? new Uint8Array()
+          if (shape > 0) reports[store]!.push({ start, end, ts: time })
+        }
+        const expected = coveredTs(reports.flat(), allKeys)
+        if (expected > 0n) covered++
+        const [first, ...others] = reports.map(packSpans)
+        const withPrefix = reports[0]!.map((_span, at) =>
+          coveredTs([reports[0]!.slice(0, at), ...reports.slice(1)].flat(), allKeys),
+        )
+        const damaged = new SpanSweep([first!.subarray(0, cut % first!.length), ...others]).step(Infinity)!
+        return swept(reports, 3).ts === expected && [expected, ...withPrefix].includes(damaged)
+      }),
+      { numRuns: 300 },
+    )
+    t.ok(covered > 100, `${covered} cases cover all keys`)
+  },
+)
+
+t.test('a packed span takes about as many bytes as its keys differ from the previous ones', async t => {
+  const spans = Array.from({ length: 1_000 }, (_, at) => spanOf(1 + 100 * at, 2 + 100 * at, Infinity, 7))
+  t.ok(packSpans(spans).length < 13 * spans.length, `${packSpans(spans).length} bytes`)
 })
 
 t.test('more spans take more steps, not longer ones', async t => {
@@ -71,10 +110,14 @@ t.test('a checkpoint that takes several slices advances, and the log has every r
 
 class Span {}
 
-/** One store flushes every 2 s and syncs every second, for two minutes. @returns the reports that PD gets, and the largest lag */
+/**
+ * One store flushes every 2 s and syncs every second, for two minutes. PD merges 1,000 spans a second, so that a large cluster is cheap.
+ * @param sweepMs  how long the slices of a merge wait
+ * @returns the reports that PD gets, and the largest lag
+ */
 async function reported(
   count: number,
-  inspect = (_advancer: Advancer) => {},
+  { inspect = (_advancer: Advancer) => {}, sweepMs = 0, isWaitedFor = false } = {},
 ): Promise<{ reports: number; lagMs: number; problems: string[] }> {
   let nowMs = 1_000
   const task = {
@@ -86,12 +129,15 @@ async function reported(
     saveProgress: async (progress: object) => Boolean(Object.assign(task, { progress })),
   }
   const setBarrier = (_barrier: unknown, done: (result: object) => void): void => done({ ok: true })
+  let sliced: { job: () => boolean; atMs: number } | undefined
+  const of = ({ name, usual, least }: Knob): number => (name === 'logbackup.spans-per-second' ? least : usual)
   const ports = {
-    env: { clock: { monotonicMs: () => nowMs } },
+    env: { clock: { monotonicMs: () => nowMs }, knobs: { of } },
     gc: { status: () => ({ now: composeTs(nowMs, 0), barriers: [] }), setBarrier, owners: [] },
     slices: {
       run(job: () => boolean) {
-        while (job());
+        if (sweepMs > 0) sliced = { job, atMs: nowMs + sweepMs }
+        else while (job());
       },
     },
     storeIds: () => [1],
@@ -101,6 +147,8 @@ async function reported(
   const advancer = new Advancer(ports as unknown as AdvancerPorts, task as unknown as TaskRecord)
   const found = { reports: 0, lagMs: 0, problems: [] as string[] }
   for (let last: Responses['SyncLogBackup'] | undefined; (nowMs += 1_000) < 122_000; ) {
+    if (sliced?.atMs === nowMs) while (sliced.job());
+    if (isWaitedFor) advancer.want(composeTs(nowMs, 0))
     const flush = Math.floor(nowMs / 2_000)
     const spans = isWanted(flush, last)
       ? Array(count).fill(Object.assign(new Span(), allKeys, { ts: composeTs(2_000 * flush, 0) }))
@@ -118,17 +166,65 @@ async function reported(
 
 t.test('PD keeps no object for each span', async t => {
   let kept: Advancer | undefined
-  await reported(10, advancer => (kept = advancer))
+  await reported(10, { inspect: advancer => void (kept = advancer) })
   t.equal(queryObjects(Span, { format: 'count' }), 0)
   t.ok(kept!.task.progress.checkpointTs > 0n)
 })
 
 t.test('in a large cluster, stores send spans only shortly before PD merges them', async t => {
-  t.strictSame(await reported(1_000), { reports: 60, lagMs: 1_000, problems: [] })
-  const { reports, lagMs, problems } = await reported(1_600_000)
+  t.strictSame(await reported(20), { reports: 60, lagMs: 1_000, problems: [] })
+  const { reports, lagMs, problems } = await reported(32_000)
   t.ok(reports >= 4 && reports <= 5, `${reports} reports of 60 flushes`)
-  t.ok(lagMs <= 1.25 * 32_000 + 3_000, `the checkpoint is at most ${lagMs} ms old`)
+  t.ok(lagMs <= 32_000 + 5_000, `the checkpoint is at most ${lagMs} ms old`)
   t.strictSame(problems, [], 'which is no stall')
+})
+
+t.test(
+  'a merge that overruns its interval brings no more reports, but a caller that waits for the checkpoint does',
+  async t => {
+    const { reports } = await reported(20_000, { sweepMs: 50_000 })
+    t.ok(reports >= 3 && reports <= 4, `${reports} reports for three merges`)
+    t.equal((await reported(4_000, { isWaitedFor: true })).reports, 60)
+  },
+)
+
+t.test('stores pack their spans only for a PD that takes them, and lose no report to one that does not', t => {
+  const log = new SimLog()
+  return play(t, { members: 1, stores: 3, logBackup: log.host }, async c => {
+    await log.start(c)
+    const { sync } = Advancer.prototype
+    let isOld = false
+    const syncs = t.capture(Advancer.prototype, 'sync', async function (this: Advancer, storeId, request) {
+      if (!isOld) return await sync.call(this, storeId, request)
+      const response = await sync.call(this, storeId, { ...request, packedFlush: undefined, packedSpans: undefined })
+      return { ...response, takesPackedSpans: undefined }
+    } as typeof sync)
+    const formsUntil = async (key: string): Promise<string[]> => {
+      await c.client().transact(txn => Promise.resolve(txn.put(key, 'v')))
+      await log.catchUp(c)
+      const forms = syncs().flatMap(({ args: [, { flush, packedFlush }] }) =>
+        flush > 0 ? 'plain' : packedFlush ? 'packed' : [],
+      )
+      return [...new Set(forms)]
+    }
+    t.strictSame(await formsUntil('a'), ['packed'])
+    isOld = true
+    t.equal((await formsUntil('b')).at(-1), 'plain')
+    t.strictSame(await log.rows(), { a: 'v', b: 'v' })
+  })
+})
+
+t.test("PD parses a task's progress once for each change", t => {
+  const log = new SimLog()
+  return play(t, { members: 1, stores: 3, logBackup: log.host }, async c => {
+    await log.start(c)
+    const saves = t.capture(TaskRecord.prototype, 'saveProgress', TaskRecord.prototype.saveProgress)
+    const parses = t.capture(JSON, 'parse', JSON.parse)
+    await c.sleep(6_000)
+    const [saved, parsed] = [saves().length, parses().filter(({ args }) => args[0].startsWith('{"logId"')).length]
+    parses.restore()
+    t.ok(saved > 0 && parsed > 0 && parsed <= saved + 1, `${parsed} times for ${saved} changes`)
+  })
 })
 
 t.test('a store sends no spans while PD defers them, and the log has every row afterwards', t => {
@@ -145,7 +241,7 @@ t.test('a store sends no spans while PD defers them, and the log has every row a
       await c.client().transact(txn => Promise.resolve(txn.put(key, 'v')))
       await c.sleep(3_000)
     }
-    t.strictSame(new Set(syncs().map(({ args }) => args[1].spans.length)), new Set([0]))
+    t.strictSame(new Set(syncs().map(({ args }) => args[1].packedFlush ?? args[1].flush)), new Set([0]))
     syncs.restore()
     await log.catchUp(c)
     t.strictSame(await log.rows(), { a: 'v', b: 'v' })

@@ -26,12 +26,21 @@ const report = {
   storedTs: ts(3n),
   wantedTs: ts(4n),
 }
-const synced = { flush: 9, head: 'one', wantedTs: late, writesCheckpoint: true, isBackingUp: true, defersSpans: true }
+const synced = {
+  flush: 9,
+  head: 'one',
+  wantedTs: late,
+  writesCheckpoint: true,
+  isBackingUp: true,
+  defersSpans: true,
+  takesPackedSpans: true,
+}
 
 export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: readonly LogBackupRequests[N][] } = {
   SyncLogBackup: [
     { ...report, spans: [{ ...span, ts: late }], problem: 'why', failure: bytes },
     { ...report, spans: [], problem: '', failure: bytes, endReason: 'why', flushIntervalMs: 2_000 },
+    { ...report, spans: [], problem: '', failure: bytes, packedFlush: 9, packedSpans: bytes },
   ],
   ControlLogBackup: [
     { action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n), baseTs: '7', isBasePending: true },

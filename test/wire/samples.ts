@@ -236,7 +236,7 @@ const stats = {
   resolvedTs: ts(460_000_000_000_000_001n),
   heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) },
   load,
-  traffic: { sequence: 3, ms: 5_000, rows: [7, 1, 100, 2, 300] },
+  traffic: { sequence: 3, ms: 5_000, rows: [7, 1, 100, 2, 300], exactRows: 1 },
   links: [{ storeId: storeId(2), rttMs: 70.5, sentBytes: 2 ** 40, receivedBytes: 9, savedBytes: 5, isConnected: true }],
   unstableStoreIds: [storeId(2)],
   stalledReplicas: [
@@ -542,6 +542,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       hostParents: ['zone', 'rack'],
       hasLogTask: true,
       hasEndedLogTask: true,
+      sampledRowsMax: 76,
       tsoGapsMs: [1_790_000_000_123, 1_790_000_000_456],
       rewoundMs: 1_790_000_020_000,
       recoveredMs: 1_790_000_010_000,

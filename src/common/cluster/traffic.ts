@@ -13,6 +13,8 @@ export interface Traffic {
   readonly ms: number
   /** One row per region: its id, then its Counts. */
   readonly rows: readonly number[]
+  /** Only so many rows, the first, are those of single regions. The others are a sample of the rest. Absent: all are. */
+  readonly exactRows?: number | undefined
 }
 
 export const rowLength = 1 + measures.length
@@ -68,8 +70,50 @@ export class TrafficMeter {
   }
 }
 
+export const sampledRowsMin = 8
+
+/** The sum of each measure. */
+export function totalsOf({ rows }: Traffic): number[] {
+  return measures.map((_measure, at) => {
+    let total = 0
+    for (let row = 0; row + rowLength <= rows.length; row += rowLength) total += rows[row + 1 + at]!
+    return total
+  })
+}
+
+/** The indexes of the busiest exact rows, the busiest first. A row ranks by the measure in which it has the largest share. */
+export function busiestRows(traffic: Traffic, rowsMax: number): number[] {
+  const { rows, exactRows = trafficRowsMax } = traffic
+  const shares = new Float64Array(Math.min(exactRows, trafficRowsMax, Math.floor(rows.length / rowLength)))
+  for (const [at, total] of totalsOf(traffic).entries())
+    for (let row = 0; row < shares.length; row++)
+      shares[row] = Math.max(shares[row]!, rows[row * rowLength + 1 + at]! / (total || 1))
+  const bar = shares.slice().sort().at(-rowsMax) ?? 0
+  const chosen: number[] = []
+  for (let row = 0; row < shares.length; row++)
+    if (shares[row]! > bar || (shares[row] === bar && chosen.length < rowsMax)) chosen.push(row)
+  return chosen.sort((left, right) => shares[right]! - shares[left]!).slice(0, rowsMax)
+}
+
+/** Reduces a report to its busiest rows and a sample of the others. It keeps its totals. */
+export function summarized(
+  traffic: Traffic,
+  limits: { readonly exactMax: number; readonly sampledMax: number },
+): Traffic {
+  const sampledMax = Math.max(sampledRowsMin, limits.sampledMax)
+  if (traffic.rows.length <= (limits.exactMax + sampledMax) * rowLength) return traffic
+  const [busiest, rest] = [busiestRows(traffic, limits.exactMax), [...traffic.rows]]
+  const exact = busiest.flatMap(row => rest.slice(row * rowLength, (row + 1) * rowLength))
+  for (const row of busiest) rest.fill(0, row * rowLength + 1, (row + 1) * rowLength)
+  return {
+    ...traffic,
+    rows: [...exact, ...sampleRows({ ...traffic, rows: rest }, sampledMax)],
+    exactRows: busiest.length,
+  }
+}
+
 /** The fractional parts of its multiples are spread evenly between 0 and 1. */
-export const goldenRatio = 0.618_033_988_75
+const goldenRatio = 0.618_033_988_75
 
 /**
  * Reduces a report to at most `rowsMax` rows (8 or more) with the same totals, by systematic sampling proportional to size, for each

@@ -1,5 +1,5 @@
 import { ignore } from '../../common/assert.js'
-import { goldenRatio } from '../../common/cluster/traffic.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
@@ -12,9 +12,9 @@ import type { Slices } from '../../pd/slices.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { mayBeBase } from '../format/continuous.js'
+import { packSpans } from '../packed-spans.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
-import { PackedSpans } from './packed-spans.js'
 import { SpanSweep } from './span-sweep.js'
 import type { EndCause, TaskRecord } from './task-record.js'
 
@@ -35,7 +35,8 @@ interface Report {
   incarnation: number
   atMs: number
   flush: number
-  spans: PackedSpans
+  /** Packed. */
+  spans: Uint8Array
   spansAtMs?: number
   head: string
   storedTs: Ts
@@ -49,17 +50,15 @@ interface Reached {
   readonly heads: Readonly<Record<string, string>>
 }
 
-const spansPerSlice = knob('logbackup.spans-per-slice', { usual: 4_096, least: 1 })
+const spansPerSlice = knob('logbackup.spans-per-slice', { usual: 16_384, least: 1 })
 /** The number of stores that copy the checkpoint to the storage. */
 const checkpointWriters = 2
 /** A store that has been silent for this long is not chosen for that. */
 const silentMs = 3_000
-/** With many regions, the checkpoint is computed less often than stores report: after one millisecond for so many spans. */
-const spansPerMs = 50
-/** A store is asked for spans at least this long before that. It needs a request to learn of it, and another to send them. */
+/** With many regions, the checkpoint is computed less often than stores report, so that this rate is not exceeded. */
+const spansPerSecond = knob('logbackup.spans-per-second', { usual: 100_000, least: 1_000 })
+/** A store is asked for spans this long before that. It needs a request to learn of it, and another to send them. */
 const collectMs = 3_000
-/** The stores are asked at different times within this share of the period, so that timestamps do not wait for all their reports. */
-const spreadShare = 0.25
 /** The first checkpoint waits this long for a store that has not taken up the task. By then its earlier requests have timed out. */
 const startWaitMs = 10_000
 /** A log is stalled if it is this far behind, on top of one and a half flush intervals. That leaves time for an election or a restart. */
@@ -127,15 +126,15 @@ export class Advancer {
       writesCheckpoint,
       isBackingUp: isBackingUp(this.#ports.gc),
       defersSpans: this.#defersSpans(storeId) || undefined,
+      takesPackedSpans: true,
     }
   }
 
-  /** Decoding spans is costly too, so with many regions each store sends one report for each checkpoint. */
+  /** With many regions each store sends one report for each checkpoint, unless a caller is waiting for the checkpoint. */
   #defersSpans(storeId: number): boolean {
-    const nowMs = this.#ports.env.clock.monotonicMs()
-    if (this.#periodMs <= collectMs || nowMs >= this.#dueAtMs) return false
-    const fromMs = this.#dueAtMs - collectMs - spreadShare * this.#periodMs * ((storeId * goldenRatio) % 1)
-    return nowMs < fromMs || (this.#reports.get(storeId)?.spansAtMs ?? -Infinity) > fromMs
+    if (this.#periodMs <= collectMs || this.#wantedTs > this.task.progress.checkpointTs) return false
+    const fromMs = this.#dueAtMs - collectMs
+    return this.#ports.env.clock.monotonicMs() < fromMs || (this.#reports.get(storeId)?.spansAtMs ?? -Infinity) > fromMs
   }
 
   get #registry(): Registry | undefined {
@@ -188,7 +187,17 @@ export class Advancer {
   }
 
   async #take(storeId: number, request: Requests['SyncLogBackup']): Promise<void> {
-    const { incarnation, flush, spans, head, storedTs, problem, failure, flushIntervalMs, endReason = '' } = request
+    const {
+      incarnation,
+      spans,
+      packedSpans,
+      head,
+      storedTs,
+      problem,
+      failure,
+      flushIntervalMs,
+      endReason = '',
+    } = request
     // This comes first, so that no checkpoint is computed from the report.
     if (endReason !== '') return await this.end(`store ${storeId}: ${endReason.slice(0, endReasonLengthMax)}`, 'copy')
     const atMs = this.#ports.env.clock.monotonicMs()
@@ -196,7 +205,7 @@ export class Advancer {
       incarnation,
       atMs,
       flush: 0,
-      spans: new PackedSpans([]),
+      spans: emptyBytes,
       head: '',
       storedTs: tsZero,
       problem,
@@ -205,9 +214,10 @@ export class Advancer {
     if (report.incarnation !== incarnation) report.flush = 0
     const isStored = storedTs > report.storedTs
     Object.assign(report, { incarnation, atMs, problem, flushIntervalMs, storedTs: laterTs(storedTs, report.storedTs) })
+    const flush = request.packedFlush ?? request.flush
     // A request that timed out can arrive after its successor.
     if (flush > report.flush) {
-      Object.assign(report, { flush, spans: new PackedSpans(spans), spansAtMs: atMs, head })
+      Object.assign(report, { flush, spans: packedSpans ?? packSpans(spans), spansAtMs: atMs, head })
       this.#hasNews = true
     }
     this.#startTs = request.startTs
@@ -264,11 +274,10 @@ export class Advancer {
     if (!this.#hasNews || env.clock.monotonicMs() < this.#dueAtMs) return undefined
     this.#hasNews = false
     const reports = [...this.#reports]
-    const count = reports.reduce((sum, [, { spans }]) => sum + spans.length, 0)
-    this.#periodMs = Math.floor(count / spansPerMs)
+    const sweep = new SpanSweep(reports.map(([, { spans }]) => spans))
+    this.#periodMs = Math.floor((1_000 * sweep.count) / knobValue(spansPerSecond, env.knobs))
     this.#dueAtMs = env.clock.monotonicMs() + this.#periodMs
     const heads = Object.fromEntries(reports.flatMap(([id, { head }]) => (head === '' ? [] : [[id, head] as const])))
-    const sweep = new SpanSweep(reports.map(([, { spans }]) => spans))
     const step = (): Reached | undefined => {
       const ts = sweep.step(knobValue(spansPerSlice, env.knobs))
       return ts === undefined ? undefined : { ts, heads }
@@ -316,9 +325,7 @@ export class Advancer {
   get #lagMsMax(): number {
     const intervals = [...this.#reports.values()].flatMap(({ flushIntervalMs }) => flushIntervalMs ?? [])
     const usualMs = usualFlushMs[this.task.isContinuous ? 'continuous' : 'br']
-    return (
-      stallMs + (1 + spreadShare) * this.#periodMs + 1.5 * (intervals.length === 0 ? usualMs : Math.max(...intervals))
-    )
+    return stallMs + this.#periodMs + 1.5 * (intervals.length === 0 ? usualMs : Math.max(...intervals))
   }
 
   #isBehind(nowMs: number): boolean {

@@ -55,6 +55,8 @@ export class TaskRecord {
   readonly #etcd: EtcdMember
   readonly #definition: KeyValue
   readonly #keys: ReturnType<typeof keysOfTask>
+  /** The progress as it was last parsed. It lists every store, and each store's request reads it several times. */
+  #parsed: { readonly revision: bigint | undefined; readonly progress: Progress } | undefined
   readonly name: string
 
   private constructor(etcd: EtcdMember, definition: KeyValue) {
@@ -119,6 +121,12 @@ export class TaskRecord {
 
   get progress(): Progress {
     const [stored] = read(this.#etcd, progressKey)
+    if (this.#parsed === undefined || this.#parsed.revision !== stored?.modRevision)
+      this.#parsed = { revision: stored?.modRevision, progress: this.#parse(stored) }
+    return this.#parsed.progress
+  }
+
+  #parse(stored: KeyValue | undefined): Progress {
     const parsed = stored && parseJson(fromUtf8(stored.value))
     const { logId, checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs }: Record<string, unknown> =
       parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}

@@ -6,8 +6,9 @@ import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
-import type { Responses } from '../../wire/messages.js'
+import type { Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
+import { packSpans } from '../packed-spans.js'
 import { sleep } from './api.js'
 import type { FlushedCheckpoints, RegionCheckpoint } from './api.js'
 import { BackupStatus } from './backup-status.js'
@@ -29,6 +30,19 @@ const problemLengthMax = 1_000
 /** Whether the store's next request should have the spans of a flush, by PD's last response. */
 export const isWanted = (flush: number, last: Responses['SyncLogBackup'] | undefined): boolean =>
   last?.flush !== flush && last?.defersSpans !== true
+
+type FlushReport = Pick<Requests['SyncLogBackup'], 'flush' | 'spans' | 'head' | 'packedFlush' | 'packedSpans'>
+
+export const noFlush: FlushReport = { flush: 0, spans: [], head: '' }
+
+/** A flush in the form that PD takes, by its last response. */
+export const reportOf = (
+  { flush, spans, head }: FlushReport,
+  last: Responses['SyncLogBackup'] | undefined,
+): FlushReport =>
+  last?.takesPackedSpans === true
+    ? { ...noFlush, head, packedFlush: flush, packedSpans: packSpans(spans) }
+    : { flush, spans, head }
 
 /**
  * A store's part of log backup. backup-status.ts lists its states.
@@ -122,7 +136,7 @@ export class LogBackup implements FlushedCheckpoints {
         incarnation,
         revision: task?.revision ?? 0n,
         startTs: run?.startTs ?? tsZero,
-        ...(isNews ? { flush: number, spans, head } : { flush: 0, spans: [], head: '' }),
+        ...(isNews ? reportOf({ flush: number, spans, head }, this.state) : noFlush),
         storedTs: run?.storedTs ?? tsZero,
         storedRegistryTs: run?.storedRegistryTs,
         wantedTs: this.#wantedTs,

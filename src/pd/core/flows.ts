@@ -1,5 +1,5 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { measures, rowLength, trafficRowsMax } from '../../common/cluster/traffic.js'
+import { busiestRows, measures, rowLength, totalsOf } from '../../common/cluster/traffic.js'
 import type { Measure, Traffic } from '../../common/cluster/traffic.js'
 import { busiestMax } from '../../wire/schedule-messages.js'
 import type { RegionRecord } from './regions/region-record.js'
@@ -92,32 +92,19 @@ export class Flows {
   }
 }
 
-function reportOf({ rows, ms }: Traffic): Report {
-  // Rank each region by the measure in which it has the largest share.
-  const shares = new Float64Array(Math.min(trafficRowsMax, Math.floor(rows.length / rowLength)))
-  const totals = measures.map((_measure, at) => {
-    let total = 0
-    for (let row = 0; row < shares.length; row++) total += rows[row * rowLength + 1 + at]!
-    for (let row = 0; row < shares.length; row++)
-      shares[row] = Math.max(shares[row]!, rows[row * rowLength + 1 + at]! / (total || 1))
-    return total
-  })
+function reportOf(traffic: Traffic): Report {
+  const { rows, ms } = traffic
   const plus = (rates: Rates, counts: readonly number[], from: number): Rates => {
     const sum = { ...rates }
     for (const [at, measure] of measures.entries())
       sum[measure] += Math.ceil((1_000 * counts[from + at]!) / Math.max(1, ms))
     return sum
   }
-  const bar = shares.slice().sort().at(-busiestMax) ?? 0
-  const chosen: number[] = []
-  for (let row = 0; row < shares.length; row++)
-    if (shares[row]! > bar || (shares[row] === bar && chosen.length < busiestMax)) chosen.push(row)
-  chosen.sort((left, right) => shares[right]! - shares[left]!)
   const busiest = new Map<RegionId, Rates>()
-  for (const row of chosen.slice(0, busiestMax)) {
+  for (const row of busiestRows(traffic, busiestMax)) {
     // A sampled report has a row for each measure of a region.
     const region = rows[row * rowLength] as RegionId
     busiest.set(region, plus(busiest.get(region) ?? idle.total, rows, row * rowLength + 1))
   }
-  return { total: plus(idle.total, totals, 0), busiest }
+  return { total: plus(idle.total, totalsOf(traffic), 0), busiest }
 }

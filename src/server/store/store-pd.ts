@@ -3,6 +3,7 @@ import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { LedSummary } from '../../meta/led-regions.js'
 import type { Region } from '../../common/cluster/region.js'
+import { summarized } from '../../common/cluster/traffic.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { RaftLog } from '../../engine/api.js'
@@ -11,6 +12,7 @@ import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { HeartbeatsDone, StorePd } from '../../store/api.js'
 import type { RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
+import { busiestMax } from '../../wire/schedule-messages.js'
 import { loadPdPosition, savePdPosition } from '../../datadir/pd-position.js'
 import type { V1Transactions } from '../requests/v1-transactions.js'
 
@@ -86,6 +88,8 @@ export class StorePdAdapter implements StorePd {
   #storeIds: readonly StoreId[] = []
   /** The last list of stores, which PD sends again only when it has changed. */
   #listed: Pick<Responses['StoreHeartbeat'], 'stores' | 'storesDigest'> = { stores: [] }
+  /** From PD's last response. */
+  #sampledRowsMax: number | undefined
   #bornAtMs: number | undefined
   #isReporting = false
   /** The callers of `refresh` that wait for the next heartbeat. */
@@ -252,7 +256,7 @@ export class StorePdAdapter implements StorePd {
     const report = {
       ...stats,
       ...this.#options.resolved?.(),
-      traffic: this.#options.takeTraffic?.(),
+      traffic: this.#takeTraffic(),
       hasV1Transactions: v1Transactions?.isHere === true,
       links: this.#options.links?.(),
       load: stats.load && { ...stats.load, queueMs: this.#options.takeQueueMs?.() },
@@ -281,6 +285,7 @@ export class StorePdAdapter implements StorePd {
             atMs: this.#options.env.clock.monotonicMs(),
           }
           this.#heardMark = mark
+          this.#sampledRowsMax = response.sampledRowsMax
           this.#options.onResponse?.(response)
           this.#learn(response.stores)
           this.#options.onShortOfSpace(response.fullStoreIds, response.lowStoreIds)
@@ -294,6 +299,11 @@ export class StorePdAdapter implements StorePd {
         if (newer !== undefined) this.storeHeartbeat(newer)
       },
     )
+  }
+
+  #takeTraffic(): StoreStats['traffic'] {
+    const [traffic, sampledMax] = [this.#options.takeTraffic?.(), this.#sampledRowsMax]
+    return traffic && (sampledMax === undefined ? traffic : summarized(traffic, { exactMax: busiestMax, sampledMax }))
   }
 
   #withStores(response: Responses['StoreHeartbeat']): Responses['StoreHeartbeat'] {

@@ -1757,20 +1757,24 @@ export function writeSyncLogBackupRequest(w: FrameWriter, v: Requests['SyncLogBa
   w.setBig(t + 20, v.startTs)
   w.setU64(t + 28, v.flush)
   {
-    const list = w.offsetVector(t + 68, v.spans.length)
+    const list = w.offsetVector(t + 76, v.spans.length)
     for (let i = 0; i < v.spans.length; i++) w.link(list + i * 4, writeCheckpointSpan(w, v.spans[i]!))
   }
-  w.string(t + 72, v.head)
+  w.string(t + 80, v.head)
   w.setBig(t + 36, v.storedTs)
   w.setBig(t + 44, v.wantedTs)
-  w.string(t + 76, v.problem)
-  w.bytes(t + 80, v.failure)
+  w.string(t + 84, v.problem)
+  w.bytes(t + 88, v.failure)
   if (v.endReason === undefined) w.absent(t, 24)
-  else w.string(t + 84, v.endReason)
+  else w.string(t + 92, v.endReason)
   if (v.flushIntervalMs === undefined) w.absent(t, 26)
   else w.setU64(t + 52, v.flushIntervalMs)
   if (v.storedRegistryTs === undefined) w.absent(t, 28)
   else w.setBig(t + 60, v.storedRegistryTs)
+  if (v.packedFlush === undefined) w.absent(t, 30)
+  else w.setU64(t + 68, v.packedFlush)
+  if (v.packedSpans === undefined) w.absent(t, 32)
+  else w.bytes(t + 96, v.packedSpans)
   return t
 }
 
@@ -1790,6 +1794,8 @@ export function readSyncLogBackupRequest(r: BodyReader, t: number): Requests['Sy
     endReason: r.stringOrNone(t, vt, 24),
     flushIntervalMs: r.fieldU64OrNone(t, vt, 26) as never,
     storedRegistryTs: r.fieldBigOrNone(t, vt, 28) as never,
+    packedFlush: r.fieldU64OrNone(t, vt, 30) as never,
+    packedSpans: r.bytesOrNone(t, vt, 32),
   }
 }
 
@@ -1805,6 +1811,8 @@ export function writeSyncLogBackupResponse(w: FrameWriter, v: Responses['SyncLog
   w.setU8(t + 33, v.isBackingUp ? 1 : 0)
   if (v.defersSpans === undefined) w.absent(t, 18)
   else w.setU8(t + 34, v.defersSpans ? 1 : 0)
+  if (v.takesPackedSpans === undefined) w.absent(t, 20)
+  else w.setU8(t + 35, v.takesPackedSpans ? 1 : 0)
   return t
 }
 
@@ -1818,6 +1826,7 @@ export function readSyncLogBackupResponse(r: BodyReader, t: number): Responses['
     writesCheckpoint: r.fieldU8(t, vt, 14) !== 0,
     isBackingUp: r.fieldU8(t, vt, 16) !== 0,
     defersSpans: r.fieldU8(t, vt, 18) !== 0,
+    takesPackedSpans: r.fieldU8(t, vt, 20) !== 0,
   }
 }
 
@@ -2031,6 +2040,8 @@ export function writeTraffic(w: FrameWriter, v: NonNullable<StoreStats['traffic'
   w.setU64(t + 4, v.sequence)
   w.setU64(t + 12, v.ms)
   w.u64s(t + 20, v.rows)
+  if (v.exactRows === undefined) w.absent(t, 10)
+  else w.setU32(t + 24, v.exactRows)
   return t
 }
 
@@ -2040,6 +2051,7 @@ export function readTraffic(r: BodyReader, t: number): NonNullable<StoreStats['t
     sequence: r.fieldU64(t, vt, 4) as never,
     ms: r.fieldU64(t, vt, 6) as never,
     rows: r.u64s(t, vt, 8) as never,
+    exactRows: r.fieldU32OrNone(t, vt, 10),
   }
 }
 
@@ -2530,7 +2542,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 68, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 72, writePdPosition(w, v.position))
-  w.setU8(t + 108, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 112, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 76, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
@@ -2538,13 +2550,13 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 84, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 109, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 113, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
   else w.u64s(t + 88, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 110, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 114, v.hasEndedLogTask ? 1 : 0)
   if (v.slowScore === undefined) w.absent(t, 38)
   else w.setU32(t + 92, v.slowScore)
   if (v.rewoundMs === undefined) w.absent(t, 40)
@@ -2557,6 +2569,8 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   else w.setU64(t + 44, v.recoveredMs)
   if (v.storesDigest === undefined) w.absent(t, 48)
   else w.setU32(t + 104, v.storesDigest)
+  if (v.sampledRowsMax === undefined) w.absent(t, 50)
+  else w.setU32(t + 108, v.sampledRowsMax)
   return t
 }
 
@@ -2585,6 +2599,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     resourceControl: r.tableOrNone(t, vt, 44, readResourceControl),
     recoveredMs: r.fieldU64OrNone(t, vt, 46) as never,
     storesDigest: r.fieldU32OrNone(t, vt, 48),
+    sampledRowsMax: r.fieldU32OrNone(t, vt, 50),
   }
 }
 

@@ -1069,7 +1069,7 @@ export const logTaskLayout: Layout = {
 }
 
 export const syncLogBackupRequestLayout: Layout = {
-  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 88, vtable: [30, 88, 4, 12, 20, 28, 68, 72, 36, 44, 76, 80, 84, 52, 60],
+  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 100, vtable: [34, 100, 4, 12, 20, 28, 76, 80, 36, 44, 84, 88, 92, 52, 60, 68, 96],
   fields: [
     { path: 'incarnation', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1084,11 +1084,13 @@ export const syncLogBackupRequestLayout: Layout = {
     { path: 'endReason', slot: 24, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'flushIntervalMs', slot: 26, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'storedRegistryTs', slot: 28, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'packedFlush', slot: 30, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'packedSpans', slot: 32, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const syncLogBackupResponseLayout: Layout = {
-  name: 'SyncLogBackupResponse', isResponse: true, tableBytes: 36, vtable: [20, 36, 20, 24, 4, 28, 12, 32, 33, 34],
+  name: 'SyncLogBackupResponse', isResponse: true, tableBytes: 36, vtable: [22, 36, 20, 24, 4, 28, 12, 32, 33, 34, 35],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'task', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logTaskLayout },
@@ -1098,6 +1100,7 @@ export const syncLogBackupResponseLayout: Layout = {
     { path: 'writesCheckpoint', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isBackingUp', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'defersSpans', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'takesPackedSpans', slot: 20, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1200,11 +1203,12 @@ export const storeLoadLayout: Layout = {
 }
 
 export const trafficLayout: Layout = {
-  name: 'Traffic', isResponse: false, tableBytes: 24, vtable: [10, 24, 4, 12, 20],
+  name: 'Traffic', isResponse: false, tableBytes: 28, vtable: [12, 28, 4, 12, 20, 24],
   fields: [
     { path: 'sequence', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'ms', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rows', slot: 8, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'exactRows', slot: 10, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1424,7 +1428,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 112, vtable: [50, 112, 52, 56, 60, 64, 4, 12, 20, 68, 72, 108, 76, 80, 84, 109, 28, 88, 110, 92, 36, 96, 100, 44, 104],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 116, vtable: [52, 116, 52, 56, 60, 64, 4, 12, 20, 68, 72, 112, 76, 80, 84, 113, 28, 88, 114, 92, 36, 96, 100, 44, 104, 108],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1449,6 +1453,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'resourceControl', slot: 44, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => resourceControlLayout },
     { path: 'recoveredMs', slot: 46, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'storesDigest', slot: 48, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sampledRowsMax', slot: 50, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -680,6 +680,8 @@ export interface SyncLogBackupRequest {
   readonly endReason?: string | undefined
   readonly flushIntervalMs?: number | undefined
   readonly storedRegistryTs?: bigint | undefined
+  readonly packedFlush?: number | undefined
+  readonly packedSpans?: Uint8Array | undefined
 }
 export interface SyncLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
@@ -689,6 +691,7 @@ export interface SyncLogBackupResponse {
   readonly writesCheckpoint: boolean
   readonly isBackingUp: boolean
   readonly defersSpans?: boolean | undefined
+  readonly takesPackedSpans?: boolean | undefined
 }
 export interface ControlLogBackupRequest {
   readonly action: string
@@ -778,6 +781,7 @@ export interface StoreHeartbeatResponse {
   readonly resourceControl?: ResourceControl | undefined
   readonly recoveredMs?: number | undefined
   readonly storesDigest?: number | undefined
+  readonly sampledRowsMax?: number | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]

@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
-import { rowLength, sampleRows } from '../../../src/common/cluster/traffic.js'
+import { busiestRows, rowLength, sampleRows, summarized, totalsOf } from '../../../src/common/cluster/traffic.js'
 import { HeatColumn } from '../../../src/pd/core/heat/heat-column.js'
 import { HeatHistory, stepMs } from '../../../src/pd/core/heat/heat-history.js'
 import { heatMatrix } from '../../../src/pd/core/heat/heat-matrix.js'
@@ -88,6 +88,85 @@ t.test('a sample of a report is bounded and has its totals', async t => {
     ),
   )
 })
+
+t.test('a summary of a report is bounded, and has its totals and its busiest rows', async t => {
+  let shortened = 0
+  fc.assert(
+    fc.property(
+      fc.array(counts, { maxLength: 100, size: 'max' }),
+      fc.nat(),
+      fc.nat(20),
+      (all, sequence, sampledMax) => {
+        const whole = { sequence, ms: 1, rows: all.flatMap((one, at) => [at, ...one]) }
+        const summary = summarized(whole, { exactMax: 5, sampledMax })
+        const shown = (traffic: typeof summary): string =>
+          JSON.stringify([
+            totalsOf(traffic),
+            busiestRows(traffic, 5).map(row => traffic.rows.slice(row * rowLength, (row + 1) * rowLength)),
+          ])
+        if (summary !== whole) shortened++
+        return summary.rows.length <= (5 + Math.max(8, sampledMax)) * rowLength && shown(summary) === shown(whole)
+      },
+    ),
+    { numRuns: 200 },
+  )
+  t.ok(shortened > 50, `${shortened} were shortened`)
+})
+
+t.test('the sum of columns is the column of all their spans', async t => {
+  const keys = fc.uniqueArray(fc.constantFrom('', ...'abcdefg', afterAllKeys), { minLength: 2, maxLength: 2 })
+  const span = fc.tuple(keys, counts).map(([pair, of]) => ({ start: pair.sort()[0]!, end: pair[1]!, counts: of }))
+  const column = fc.array(span, { maxLength: 4 }).map(spans => HeatColumn.of(step(0), spans))
+  t.doesNotThrow(() =>
+    fc.assert(
+      fc.property(fc.array(column, { maxLength: 6 }), columns => {
+        const found = HeatColumn.sum(step(0), columns)
+        const wanted = HeatColumn.of(
+          step(0),
+          columns.flatMap(one => one.spans()),
+        )
+        return (
+          JSON.stringify([found.starts, found.counts.length]) ===
+            JSON.stringify([wanted.starts, wanted.counts.length]) &&
+          wanted.counts.every((count, at) => isClose(found.counts[at]!, count))
+        )
+      }),
+      { numRuns: 300 },
+    ),
+  )
+})
+
+t.test(
+  'a round looks up only the hot regions of stores that have changed, and its sums follow every change',
+  async t => {
+    const model = filled(90)
+    const regions = [...model.groups.regions.values()]
+    for (const region of regions) region.writes = 2
+    model.run(12_000)
+    const { coordinator, tree } = model.pd.leadership
+    const check = (what: string): void => {
+      const wanted = new Map(model.first.map(({ storeId }) => [storeId, 0]))
+      const { heat } = coordinator.cluster
+      heat.each(coordinator.nowMs, (region, { writtenBytes }) => {
+        for (const { storeId } of region.peers()) wanted.set(storeId, wanted.get(storeId)! + writtenBytes)
+      })
+      const found = [...coordinator.round().stores].map(([id, { writtenBytes }]) => [id, writtenBytes] as const)
+      t.ok(found.every(([, bytes]) => bytes > 0))
+      t.strictSame(new Map(found), wanted, what)
+    }
+    check('at first')
+    const lookups = t.capture(tree, 'byId', tree.byId)
+    coordinator.round()
+    t.equal(lookups().length, 0)
+    tree.forget(regions[0]!.regionId)
+    coordinator.round()
+    t.equal(lookups().length, 30, 'those of one store')
+    check('after a region has gone')
+    for (const region of regions) region.writes = 5
+    model.run(6_000)
+    check('after heartbeats')
+  },
+)
 
 t.test('a sample of regions is what a walk would find', async t => {
   const { tree } = filled(2_000).pd.leadership

@@ -52,6 +52,34 @@ export class HeatColumn {
     return new HeatColumn(period, borders.slice(0, -1), sums)
   }
 
+  /** The same as `of` for the spans of these columns. Their keys are sorted already, so one pass merges them. */
+  static sum(period: Period, columns: readonly HeatColumn[]): HeatColumn {
+    const borders = ['']
+    const sums = new Float32Array(columns.reduce<number>((length, { counts }) => length + counts.length, width))
+    // Each column's current span ends at `end`. If it had traffic, it starts at `borders[from]`.
+    const cursors = columns.map(column => ({ column, span: 0, from: 0, end: column.starts[1] ?? afterAllKeys }))
+    while (cursors.length > 0) {
+      let first = cursors[0]!
+      for (let at = 1; at < cursors.length; at++) if (cursors[at]!.end < first.end) first = cursors[at]!
+      const { column, span, from, end } = first
+      const isBusy = column.#isBusy(span)
+      if ((isBusy || column.#isBusy(span + 1)) && end !== borders[borders.length - 1]) borders.push(end)
+      const to = borders.length - 1
+      for (let at = from * width; isBusy && at < to * width; at++)
+        sums[at]! += column.counts[span * width + (at % width)]! / (to - from)
+      first.from = to
+      first.end = column.starts[++first.span + 1] ?? afterAllKeys
+      if (first.span === column.starts.length) cursors.splice(cursors.indexOf(first), 1)
+    }
+    if (borders.at(-1) === afterAllKeys) borders.pop()
+    return new HeatColumn(period, borders, sums.slice(0, borders.length * width))
+  }
+
+  #isBusy(span: number): boolean {
+    for (let at = span * width; at < (span + 1) * width; at++) if ((this.counts[at] ?? 0) > 0) return true
+    return false
+  }
+
   /** The spans that had any traffic. */
   spans(): HeatSpan[] {
     const { starts, counts: all } = this

@@ -77,14 +77,7 @@ export class HeatHistory {
     const atMs = floorTo(this.#untilMs - 1, minuteMs)
     const steps = this.columnsOf(atMs, minuteMs)
     if (steps[0]?.period.ms !== stepMs) return
-    this.#minutes.push(
-      this.#keep(
-        HeatColumn.of(
-          { atMs, ms: minuteMs, coveredMs: coveredMsOf(steps) },
-          steps.flatMap(one => one.spans()),
-        ),
-      ),
-    )
+    this.#minutes.push(this.#keep(HeatColumn.sum({ atMs, ms: minuteMs, coveredMs: coveredMsOf(steps) }, steps)))
   }
 
   #expire(tier: HeatColumn[], keptMs: number): void {

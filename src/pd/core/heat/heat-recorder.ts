@@ -1,5 +1,5 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { rowLength, sampleRows } from '../../../common/cluster/traffic.js'
+import { rowLength, sampledRowsMin, sampleRows } from '../../../common/cluster/traffic.js'
 import type { Counts, Traffic } from '../../../common/cluster/traffic.js'
 import { afterAllKeys } from '../key-text.js'
 import type { RegionRecord } from '../regions/region-record.js'
@@ -11,9 +11,8 @@ import type { HeatHistory } from './heat-history.js'
 
 /** A step stays open this long for the heartbeats that cover its end, which come every 5 s. Later traffic is added to the next step. */
 const graceMs = 6_000
-/** With more regions than `spansMax`, one round of heartbeats is sampled down to this many rows, but at least `storeRowsMin` per store. */
+/** With more regions than `spansMax`, one round of heartbeats is sampled down to this many rows. */
 const roundRowsMax = 8_192
-const storeRowsMin = 8
 
 interface OpenSpan extends HeatSpan {
   readonly version: number
@@ -72,6 +71,12 @@ export class HeatRecorder {
     return this.#source.nowMs()
   }
 
+  /** The rows that it takes from each report; undefined while it counts every region. */
+  get sampledRowsMax(): number | undefined {
+    const { tree, storeCount } = this.#source
+    return tree().size <= spansMax ? undefined : Math.max(sampledRowsMin, Math.floor(roundRowsMax / storeCount()))
+  }
+
   /** When the store last reported any traffic. */
   busyAtMs(store: StoreId): number {
     return this.#lastReports.get(store)?.atMs ?? -Infinity
@@ -85,10 +90,7 @@ export class HeatRecorder {
     this.#lastReports.set(store, { id, atMs: nowMs })
     this.#seal(nowMs)
     const tree = this.#source.tree()
-    const rows = sampleRows(
-      traffic,
-      tree.size <= spansMax ? spansMax : Math.max(storeRowsMin, roundRowsMax / this.#source.storeCount()),
-    )
+    const rows = sampleRows(traffic, this.sampledRowsMax ?? spansMax)
     const ms = Math.max(1, traffic.ms)
     for (let fromMs = Math.max(nowMs - ms, this.#sinceMs); fromMs < nowMs; ) {
       const atMs = Math.max(this.#openFromMs, floorTo(fromMs, stepMs))
