@@ -27,7 +27,7 @@ const fullRegionsMin = 10_000
 const idleRegionsMax = 48_000
 const routesAsked = 100
 const pages = ['overview', 'series?seconds=600', 'heat?measure=writes&seconds=600', 'regions']
-const everyMs = { timestamp: 10, split: 200, dashboard: 1_000, status: 15_000 }
+const everyMs = { timestamp: 10, split: 200, dashboard: 1_000, watch: 1_000, status: 15_000 }
 
 export async function runPdScale(given: BenchOptions, context: RunContext): Promise<void> {
   const options = withDefaults(given, { regions: 500_000, seconds: 70 }, context)
@@ -95,8 +95,8 @@ async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
   ]
 }
 
-/** Runs `run` beside clients, splits, a dashboard and `karst ctl status`. */
-async function withVisitors(rig: PdRig, run: () => Promise<void>): Promise<void> {
+/** Runs `run` beside clients, splits, a dashboard and `karst ctl status`. @param watch  runs every second */
+async function withVisitors(rig: PdRig, run: () => Promise<void>, watch: () => Promise<void>): Promise<void> {
   const { pd, cluster } = rig
   const regions = [...cluster.groups.regions.values()]
   const { statusAddress } = await leaderOf(rig)
@@ -121,6 +121,7 @@ async function withVisitors(rig: PdRig, run: () => Promise<void>): Promise<void>
       repeat(everyMs.timestamp, () => pd.tso(1)),
       repeat(everyMs.split, () => cluster.split(regions[Math.floor(Math.random() * regions.length)]!)),
       repeat(everyMs.dashboard, () => Promise.all(pages.map(view))),
+      repeat(everyMs.watch, watch),
       repeat(everyMs.status, () => ctlStatus(rig)),
       run().then(() => {
         isOver = true
@@ -145,30 +146,42 @@ async function underLoad(rig: PdRig, phaseMs: number): Promise<Row[]> {
   for (const region of cluster.groups.regions.values()) region.writes = 1
   const startTs = await pd.tso(1)
   await pd.controlLogBackup({ action: 'start', info: encodeContinuousTask({ noop: {} }, startTs, 'log'), startTs })
-  const ageOf = async (ts: typeof startTs | undefined): Promise<string> =>
-    ts === undefined || ts === 0n ? 'none yet' : ((physicalOf(await pd.tso(1)) - physicalOf(ts)) / 1_000).toFixed(0)
-  const written = await measured(rig, 'all regions written to', () => withVisitors(rig, () => pause(phaseMs)))
+  const ageMsOf = async (ts: typeof startTs): Promise<number> => physicalOf(await pd.tso(1)) - physicalOf(ts)
+  const phase = async (name: string, run: () => Promise<void>): Promise<Row[]> => {
+    let oldestMs = 0
+    // Until its first checkpoint, the log is as old as the task.
+    const watch = async (): Promise<void> => {
+      oldestMs = Math.max(oldestMs, await ageMsOf((await pd.controlLogBackup({})).task?.checkpointTs || startTs))
+    }
+    const rows = await measured(rig, name, () => withVisitors(rig, run, watch))
+    const { safePoint } = await pd.getGcStatus()
+    return [
+      ...rows,
+      ...told([
+        [`${name}: the backup checkpoint's greatest age, s`, (oldestMs / 1_000).toFixed(0)],
+        [
+          `${name}: the GC safe point's age at the end, s`,
+          safePoint === 0n ? 'none yet' : ((await ageMsOf(safePoint)) / 1_000).toFixed(0),
+        ],
+      ]),
+    ]
+  }
+  const written = await phase('all regions written to', () => pause(phaseMs))
   const lost = cluster.hosts.at(-1)!
   const replicas = (): number => lost.reduce((sum, { model }) => sum + model.regions, 0)
   const before = replicas()
-  const loss = await measured(rig, 'a host is lost', () =>
-    withVisitors(rig, async () => {
-      cluster.lose(lost)
-      await pause(phaseMs / 3)
-    }),
-  )
-  const repair = await measured(rig, 'the host is repaired', () =>
-    withVisitors(rig, async () => {
-      for (const { meta } of lost) await pd.putStore({ ...meta, state: 'offline' })
-      await pause(phaseMs)
-      await until('a replica is repaired', () => Promise.resolve(replicas() < before))
-    }),
-  )
+  const loss = await phase('a host is lost', async () => {
+    cluster.lose(lost)
+    await pause(phaseMs / 3)
+  })
+  const repair = await phase('the host is repaired', async () => {
+    for (const { meta } of lost) await pd.putStore({ ...meta, state: 'offline' })
+    await pause(phaseMs)
+    await until('a replica is repaired', () => Promise.resolve(replicas() < before))
+  })
   const outcome = told([
     ['replicas repaired', `${before - replicas()} of ${before}`],
     ['lock surveys that a store has served', String(cluster.stores[0]!.surveys)],
-    ["the GC safe point's age, s", await ageOf((await pd.getGcStatus()).safePoint)],
-    ["the backup checkpoint's age, s", await ageOf((await pd.controlLogBackup({})).task?.checkpointTs)],
   ])
   return [...written, ...loss, ...repair, ...outcome]
 }

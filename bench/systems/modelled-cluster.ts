@@ -1,5 +1,6 @@
 import { createPdClient } from '../../src/client/pd-client.js'
 import { ignore } from '../../src/common/assert.js'
+import type { PeerRef } from '../../src/common/cluster/region.js'
 import { storeId } from '../../src/common/ids.js'
 import { nodeLabel } from '../../src/meta/nodes.js'
 import { PdUnavailableError } from '../../src/pd/api.js'
@@ -33,10 +34,22 @@ const changesMs = 20
 
 const portOf = ({ meta: { address } }: ModelledStore): number => Number(address.slice(address.lastIndexOf(':') + 1))
 
+/** Also announces each change of a leader. */
+class ObservedGroups extends ModelGroups {
+  onLeader = (_region: ModelRegion, _isLeading: boolean): void => {}
+
+  override lead(region: ModelRegion, leader: PeerRef | undefined): void {
+    this.onLeader(region, false)
+    super.lead(region, leader)
+    this.onLeader(region, true)
+  }
+}
+
 /** Modelled stores and regions around a real PD. The regions are balanced, and each is within one copyset. */
 export class ModelledCluster {
-  readonly groups: ModelGroups
+  readonly groups: ObservedGroups
   readonly hosts: ModelledStore[][] = []
+  readonly #byId = new Map<number, ModelledStore>()
   readonly #place: ModelledPlace
   /** Only a store may allocate ids, as one does before it has an id itself. */
   readonly #pd: PdClient
@@ -55,7 +68,7 @@ export class ModelledCluster {
       },
       after: (ms: number, run: () => void) => env.setTimer(ms, run),
     }
-    this.groups = new ModelGroups(
+    this.groups = new ObservedGroups(
       time,
       () => this.#ids.pop()!,
       regions => {
@@ -64,6 +77,9 @@ export class ModelledCluster {
           .catch((error: unknown) => ignore(error, 'heartbeats report the parts too'))
       },
     )
+    this.groups.onLeader = (region, isLeading) => {
+      this.#leaderOf(region)?.[isLeading ? 'onLeading' : 'onFollowing'](region)
+    }
   }
 
   get stores(): readonly ModelledStore[] {
@@ -85,6 +101,7 @@ export class ModelledCluster {
         const model = new ModelStore(storeId(this.#ids.pop()!), { [nodeLabel]: `n${host}`, host: `h${host}` }, 2 ** 50)
         this.groups.stores.set(model.storeId, model)
         stores.push(new ModelledStore(this.#place, this.groups, model, this.#pd.clusterId))
+        this.#byId.set(model.storeId, stores[at]!)
         await stores[at]!.listen(addressOf(host * storesPerHost + at))
       }
       // PD orders the stores of a copyset by their ports.
@@ -169,6 +186,6 @@ export class ModelledCluster {
   }
 
   #leaderOf({ leader }: ModelRegion): ModelledStore | undefined {
-    return this.stores.find(({ model }) => model.storeId === leader?.storeId)
+    return leader && this.#byId.get(leader.storeId)
   }
 }

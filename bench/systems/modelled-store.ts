@@ -6,15 +6,14 @@ import { composeTs } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { ok } from '../../src/common/result.js'
 import { continuousFlushMsDefault as flushMs } from '../../src/config/backup-fields.js'
-import { eagerMs, isWanted, syncMs, tickMs } from '../../src/logbackup/store/log-backup.js'
+import { eagerMs, isWanted, noFlush, reportOf, syncMs, tickMs } from '../../src/logbackup/store/log-backup.js'
 import type { PdClient } from '../../src/pd/api.js'
-import { surveyLocks } from '../../src/server/store/lock-survey.js'
 import { StorePdAdapter } from '../../src/server/store/store-pd.js'
 import type { ModelGroups } from '../../src/sim/pd-model/model-groups.js'
-import { keyOf, shapeOf } from '../../src/sim/pd-model/model-region.js'
+import { keyOf } from '../../src/sim/pd-model/model-region.js'
+import type { ModelRegion } from '../../src/sim/pd-model/model-region.js'
 import { reportMs } from '../../src/sim/pd-model/model-store.js'
 import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
-import type { StoreApi } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { resentPerReport } from '../../src/store/heartbeat/region-heartbeats.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
@@ -23,10 +22,10 @@ import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { reportedMax as linksMax } from '../../src/transport/peers/peer-paths.js'
-import type { Txns } from '../../src/txn/txn-service.js'
 import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { CheckpointSpan } from '../../src/wire/log-backup-messages.js'
 import type { Hello, Responses, StoreMeta, StoreStats } from '../../src/wire/messages.js'
+import { modelledSurvey } from './modelled-survey.js'
 
 export interface ModelledPlace {
   readonly env: Env
@@ -37,9 +36,14 @@ export interface ModelledPlace {
 /** The incarnation of every modelled store. */
 export const incarnation = 1
 
+/** A region's position in the log is this far behind the clock, and a new leader needs as long to get there. */
+const resolvedLagMs = 1_000
+/** A real `.meta` file's name has six such fields. */
+const headFields = '-0123456789abcdef'.repeat(6)
+
 const nothing = (): void => {}
 
-/** A store without Raft and rows. It talks to a real PD through the client, the adapter and the lock survey of a real one. */
+/** A store without Raft and rows. It talks to a real PD through the client and the adapter of a real one. */
 export class ModelledStore {
   readonly pd: PdClient
   readonly #place: ModelledPlace
@@ -52,6 +56,10 @@ export class ModelledStore {
   #isSyncing = false
   #flush = { number: 0, atMs: 0, doneAtMs: 0 }
   #syncedAtMs = 0
+  /** When it became the leader of regions whose position may still be the checkpoint. */
+  readonly #gainedAtMs = new Map<ModelRegion, number>()
+  /** The positions of regions that it no longer leads. A real store reports those too, until the checkpoint has passed them. */
+  #ended: { readonly start: number; readonly end: number; readonly atMs: number }[] = []
   #isClosed = false
   /** The lock surveys that it has served. */
   surveys = 0
@@ -142,6 +150,17 @@ export class ModelledStore {
     })
   }
 
+  onLeading(region: ModelRegion): void {
+    if (this.#hasLogTask) this.#gainedAtMs.set(region, this.#place.env.clock.wallMs())
+  }
+
+  onFollowing(region: ModelRegion): void {
+    const atMs = Math.floor(this.#place.env.clock.wallMs()) - resolvedLagMs
+    if (this.#hasLogTask && (this.#gainedAtMs.get(region) ?? 0) <= atMs)
+      this.#ended.push({ start: region.start, end: region.end, atMs })
+    this.#gainedAtMs.delete(region)
+  }
+
   sendChanges(): void {
     if (this.model.changed.size > 0 && !this.#isClosed) this.#send(false)
   }
@@ -185,9 +204,7 @@ export class ModelledStore {
   #handlers(): RpcHandlers {
     const { env } = this.#place
     const noLocks = ok({ errors: [], locks: [], resume: undefined })
-    const store = { peers: () => [...this.model.led].map(region => ({ role: 'leader', region: shapeOf(region) })) }
-    const isFree: Txns['isFree'] = (_region, _maxTs, done) => done(true)
-    const survey = surveyLocks(store as unknown as StoreApi, env, { isFree } as Txns)
+    const survey = modelledSurvey(this.model.led, env)
     const { storeId } = this.model
     return {
       SurveyLocks: (...request) => {
@@ -212,6 +229,7 @@ export class ModelledStore {
     if (!isFlushed && !isEager && nowMs - this.#syncedAtMs < syncMs) return
     this.#syncedAtMs = nowMs
     const { number } = this.#flush
+    const head = `${this.model.storeId}-${String(number).padStart(10, '0')}${headFields}.meta`
     const isNews = number > 0 && isWanted(number, this.#log)
     this.#isSyncing = true
     try {
@@ -219,9 +237,7 @@ export class ModelledStore {
         incarnation,
         revision: task?.revision ?? 0n,
         startTs: tsZero,
-        ...(isNews
-          ? { flush: number, spans: this.#spansAt(this.#flush.atMs), head: `${number}.meta` }
-          : { flush: 0, spans: [], head: '' }),
+        ...(isNews ? reportOf({ flush: number, spans: this.#flushedSpans(), head }, this.#log) : noFlush),
         storedTs: this.#log?.writesCheckpoint === true ? (task?.checkpointTs ?? tsZero) : tsZero,
         storedRegistryTs: tsZero,
         wantedTs: tsZero,
@@ -236,17 +252,32 @@ export class ModelledStore {
     }
   }
 
-  #spansAt(atMs: number): CheckpointSpan[] {
-    const ts = composeTs(atMs, 0)
-    const led = [...this.model.led].sort((left, right) => left.start - right.start)
-    return led.map(({ start, end }) => ({ start: keyOf(start), end: keyOf(end), ts }))
+  #flushedSpans(): CheckpointSpan[] {
+    const { atMs, doneAtMs } = this.#flush
+    const [ts, checkpointTs] = [composeTs(atMs, 0), this.#log?.task?.checkpointTs ?? tsZero]
+    this.#ended = this.#ended.filter(ended => composeTs(ended.atMs, 0) > checkpointTs)
+    for (const [region, gainedAtMs] of this.#gainedAtMs)
+      if (gainedAtMs + resolvedLagMs <= doneAtMs) this.#gainedAtMs.delete(region)
+    return [...this.model.led, ...this.#ended]
+      .sort((left, right) => left.start - right.start)
+      .map(span => ({
+        start: keyOf(span.start),
+        end: keyOf(span.end),
+        ts: 'atMs' in span ? composeTs(Math.min(span.atMs, atMs), 0) : this.#gainedAtMs.has(span) ? checkpointTs : ts,
+      }))
   }
 
+  /** Keeps its phase, so that a stall of this process does not put all stores in step. Real ones do not stall together. */
   #every(ms: number, phase: number, run: () => void): void {
-    if (this.#isClosed) return
-    run()
-    this.#place.env.setTimer(ms * phase, () => {
-      this.#every(ms, 1, run)
-    })
+    const { env } = this.#place
+    let dueAtMs = env.clock.monotonicMs() + ms * (phase - 1)
+    const repeat = (): void => {
+      if (this.#isClosed) return
+      run()
+      const nowMs = env.clock.monotonicMs()
+      dueAtMs += ms * Math.max(1, Math.ceil((nowMs - dueAtMs) / ms))
+      env.setTimer(Math.max(0, Math.ceil(dueAtMs - nowMs)), repeat)
+    }
+    repeat()
   }
 }

@@ -2,14 +2,25 @@
 import t from 'tap'
 import type { Test } from 'tap'
 import { ModelledCluster } from '../../bench/systems/modelled-cluster.js'
+import { modelledSurvey } from '../../bench/systems/modelled-survey.js'
+import { rowLength, totalsOf } from '../../src/common/cluster/traffic.js'
+import { physicalOf, ts } from '../../src/common/ids.js'
 import { tsMax } from '../../src/common/keys/ts-codec.js'
+import { SpanReader } from '../../src/logbackup/packed-spans.js'
 import { Advancer } from '../../src/logbackup/pd/advancer.js'
 import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
+import { CoverDigests, keysOf } from '../../src/meta/cover-digest.js'
+import { HeatRecorder } from '../../src/pd/core/heat/heat-recorder.js'
 import { Leadership } from '../../src/pd/leadership.js'
+import { sha256 } from '../../src/runtime/process/sha256.js'
+import { keyOf, keysEnd } from '../../src/sim/pd-model/model-region.js'
+import type { ModelRegion } from '../../src/sim/pd-model/model-region.js'
 import type { Requests, StoreStats } from '../../src/wire/messages.js'
+import { fc } from '../fast-check.js'
 import { SimLog } from '../logbackup/kit.js'
 import { engineKey, play, secret } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
+import { TestEnv } from '../world.js'
 
 const regions = 6
 const seconds = 20
@@ -20,6 +31,13 @@ function fieldsOf(value: unknown, path = ''): string[] {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array)
     return value === undefined ? [] : [path]
   return Object.entries(value).flatMap(([name, field]) => fieldsOf(field, `${path}.${name}`))
+}
+
+/** A real report also has two spans for the keys outside the task, which are not counted. */
+function spansIn({ packedSpans = new Uint8Array() }: Requests['SyncLogBackup']): number {
+  let count = 0
+  for (const reader = new SpanReader(packedSpans); reader.next(); ) count += Number(reader.ts !== tsMax)
+  return count
 }
 
 /** What PD receives from all stores in `seconds`. */
@@ -55,8 +73,7 @@ async function received(t: Test, c: Cluster) {
       digests: reports.filter(one => one.led !== undefined).length,
       regionHeartbeats: sum(reports.map(one => one.beats.length)),
       syncs: syncs.length,
-      // A real report also has two spans for the keys outside the task.
-      spans: sum(syncs.map(one => one.spans.filter(span => span.ts !== tsMax).length)),
+      spans: sum(syncs.map(spansIn)),
     },
   }
 }
@@ -102,6 +119,73 @@ t.test('with every region written to, and a continuous backup', async t => {
     const own = modelled.counts[name as keyof typeof real.counts]
     t.ok(count > 0 && own >= 0.75 * count && own <= 1.5 * count, `${name}: ${own} modelled, ${count} real`)
   }
+})
+
+t.test('the checkpoint advances while leaders move between the reports of the modelled stores', t =>
+  play(t, { members: 1, stores: 0 }, async c => {
+    const cluster = new ModelledCluster({ env: c.env, secret, pdAddresses: ['pd-1:2379'] })
+    await cluster.create({ hosts: 3, storesPerHost: 1, regions: 120, addressOf: at => `tool:${20_160 + at}` })
+    for (const store of cluster.stores) await cluster.reportAll(store)
+    cluster.startReports()
+    await c.sleep(1_000)
+    const startTs = await c.pd.tso(1)
+    await c.pd.controlLogBackup({ action: 'start', info: encodeContinuousTask({ noop: {} }, startTs, 'log'), startTs })
+    await c.sleep(8_000)
+    for (const region of cluster.groups.regions.values()) {
+      cluster.groups.lead(region, region.peers[1 + (region.start % 2)])
+      await c.sleep(100)
+    }
+    const ageMs = physicalOf(await c.pd.tso(1)) - physicalOf((await c.pd.controlLogBackup({})).task!.checkpointTs)
+    t.ok(ageMs < 6_000, `it is ${ageMs} ms old after 12 s of moves`)
+    cluster.close()
+  }),
+)
+
+t.test('stores send only their busiest regions and a sample once PD samples their traffic', t =>
+  play(t, { members: 1, stores: 0 }, async c => {
+    const cluster = new ModelledCluster({ env: c.env, secret, pdAddresses: ['pd-1:2379'] })
+    await cluster.create({ hosts: 3, storesPerHost: 1, regions: 360, addressOf: at => `tool:${20_160 + at}` })
+    for (const store of cluster.stores) await cluster.reportAll(store)
+    for (const region of cluster.groups.regions.values()) region.writes = 1_000
+    const heartbeats = t.capture(Leadership.prototype, 'storeHeartbeat', Leadership.prototype.storeHeartbeat)
+    const last = async () => {
+      await c.sleep(12_000)
+      const traffic = heartbeats().at(-1)!.args[0].traffic!
+      return { rows: traffic.rows.length / rowLength, writes: Math.round(totalsOf(traffic)[2]! / traffic.ms) }
+    }
+    t.strictSame(await last(), { rows: 120, writes: 120 })
+    t.intercept(HeatRecorder.prototype, 'sampledRowsMax', { get: () => 8 })
+    const { rows, writes } = await last()
+    t.ok(rows > 64 && rows <= 64 + 8, `${rows} rows`)
+    t.equal(writes, 120)
+    cluster.close()
+  }),
+)
+
+t.test("the modelled digests for GC lead to the same verdicts as a real store's", async t => {
+  const ranges = fc.uniqueArray(fc.integer({ min: 1, max: 30 })).map(cuts => {
+    const borders = [0, ...cuts.sort((left, right) => left - right), keysEnd]
+    return borders.slice(1).map((end, at) => ({ start: borders[at]!, end }))
+  })
+  const keysIn = ({ start, end }: { start: number; end: number }) => ({ start: keyOf(start), end: keyOf(end) })
+  const verdicts = new Set<boolean>()
+  fc.assert(
+    fc.property(ranges, ranges, fc.nat(12), (parts, all, missing) => {
+      const [spans, led] = [parts.map(keysIn), all.filter((_region, at) => at !== missing)]
+      const [real, modelled] = [new CoverDigests(spans, 7n, sha256), new CoverDigests(spans, 7n, sha256)]
+      for (const region of led) {
+        real.add(keysIn(region))
+        modelledSurvey(new Set([region as ModelRegion]), new TestEnv())(
+          { maxTs: ts(7n), spans: keysOf(spans), wantsDigests: true },
+          result => result.ok && modelled.merge(result.value.digests!),
+          undefined as never,
+        )
+      }
+      for (const verdict of real.covered()) verdicts.add(verdict)
+      return real.covered().join() === modelled.covered().join()
+    }),
+  )
+  t.equal(verdicts.size, 2)
 })
 
 t.test("the modelled stores carry out PD's repair of a lost host", t =>
