@@ -8,6 +8,7 @@ import type { Knob } from '../../src/common/knobs.js'
 import { packSpans } from '../../src/logbackup/packed-spans.js'
 import { Advancer } from '../../src/logbackup/pd/advancer.js'
 import type { AdvancerPorts } from '../../src/logbackup/pd/advancer.js'
+import { ReportBuffer } from '../../src/logbackup/pd/report-buffer.js'
 import { SpanSweep } from '../../src/logbackup/pd/span-sweep.js'
 import { TaskRecord } from '../../src/logbackup/pd/task-record.js'
 import { coveredTs } from '../../src/logbackup/spans.js'
@@ -86,6 +87,18 @@ t.test(
 t.test('a packed span takes about as many bytes as its keys differ from the previous ones', async t => {
   const spans = Array.from({ length: 1_000 }, (_, at) => spanOf(1 + 100 * at, 2 + 100 * at, Infinity, 7))
   t.ok(packSpans(spans).length < 13 * spans.length, `${packSpans(spans).length} bytes`)
+})
+
+t.test("a store's reports alternate between two buffers, and never overwrite the one that is being merged", async t => {
+  const [report, buffers] = [new ReportBuffer(), new Set<unknown>()]
+  report.replace(Uint8Array.of(0, 0))
+  for (let round = 0; round < 4; round++) {
+    const lent = report.lend()
+    buffers.add(lent.buffer)
+    for (const flush of [9, 8, round + 1]) report.replace(Uint8Array.of(flush, flush))
+    t.strictSame([...lent], [round, round])
+  }
+  t.equal(buffers.size, 2)
 })
 
 t.test('more spans take more steps, not longer ones', async t => {

@@ -1,5 +1,4 @@
 import { ignore } from '../../common/assert.js'
-import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
@@ -15,6 +14,7 @@ import { mayBeBase } from '../format/continuous.js'
 import { packSpans } from '../packed-spans.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
+import { ReportBuffer } from './report-buffer.js'
 import { SpanSweep } from './span-sweep.js'
 import type { EndCause, TaskRecord } from './task-record.js'
 
@@ -35,8 +35,7 @@ interface Report {
   incarnation: number
   atMs: number
   flush: number
-  /** Packed. */
-  spans: Uint8Array
+  readonly spans: ReportBuffer
   spansAtMs?: number
   head: string
   storedTs: Ts
@@ -205,7 +204,7 @@ export class Advancer {
       incarnation,
       atMs,
       flush: 0,
-      spans: emptyBytes,
+      spans: new ReportBuffer(),
       head: '',
       storedTs: tsZero,
       problem,
@@ -217,7 +216,8 @@ export class Advancer {
     const flush = request.packedFlush ?? request.flush
     // A request that timed out can arrive after its successor.
     if (flush > report.flush) {
-      Object.assign(report, { flush, spans: packedSpans ?? packSpans(spans), spansAtMs: atMs, head })
+      report.spans.replace(packedSpans ?? packSpans(spans))
+      Object.assign(report, { flush, spansAtMs: atMs, head })
       this.#hasNews = true
     }
     this.#startTs = request.startTs
@@ -274,7 +274,7 @@ export class Advancer {
     if (!this.#hasNews || env.clock.monotonicMs() < this.#dueAtMs) return undefined
     this.#hasNews = false
     const reports = [...this.#reports]
-    const sweep = new SpanSweep(reports.map(([, { spans }]) => spans))
+    const sweep = new SpanSweep(reports.map(([, { spans }]) => spans.lend()))
     this.#periodMs = Math.floor((1_000 * sweep.count) / knobValue(spansPerSecond, env.knobs))
     this.#dueAtMs = env.clock.monotonicMs() + this.#periodMs
     const heads = Object.fromEntries(reports.flatMap(([id, { head }]) => (head === '' ? [] : [[id, head] as const])))

@@ -168,6 +168,19 @@ t.test(
   },
 )
 
+t.test('the leader closes a step and a minute in different ticks', async t => {
+  let nowMs = 0
+  const { tree } = filled(1).pd.leadership
+  const recorder = new HeatRecorder(new HeatHistory(), { tree: () => tree, storeCount: () => 1, nowMs: () => nowMs })
+  const [steps, minutes] = [t.capture(HeatColumn, 'of', HeatColumn.of), t.capture(HeatColumn, 'sum', HeatColumn.sum)]
+  const ticks: string[] = []
+  for (; nowMs < 80_000; nowMs += 100) {
+    recorder.onTick()
+    ticks.push('step'.repeat(steps().length) + 'minute'.repeat(minutes().length))
+  }
+  t.strictSame(ticks.filter(Boolean), [...Array(6).fill('step'), 'minute', 'step'])
+})
+
 t.test('a sample of regions is what a walk would find', async t => {
   const { tree } = filled(2_000).pd.leadership
   const key = fc

@@ -73,6 +73,13 @@ export class HeatHistory {
     return atMs < step.period.atMs && coveredMsOf(steps) < coveredMs ? minute : step
   }
 
+  /** Sums the newest minute if its last step has come. Otherwise `add` does that with the next column, and takes twice as long. */
+  closeFullMinute(): void {
+    if (this.#untilMs % minuteMs !== 0) return
+    this.#closeMinute()
+    while (this.#bytes > this.bytesMax && this.#coarsenWidest());
+  }
+
   #closeMinute(): void {
     const atMs = floorTo(this.#untilMs - 1, minuteMs)
     const steps = this.columnsOf(atMs, minuteMs)

@@ -112,6 +112,7 @@ export class HeatRecorder {
   }
 
   onTick(): void {
+    this.history.closeFullMinute()
     this.#seal(this.nowMs)
   }
 
