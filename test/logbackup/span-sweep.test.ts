@@ -195,9 +195,11 @@ t.test('in a large cluster, stores send spans only shortly before PD merges them
 t.test(
   'a merge that overruns its interval brings no more reports, but a caller that waits for the checkpoint does',
   async t => {
-    const { reports } = await reported(20_000, { sweepMs: 50_000 })
+    const { reports } = await reported(10_000, { sweepMs: 50_000 })
     t.ok(reports >= 3 && reports <= 4, `${reports} reports for three merges`)
-    t.equal((await reported(4_000, { isWaitedFor: true })).reports, 60)
+    const waited = await reported(8_000, { isWaitedFor: true })
+    t.equal(waited.reports, 60)
+    t.ok(waited.lagMs <= 8_000 / 2 + 2_000, `the checkpoint is at most ${waited.lagMs} ms old`)
   },
 )
 

@@ -54,8 +54,8 @@ const spansPerSlice = knob('logbackup.spans-per-slice', { usual: 16_384, least: 
 const checkpointWriters = 2
 /** A store that has been silent for this long is not chosen for that. */
 const silentMs = 3_000
-/** With many regions, the checkpoint is computed less often than stores report, so that this rate is not exceeded. */
-const spansPerSecond = knob('logbackup.spans-per-second', { usual: 100_000, least: 1_000 })
+/** With many regions, the checkpoint is computed less often than stores report, at this rate. It doubles while a caller waits. */
+const spansPerSecond = knob('logbackup.spans-per-second', { usual: 50_000, least: 1_000 })
 /** A store is asked for spans this long before that. It needs a request to learn of it, and another to send them. */
 const collectMs = 3_000
 /** The first checkpoint waits this long for a store that has not taken up the task. By then its earlier requests have timed out. */
@@ -131,9 +131,14 @@ export class Advancer {
 
   /** With many regions each store sends one report for each checkpoint, unless a caller is waiting for the checkpoint. */
   #defersSpans(storeId: number): boolean {
-    if (this.#periodMs <= collectMs || this.#wantedTs > this.task.progress.checkpointTs) return false
+    if (this.#periodMs <= collectMs || this.#isWaitedFor) return false
     const fromMs = this.#dueAtMs - collectMs
     return this.#ports.env.clock.monotonicMs() < fromMs || (this.#reports.get(storeId)?.spansAtMs ?? -Infinity) > fromMs
+  }
+
+  /** A backup or a range destruction is waiting for the checkpoint, the latter for only 10 s. */
+  get #isWaitedFor(): boolean {
+    return this.#wantedTs > this.task.progress.checkpointTs
   }
 
   get #registry(): Registry | undefined {
@@ -271,7 +276,8 @@ export class Advancer {
       if (reached !== undefined) this.#sweep = undefined
       return reached
     }
-    if (!this.#hasNews || env.clock.monotonicMs() < this.#dueAtMs) return undefined
+    const dueAtMs = this.#dueAtMs - (this.#isWaitedFor ? this.#periodMs / 2 : 0)
+    if (!this.#hasNews || env.clock.monotonicMs() < dueAtMs) return undefined
     this.#hasNews = false
     const reports = [...this.#reports]
     const sweep = new SpanSweep(reports.map(([, { spans }]) => spans.lend()))
