@@ -195,7 +195,7 @@ t.test('in a large cluster, stores send spans only shortly before PD merges them
 t.test(
   'a merge that overruns its interval brings no more reports, but a caller that waits for the checkpoint does',
   async t => {
-    const { reports } = await reported(10_000, { sweepMs: 50_000 })
+    const { reports } = await reported(20_000, { sweepMs: 50_000 })
     t.ok(reports >= 3 && reports <= 4, `${reports} reports for three merges`)
     const waited = await reported(8_000, { isWaitedFor: true })
     t.equal(waited.reports, 60)
