@@ -16,6 +16,8 @@ export class ModelBoard {
   /** By address. */
   readonly polledStores: string[] = []
   channelsOpen = 0
+  /** Runs when the dashboard lets the event loop go on. */
+  onTurn = (): void => {}
 
   constructor(readonly model: PdModel) {
     this.dashboard = new Dashboard({
@@ -26,6 +28,7 @@ export class ModelBoard {
       logBackup: () => undefined,
       tsoBuckets: () => [],
       openChannel: this.#open,
+      nextTurn: () => Promise.resolve(this.onTurn()),
       sampleMember: async () => undefined,
     })
   }

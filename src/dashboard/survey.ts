@@ -25,12 +25,16 @@ export interface DashboardPort {
   readonly events: (leadership: Leadership, query: EventQuery) => EventList
   readonly logBackup: () => Overview['logBackup']
   readonly openChannel: (address: string) => StoreChannel
+  /** Resolves in a later event-loop iteration. */
+  readonly nextTurn: () => Promise<void>
   /** Fetches a PD member's statistics. Resolves with undefined if the member does not respond, or runs an older version. */
   readonly sampleMember: (name: string) => Promise<MemberSample | undefined>
 }
 
 /** Maximum number of stores in one round. A larger cluster is polled in rotation. */
 const roundStoresMax = 32
+/** A poll may open a connection, and timestamps must not wait for all of those. */
+const turnStoresMax = 4
 
 /** Polls the stores in rounds during one PD leadership. Each round produces one reading. */
 export class Survey {
@@ -42,6 +46,7 @@ export class Survey {
   /** The lock waits found in the last round. */
   lockWaits: readonly LockWaitRow[] = []
   storesAsked = 0
+  #isClosed = false
 
   constructor(
     port: DashboardPort,
@@ -57,11 +62,17 @@ export class Survey {
   async round(purpose: 'viewer' | 'history'): Promise<void> {
     const { leadership } = this
     const polled = this.#choose(purpose)
-    const [served, waits] = await Promise.all([
-      Promise.all(polled.map(probe => probe.pollLatencies())),
-      Promise.all(purpose === 'viewer' ? polled.map(probe => probe.pollLockWaits(leadership)) : []),
-    ])
-    this.lockWaits = waits.flat()
+    let turn = Promise.resolve()
+    const polls = await Promise.all(
+      polled.map(async (probe, at) => {
+        if (at > 0 && at % turnStoresMax === 0) turn = turn.then(this.#port.nextTurn)
+        await turn
+        if (this.#isClosed) return undefined
+        return await Promise.all([probe.pollLatencies(), purpose === 'viewer' ? probe.pollLockWaits(leadership) : []])
+      }),
+    )
+    const served = polls.map(poll => poll?.[0])
+    this.lockWaits = polls.flatMap(poll => poll?.[1] ?? [])
     this.storesAsked = polled.length
     this.zoneTraffic.update(this.#zonedStores())
     const known = served.filter(one => one !== undefined)
@@ -168,6 +179,7 @@ export class Survey {
   }
 
   close(): void {
+    this.#isClosed = true
     for (const probe of this.probes.values()) probe.disconnect()
   }
 }

@@ -102,6 +102,7 @@ export function openDashboard(node: PdNode, timings: RequestTimings, host: Dashb
           role: isLeader ? 'leader' : role,
           answers: node.group.isAlive(memberId),
         })),
+      nextTurn: () => new Promise(resolve => env.defer(resolve)),
       sampleMember: async name => {
         const member = node.members().find(one => one.name === name)
         return member === undefined

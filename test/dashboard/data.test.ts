@@ -187,6 +187,19 @@ t.test(
   },
 )
 
+t.test(
+  'a round opens four connections in each event-loop iteration, and none after the dashboard is closed',
+  async t => {
+    const board = await boardOf(70, 700)
+    const opened: number[] = []
+    board.onTurn = () => {
+      if (opened.push(board.channelsOpen) === 3) board.dashboard.close()
+    }
+    await board.ask('overview')
+    t.strictSame(opened, [4, 8, 12, 0, 0, 0, 0])
+  },
+)
+
 t.test('of many stores, a draining one comes first with its progress; one that returns is polled at once', async t => {
   const board = await boardOf(70, 700)
   const {

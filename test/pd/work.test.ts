@@ -193,6 +193,25 @@ t.test('rounds of the schedulers that take long are rarer', async t => {
   t.ok(rounds[0]! >= 30 && rounds[1]! <= 11, `${rounds.join(' and ')} rounds`)
 })
 
+t.test('a round that takes long moves a replica from one store, and leaves the others to later rounds', async t => {
+  const [usual, slow] = [0, 50].map(stepMs => {
+    const model = new Model(12, {})
+    const { coordinator } = model.pd.leadership
+    model.steer('pause', 'balance-region')
+    model.fill(600, evenly(model.first.slice(0, 6)))
+    model.run(12_000)
+    const round = coordinator.round()
+    let nowMs = model.time.now
+    model.pd.env.clock.monotonicMs = () => (nowMs += stepMs)
+    const { scheduler, decisions } = coordinator.running().find(({ entry }) => entry.kind === 'balance-region')!
+    const before = coordinator.cluster.operators.size
+    scheduler.run(round, decisions)
+    return coordinator.cluster.operators.size - before
+  })
+  t.ok(usual! > 1, `${usual} moves in a usual round`)
+  t.equal(slow, 1)
+})
+
 t.test("a region without a quorum does not make its last leader's store resend its other regions for ever", async t => {
   const model = filled(600, { maxStoreDownMs: 600_000 })
   const { leadership } = model.pd

@@ -166,7 +166,8 @@ export class Coordinator {
 
   round(): Round {
     this.cluster.conditions.refresh()
-    return new Round(this.cluster, this.#port.checker.storeViews(), this.nowMs)
+    const { nowMs } = this
+    return new Round(this.cluster, this.#port.checker.storeViews(), nowMs, () => this.nowMs - nowMs)
   }
   leaderBar(store: StoreId): string | undefined {
     return this.cluster.conditions.of(store).leaderBar

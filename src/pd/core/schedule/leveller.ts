@@ -36,6 +36,8 @@ export interface Measure {
 /** Bounds on the work of one run: source stores tried, and region-target pairs evaluated. */
 const sourcesMax = 32
 const pairsMax = 1_024
+/** Timestamps wait for a run, so it tries no further source after this long. The next run continues with the untried ones. */
+const searchMsMax = 10
 /** Balancing counts as finished after this long without a move or a delayed move. */
 const levellingMs = 10_000
 /** The target must stay below the source's old score even if the region is this much heavier than reported, so no move is ever undone. */
@@ -93,6 +95,7 @@ export class Leveller implements Scheduler {
   #level(run: Run, stores: StoreSums[]): number {
     const { round, measure, decisions } = run
     const able = stores.filter(store => decisions.accepts(0, store.storeId, this.#move.targetRefusal(round, store)))
+    const untilMs = round.elapsedMs() + searchMsMax
     let moves = 0
     for (let left = sourcesMax; left > 0 && run.pairs < pairsMax; left--) {
       const highest = ascending(stores, measure).at(-1)!
@@ -116,6 +119,7 @@ export class Leveller implements Scheduler {
       const mayMoveWhole = (): boolean => !(hasSingleMove ??= this.#hasSingleMove(round, measure, regions, source))
       if (regions.some(region => this.#tryRegion(run, region, source, targets, mayMoveWhole))) moves++
       else this.#tried.add(source.storeId)
+      if (round.elapsedMs() > untilMs) break
     }
     return moves
   }

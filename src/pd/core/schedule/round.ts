@@ -83,6 +83,8 @@ export class Round {
     readonly cluster: Cluster,
     readonly views: ReadonlyMap<StoreId, StoreView>,
     readonly nowMs: number,
+    /** The time since `nowMs`, at which the round began. */
+    readonly elapsedMs: () => number,
   ) {
     const { tree, heat, operators, settings, conditions } = cluster
     this.stores = sumsOf(views, tree, heat, nowMs)
