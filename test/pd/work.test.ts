@@ -172,25 +172,53 @@ t.test('however many regions are in trouble, a tick examines only so many in ful
   t.equal(health.counts.withPendingReplicas, 2_400)
 })
 
+/** Makes each round of the schedulers seem to take `roundMs`. @returns a function that counts the rounds since */
+function slowRounds(model: Model, roundMs: number): () => number {
+  const { clock } = model.pd.env
+  const { coordinator } = model.pd.leadership
+  const observe = coordinator.progress.observe.bind(coordinator.progress)
+  let count = 0
+  // Simulated time stands still during a round, so the clock jumps near the end of each one.
+  coordinator.progress.observe = round => {
+    observe(round)
+    count++
+    clock.monotonicMs = () => model.time.now + (model.time.now === round.nowMs ? roundMs : 0)
+  }
+  return () => count
+}
+
 t.test('rounds of the schedulers that take long are rarer', async t => {
   const rounds = [0, 20].map(roundMs => {
     const model = filled(600)
-    const { clock } = model.pd.env
-    const { coordinator } = model.pd.leadership
-    const observe = coordinator.progress.observe.bind(coordinator.progress)
-    let count = 0
-    // Simulated time stands still during a round, so the clock jumps near the end of each one.
-    coordinator.progress.observe = round => {
-      observe(round)
-      count++
-      clock.monotonicMs = () => model.time.now + (model.time.now === round.nowMs ? roundMs : 0)
-    }
+    const count = slowRounds(model, roundMs)
     model.groups.snapshotBytesPerSecond = 1
     model.steer('add', 'shuffle-region')
     model.run(4_000)
-    return count
+    return count()
   })
   t.ok(rounds[0]! >= 30 && rounds[1]! <= 11, `${rounds.join(' and ')} rounds`)
+})
+
+t.test("rounds that take long do not delay the eviction of a store's leaders", async t => {
+  const tookMs = [0, 25].map(roundMs => {
+    const model = filled(4_800)
+    const [evicted] = model.first
+    slowRounds(model, roundMs)
+    model.steer('add', `evict-leader-${evicted.storeId}`)
+    const leaders = evicted.led.size
+    while (evicted.led.size === leaders) model.run(100)
+    const fromMs = model.time.now
+    while (evicted.led.size > 0 && model.time.now < fromMs + 30_000) model.run(100)
+    return model.time.now - fromMs
+  })
+  t.ok(tookMs[1]! <= tookMs[0]! + 200, `${tookMs.join(' and ')} ms`)
+})
+
+t.test('an ended leadership does not examine the regions that its member receives as a follower', async t => {
+  const { health, routes } = filled(6).pd.leadership
+  const examined = t.capture(health, 'isSound', health.isSound)
+  t.equal(routes.end().putHeartbeat(beat({ id: 1_000, version: 1_000, peers: [peer(11, 1)] })), 'accepted')
+  t.equal(examined().length, 0)
 })
 
 t.test("a region without a quorum does not make its last leader's store resend its other regions for ever", async t => {

@@ -125,6 +125,7 @@ export class Routes {
   end(): RegionTree {
     this.#matched.clear()
     this.#confirmed.onPut = undefined
+    this.#confirmed.onChange = undefined
     return this.tree
   }
 }

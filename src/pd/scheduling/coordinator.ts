@@ -58,8 +58,11 @@ export interface Running {
 
 /** The interval between rounds while no operator is running. */
 const idleMs = 1_000
-/** Rounds take longer with more stores. Up to `idleMs`, they start at least this many times their duration apart. */
-const intervalPerRound = 20
+/**
+ * Rounds take longer with more stores. Up to `idleMs`, they start at least this many times their duration apart. An eviction moves a
+ * fixed number of leaders in each round, and a restart or a slow store's clients wait for it, so it gets a larger share.
+ */
+const intervalPerRound = { usual: 20, evicting: 4 }
 /** Without a match, a store counts as fully reported this long after its first digest: `least` if PD has as many of its regions. */
 const fullReportMs = { least: 5_000, most: 60_000 }
 
@@ -85,7 +88,7 @@ export class Coordinator {
   readonly #reportedWeights = new Map<StoreId, number>()
   #knowsAll = false
   #roundAtMs = -Infinity
-  #roundMs = 0
+  #restMs = 0
   #isBusy = false
   #isEvaluating = false
   #rules: PdConfig['rules']
@@ -205,8 +208,7 @@ export class Coordinator {
       nowMs,
       cluster: { operators, cooldowns },
     } = this
-    const restMs = Math.min(idleMs, intervalPerRound * this.#roundMs)
-    const busyMs = Math.max(restMs, pollIntervalMs(this.#port.state().stores.size))
+    const busyMs = Math.max(this.#restMs, pollIntervalMs(this.#port.state().stores.size))
     // Add half a tick, because ticks come a little early or late.
     const sinceMs = nowMs - this.#roundAtMs + this.#port.config.tickMs / 2
     if (sinceMs < (this.#isBusy || this.scatterer.size > 0 ? busyMs : Math.max(idleMs, busyMs))) return
@@ -223,8 +225,10 @@ export class Coordinator {
     }
     if (this.unknown() === undefined) this.progress.observe(round)
     this.#isBusy = operators.countOf('scheduler') > 0
-    this.#roundMs = this.nowMs - nowMs
-    this.roundTimes.observe(this.#roundMs)
+    const isEvicting = operators.all().some(({ by }) => by?.startsWith('evict-') === true)
+    const roundMs = this.nowMs - nowMs
+    this.#restMs = Math.min(idleMs, intervalPerRound[isEvicting ? 'evicting' : 'usual'] * roundMs)
+    this.roundTimes.observe(roundMs)
   }
 
   /** @returns true if any operator was cancelled */
