@@ -105,11 +105,9 @@ export function summarized(
   const [busiest, rest] = [busiestRows(traffic, limits.exactMax), [...traffic.rows]]
   const exact = busiest.flatMap(row => rest.slice(row * rowLength, (row + 1) * rowLength))
   for (const row of busiest) rest.fill(0, row * rowLength + 1, (row + 1) * rowLength)
-  return {
-    ...traffic,
-    rows: [...exact, ...sampleRows({ ...traffic, rows: rest }, sampledMax)],
-    exactRows: busiest.length,
-  }
+  // PD samples the summary again, by `sequence`. With the same offsets in both samples, it would never pick some regions.
+  const sample = sampleRows({ ...traffic, sequence: traffic.sequence * Math.SQRT2, rows: rest }, sampledMax)
+  return { ...traffic, rows: [...exact, ...sample], exactRows: busiest.length }
 }
 
 /** The fractional parts of its multiples are spread evenly between 0 and 1. */

@@ -113,6 +113,20 @@ t.test('a summary of a report is bounded, and has its totals and its busiest row
   t.ok(shortened > 50, `${shortened} were shortened`)
 })
 
+t.test("over time, PD's samples of summaries give each cold region its share", async t => {
+  const [hot, cold, reports] = [64, 200, 1_000]
+  const rows = Array.from({ length: hot + cold }, (_, id) => [id, id < hot ? 25 : 8, 0, 0, 0]).flat()
+  const reads = Array<number>(hot + cold).fill(0)
+  for (let sequence = 1; sequence <= reports; sequence++) {
+    const sample = sampleRows(summarized({ sequence, ms: 1, rows }, { exactMax: hot, sampledMax: 76 }), 76)
+    for (let at = 0; at < sample.length; at += rowLength) reads[sample[at]!]! += sample[at + 1]! / reports
+  }
+  // A sum goes to the last of its 12 regions, so any sample shifts some reads from the first 12 to the very last.
+  const inner = reads.slice(hot + 12, -1)
+  const [least, most] = [Math.min(...inner), Math.max(...inner)]
+  t.ok(least > 4 && most < 12, `each has 8 reads, and is shown with ${least.toFixed(1)} to ${most.toFixed(1)}`)
+})
+
 t.test('the sum of columns is the column of all their spans', async t => {
   const keys = fc.uniqueArray(fc.constantFrom('', ...'abcdefg', afterAllKeys), { minLength: 2, maxLength: 2 })
   const span = fc.tuple(keys, counts).map(([pair, of]) => ({ start: pair.sort()[0]!, end: pair[1]!, counts: of }))
