@@ -4,6 +4,7 @@
  */
 import { ByteWriter } from '../common/encoding/byte-codec.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
+import { limits } from '../common/flow/limits.js'
 import { ts } from '../common/ids.js'
 import { tsZero, writeU64 } from '../common/keys/ts-codec.js'
 import type { CheckpointSpan } from '../wire/log-backup-messages.js'
@@ -11,6 +12,8 @@ import type { CheckpointSpan } from '../wire/log-backup-messages.js'
 const tsBytes = 8
 /** A span has three fields, each with two lengths. */
 const spanBytesMin = 6
+/** The most bytes that a report's fields may have when they are unpacked. Without a limit, a small report could fill PD's memory. */
+export const unpackedBytesMax = 4 * limits.frameBytesMax
 
 export function packSpans(spans: readonly CheckpointSpan[]): Uint8Array {
   const writer = new ByteWriter('varint').uint(spans.length)
@@ -69,7 +72,7 @@ export class KeyBuffer {
   }
 }
 
-/** Reads packed spans one by one. A damaged report ends at its last whole span, which can only lower a checkpoint. */
+/** Reads packed spans one by one. A malformed or oversized report ends at its last valid span, which can only lower a checkpoint. */
 export class SpanReader {
   /** The current span, after `next` has returned true. */
   readonly start = new KeyBuffer()
@@ -80,6 +83,7 @@ export class SpanReader {
   readonly #time = new KeyBuffer()
   readonly #bytes: Uint8Array
   #at = 0
+  #unpackedBytes = 0
 
   constructor(packed: Uint8Array) {
     this.#bytes = packed
@@ -100,6 +104,8 @@ export class SpanReader {
     const shared = this.#readNumber()
     const added = this.#readNumber()
     if (shared > field.length || this.#at + added > this.#bytes.length) return false
+    this.#unpackedBytes += shared + added
+    if (this.#unpackedBytes > unpackedBytesMax) return false
     field.resize(shared + added)
     const { view } = field
     for (let at = 0; at < added; at++) view.setUint8(shared + at, this.#bytes[this.#at + at]!)

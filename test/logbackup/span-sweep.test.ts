@@ -1,11 +1,12 @@
 // PD merges the stores' reports into the checkpoint in steps of a fixed size.
 import { queryObjects } from 'node:v8'
 import t from 'tap'
+import { ByteWriter } from '../../src/common/encoding/byte-codec.js'
 import { compareBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import { allKeys } from '../../src/common/keys/key-range.js'
 import type { Knob } from '../../src/common/knobs.js'
-import { packSpans } from '../../src/logbackup/packed-spans.js'
+import { packSpans, SpanReader, unpackedBytesMax } from '../../src/logbackup/packed-spans.js'
 import { Advancer } from '../../src/logbackup/pd/advancer.js'
 import type { AdvancerPorts } from '../../src/logbackup/pd/advancer.js'
 import { ReportBuffer } from '../../src/logbackup/pd/report-buffer.js'
@@ -83,6 +84,29 @@ t.test(
     t.ok(covered > 100, `${covered} cases cover all keys`)
   },
 )
+
+t.test('any bytes are a report that ends, and few bytes cannot unpack to more than the limit', async t => {
+  const packed = packSpans([spanOf(0, 1, 3, 7), spanOf(1, 2, 3, 8), spanOf(2, 3, 3, 8)])
+  const byte = fc.oneof(fc.nat(9), fc.nat(255))
+  const results = new Set<bigint | undefined>()
+  fc.assert(
+    fc.property(fc.array(fc.tuple(fc.nat(packed.length - 1), byte), { maxLength: 3 }), changes => {
+      const damaged = packed.slice()
+      for (const [at, value] of changes) damaged[at] = value
+      results.add(new SpanSweep([damaged]).step(packed.length))
+    }),
+    { numRuns: 500 },
+  )
+  t.strictSame([results.has(0n), results.has(7n), results.has(undefined)], [true, true, false])
+
+  const keyBytes = 1 << 16
+  const writer = new ByteWriter('varint').uint(2_001)
+  for (const length of [0, keyBytes, 8]) writer.uint(0).bytes(new Uint8Array(length))
+  for (let span = 0; span < 2_000; span++) for (const shared of [0, keyBytes, 8]) writer.uint(shared).uint(0)
+  let spans = 0
+  for (const reader = new SpanReader(writer.finish()); reader.next(); ) spans++
+  t.equal(spans, Math.floor(unpackedBytesMax / (keyBytes + 8)))
+})
 
 t.test('a packed span takes about as many bytes as its keys differ from the previous ones', async t => {
   const spans = Array.from({ length: 1_000 }, (_, at) => spanOf(1 + 100 * at, 2 + 100 * at, Infinity, 7))
