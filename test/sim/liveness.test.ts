@@ -1,9 +1,10 @@
 // The parts of the liveness phase: the choice of the healthy machines, and the slow event loop.
 import t from 'tap'
 import type { PeerRole } from '../../src/common/cluster/region.js'
+import type { ConditionKind } from '../../src/meta/conditions.js'
 import type { Machine } from '../../src/sim/cluster/faults/degradations.js'
 import { holdsQuorums } from '../../src/sim/cluster/healthy-part.js'
-import { drawPlan } from '../../src/sim/cluster/run.js'
+import { drawPlan, isRecovering } from '../../src/sim/cluster/run.js'
 import { degradations } from '../../src/sim/cluster/plan.js'
 import { Calls } from '../../src/sim/cluster/steady-client.js'
 import type { ClusterWorld } from '../../src/sim/cluster/world.js'
@@ -48,6 +49,16 @@ t.test('seeds draw every degradation, mixed timings, and shared hosts in distant
   const plans = Array.from({ length: 200 }, (_, seed) => drawPlan(new SimRandom(seed, 'cluster'), {}))
   t.same(new Set(plans.flatMap(plan => plan.degraded ?? [])), new Set(degradations))
   t.ok(plans.some(plan => plan.degraded && plan.ticksMs && plan.geo && plan.hosts))
+})
+
+t.test('the idle period waits for each condition that keeps leaders off a store after its fault', async t => {
+  const waitsFor = (kind: ConditionKind): boolean => {
+    const pd = { leadership: { health: { findings: () => [{ kind }] } } }
+    return isRecovering({ pdHosts: [{ node: { isAlive: true }, pd }] } as unknown as ClusterWorld)
+  }
+  for (const kind of ['links-slow', 'disk-slow', 'engine-slow', 'reads-hung'] as const) t.ok(waitsFor(kind), kind)
+  t.notOk(waitsFor('overloaded'), 'it moves no leaders')
+  t.notOk(waitsFor('disk-full'), 'it ends with its fault')
 })
 
 t.test('a slow event loop runs events in order, once in each iteration', async t => {

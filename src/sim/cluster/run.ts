@@ -237,8 +237,11 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   // A region that loses its old versions may become small enough to be merged.
   const { mergeScheduleLimit = 0, gcLifeTimeMs = 0 } = world.plan.pd
   if (mergeScheduleLimit > 0) await runUntil(world.scheduler.now + gcLifeTimeMs)
+  // Placement rules can return leaders to a recovered store even in a seed without balancers.
+  const mayRulesMoveLeaders = world.plan.placement !== undefined && isRecovering(world)
   await comeToRest(world, runUntil)
-  if (world.plan.schedulersMs > 0 || world.slowStoreAtMs !== undefined) await endBalancing(world, runUntil)
+  if (world.plan.schedulersMs > 0 || world.slowStoreAtMs !== undefined || mayRulesMoveLeaders)
+    await endBalancing(world, runUntil)
   await checkQuiet(world, runUntil)
 }
 
@@ -285,14 +288,16 @@ const isMoving = (world: ClusterWorld): boolean =>
   (world.plan.placement === undefined &&
     world.leaders().some(({ region }) => region.peers.some(peer => peer.role !== 'voter')))
 
-/** Whether a disk has a condition that outlasts its fault for a while. */
-const isRecovering = ({ pdHosts }: ClusterWorld): boolean =>
+/** Whether a store has a condition that bars leaders and outlasts its fault. PD moves leaders back when it ends. */
+export const isRecovering = ({ pdHosts }: ClusterWorld): boolean =>
   pdHosts.some(
     ({ node, pd }) =>
       node.isAlive &&
       pd?.leadership?.health
         .findings()
-        .some(({ kind }) => conditionTable[kind].group === 'disk-speed' && conditionTable[kind].holdMs !== undefined),
+        .some(
+          ({ kind }) => conditionTable[kind].barsLeaders !== undefined && conditionTable[kind].holdMs !== undefined,
+        ),
   )
 
 /** PD retries a failed merge after a back-off, or begins one when a store's condition has ended. Both take longer than `settleMs`. */
