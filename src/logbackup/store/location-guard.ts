@@ -19,7 +19,7 @@ import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
-import { identityPath } from '../format/continuous.js'
+import { identityPath, parseMetaName, reachOf } from '../format/continuous.js'
 import type { LogFile, LogLayout, LogReader, StoredCheckpoint } from './log-layouts.js'
 
 /** The log must never be continued by this cluster. */
@@ -57,6 +57,7 @@ interface Expected {
 
 /** A checkpoint file that this run has tried to write. */
 interface Attempt extends LogFile, StoredCheckpoint {
+  readonly fromTs: Ts
   /** The files that lead up to its `registryTs`. Empty unless this run has written them. */
   readonly stepPaths: readonly string[]
 }
@@ -74,6 +75,25 @@ const peekLanes = 64
 const sparePath = (path: string, spare: number): string => path.replace(/(?=\.\w+$)/, `-${spare}`)
 
 const newestTsOf = (found: readonly Found[]): Ts => found.reduce((ts, one) => laterTs(ts, one.checkpointTs), tsZero)
+
+/**
+ * What a directory must hold before a checkpoint is put back. The other cluster's checkpoints pass this cluster's files without having
+ * them. So they cover only what they name, and what is before a base of both clusters, which may have been pruned.
+ * @returns undefined if this run does not know the files
+ */
+function filesBehind(last: Attempt, found: readonly Found[]): Expected | undefined {
+  const sharedTs = found
+    .flatMap(({ bases = [] }) => bases.filter(base => last.bases?.includes(base)))
+    .reduce((ts, base) => laterTs(ts, BigInt(base) as Ts), last.fromTs)
+  const heads = last.heads.filter(head => {
+    const file = parseMetaName(head)
+    return (file === undefined || reachOf(file) > sharedTs) && !found.some(one => one.heads.includes(head))
+  })
+  const { registryTs = tsZero, stepPaths } = last
+  const hasRegistry = registryTs <= sharedTs || found.some(one => one.registryTs === registryTs)
+  if (!hasRegistry && stepPaths.length === 0) return undefined
+  return { storedTs: tsZero, heads, paths: hasRegistry ? [] : stepPaths }
+}
 
 const otherWriter = ({ path, checkpointTs }: Found): OtherWriterError =>
   new OtherWriterError(
@@ -131,7 +151,7 @@ export class LocationGuard {
   /** Copies PD's checkpoint to the location. @throws OtherWriterError, or an error that may pass */
   async writeCheckpoint(task: LogTask): Promise<void> {
     const { layout } = this.#ports
-    const { checkpointTs, heads, registryTs } = task
+    const { fromTs, checkpointTs, heads, bases, registryTs } = task
     const file = layout.checkpointFile(task)
     const steps = layout.registryFiles?.(task) ?? []
     await this.#check({})
@@ -139,7 +159,7 @@ export class LocationGuard {
     const paths = steps.map(({ path }) => path)
     const previous = this.#attempts.at(-1)
     const stepPaths = paths.length === 0 && previous?.registryTs === registryTs ? (previous?.stepPaths ?? []) : paths
-    if (this.#attempts.push({ ...file, checkpointTs, heads, registryTs, stepPaths }) > attemptsMax)
+    if (this.#attempts.push({ ...file, fromTs, checkpointTs, heads, bases, registryTs, stepPaths }) > attemptsMax)
       this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.checkpointTs)
     await this.#writeWithSpare(file, { heads, paths })
     this.storedTs = checkpointTs
@@ -282,12 +302,8 @@ export class LocationGuard {
     await write(last, async here => {
       const found = await this.#readCheckpoints([storeId, ...this.#storeIds], here)
       if (!found.some(one => one.storeId === storeId && one.checkpointTs < last.checkpointTs)) throw refusal
-      // The other cluster's checkpoints pass this cluster's files without having them. So a checkpoint covers only what it names.
-      const heads = last.heads.filter(head => !found.some(one => one.heads.includes(head)))
-      const hasRegistry = found.some(({ registryTs = tsZero }) => registryTs === (last.registryTs ?? tsZero))
-      if (!hasRegistry && last.stepPaths.length === 0) throw refusal
-      const paths = hasRegistry ? [] : last.stepPaths
-      if ((await this.#missingOf([], { storedTs: tsZero, heads, paths }, here)) !== undefined) throw refusal
+      const expected = filesBehind(last, found)
+      if (expected === undefined || (await this.#missingOf([], expected, here)) !== undefined) throw refusal
     })
   }
 

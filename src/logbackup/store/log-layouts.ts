@@ -55,7 +55,7 @@ export interface LogFile {
   readonly bytes: Uint8Array
 }
 
-export type StoredCheckpoint = Pick<LogCheckpoint, 'checkpointTs' | 'heads' | 'registryTs'>
+export type StoredCheckpoint = Pick<LogCheckpoint, 'checkpointTs' | 'heads' | 'bases' | 'registryTs'>
 
 export interface LogReader {
   /** @returns undefined if the file is missing or cannot be decrypted */
