@@ -16,7 +16,15 @@ import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/row
 import { shapeMibMin, shapeRows } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
 import { targets } from './targets/rows.js'
-import { clientGoRows, findTikvRow, sqlRows, statementRows, tikvRows, type TikvRow } from './tikv/rows.js'
+import {
+  clientGoRows,
+  defaultTikvRows,
+  findTikvRow,
+  sqlRows,
+  statementRows,
+  tikvRows,
+  type TikvRow,
+} from './tikv/rows.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
 
 interface Special {
@@ -223,7 +231,7 @@ of 2,048 has the files, levels and regions of 1 TiB. It exits with 1 if a row is
 ${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
 --vs tikv --tikv-dir FOLDER [ROW...] runs karst and TiKV in turn, with 16 regions and 50,000 keys. It exits with 1 if an operation fails.
-A row is any optimistic transaction workload, or one of these, which are the default:
+A row is any optimistic transaction workload, or one of these. The default is all of these but the -spread rows:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
 client-go [ROW...] runs the client-go rows above on karst alone.
@@ -479,7 +487,7 @@ function tikvOf(
   if (vs !== 'tikv' || tikvDir === undefined) command.error('error: --vs tikv and --tikv-dir need each other', usage)
   const rows =
     names.length === 0
-      ? tikvRows
+      ? defaultTikvRows
       : [...new Set(names)].map(
           name =>
             findTikvRow(name) ??

@@ -5,7 +5,7 @@ import type { Section } from '../harness/section.js'
 import type { Outage } from '../scenarios/failover.js'
 import type { RegionCost } from '../scenarios/region-cost.js'
 import type { Idle } from '../scenarios/startup.js'
-import { tikvRows } from '../tikv/rows.js'
+import { defaultTikvRows, tikvRows } from '../tikv/rows.js'
 import { aloneTableOf, fixed, latencyText, rateText } from '../tikv/table.js'
 import type { AloneOutcome, Compared, Outcome } from '../tikv/table.js'
 
@@ -88,7 +88,7 @@ function manyRegions({ idle, outage, restartMs, idleAfterRestart }: RegionCost):
 const benchmarks = 'docs/evaluate/benchmarks.md'
 const rounds = ['--rounds', '9']
 const spreadRows = tikvRows.filter(row => row.regions !== undefined).map(row => row.name)
-const otherRows = tikvRows.filter(row => row.regions === undefined).map(row => row.name)
+const otherRows = defaultTikvRows.map(row => row.name)
 
 /** In the order in which they run. Those that need TiKV take longest, and come last. */
 export const figures: readonly Figure[] = [

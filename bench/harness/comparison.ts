@@ -23,7 +23,7 @@ export interface Plan {
 }
 
 const warmUpSliceSecondsMax = 4
-/** Of a warm-up by count: a client's first run, its longest run, and all runs of one system together. */
+/** Of a warm-up by count: a client's shortest first run, its longest run, and all runs of one system together. */
 export const countedWarmUp = { firstSeconds: 1, sliceSecondsMax: 10, secondsMax: 120 } as const
 
 type Settings = Omit<RunSettings, 'stamp' | 'seconds'>
@@ -80,7 +80,8 @@ export class Comparison {
     const done = new Map(turns.map(({ system }) => [system, 0]))
     const clientsMax = Math.max(...[...done.keys()].map(one => turns.filter(({ system }) => system === one).length))
     const least = (): number => Math.min(...done.values())
-    let seconds: number = countedWarmUp.firstSeconds
+    // On a cold TiDB, go-tpc may finish no transaction in one second, and then fails.
+    let seconds = Math.max(countedWarmUp.firstSeconds, Math.min(this.plan.warmUpSeconds, warmUpSliceSecondsMax))
     let leftSeconds = countedWarmUp.secondsMax / clientsMax
     while (least() < wanted && leftSeconds > 0) {
       const before = least()

@@ -51,9 +51,11 @@ export async function runRegionCost(options: BenchOptions, context: RunContext):
     await cluster.stop()
   }
   const [heads, rows] = [[...cells.keys()], [[...cells.values()]]]
-  context.print(`${asTable(heads, rows)}\n${machine}`)
-  if (options.markdown) context.print(`\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, rows)}\n`)
-  saveFigures(cost, machine, options, context)
+  const texts = [`${asTable(heads, rows)}\n${machine}`]
+  if (options.markdown) texts.push(`\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, rows)}\n`)
+  for (const text of texts) context.print(text)
+  // Programs read `report`, which is all that `--json` printed in 0.6.0.
+  saveFigures({ ...cost, report: texts.flatMap(text => text.split('\n')) }, machine, options, context)
 }
 
 async function measure(

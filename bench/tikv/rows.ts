@@ -93,7 +93,7 @@ export const statementRows: readonly TikvRow[] = statements.map(({ name, about, 
   warmUpOperations: inFlight === 1 ? 100 : 30_000,
 }))
 
-/** The default rows of `--vs tikv`. */
+/** The rows of `--vs tikv`. */
 export const tikvRows: readonly TikvRow[] = [
   ...clientGoRows,
   sysbenchRow('point-select', 60_000),
@@ -111,6 +111,9 @@ export const tikvRows: readonly TikvRow[] = [
   },
   ...statementRows,
 ]
+
+/** The spread rows take long and have their own clusters, so they run only when they are named. */
+export const defaultTikvRows = tikvRows.filter(row => row.regions === undefined)
 
 export const sqlRows = tikvRows.filter(row => row.client !== 'client-go')
 
