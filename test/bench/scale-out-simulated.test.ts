@@ -40,7 +40,7 @@ const charges: Charges = {
 const isNear = (value: number, expected: number, share: number): boolean => Math.abs(value / expected - 1) <= share
 const newCluster = (stores: number): SimulatedCluster =>
   new SimulatedCluster(
-    { stores, nodes: 3, charges, keyspace: 1, seed: 1, config: storeConfigOf([]) },
+    { stores, nodes: 3, clients: 3, charges, keyspace: 1, seed: 1, config: storeConfigOf([]) },
     new AbortController().signal,
   )
 

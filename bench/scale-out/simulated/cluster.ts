@@ -21,6 +21,7 @@ export interface ClusterPlan {
   readonly stores: number
   /** The stores are dealt to this many nodes, or fewer if there are fewer stores. */
   readonly nodes: number
+  readonly clients: number
   readonly config: StoreConfig
   readonly charges: Charges
   readonly keyspace: number
@@ -35,9 +36,9 @@ export interface Client {
 
 /**
  * Clients take no CPU time, and send their batches once an iteration. Their number is fixed, so a store gets batches of the same size in
- * every cluster.
+ * every cluster. Transactions need more clients: with over 1,024 commits in its background, a client makes its callers wait for them.
  */
-export const clientPlan = { count: 3, iterationMs: 1 }
+export const clientPlan = { raw: 3, txn: 6, iterationMs: 1 }
 /** One way, with an exponential part. */
 const linkDelays = { delayMinMs: 0.05, delayMeanMs: 0.05 }
 const firstPort = 20_160
@@ -98,7 +99,7 @@ export class SimulatedCluster implements SimWorld {
       this.stores.push({ core, assembly: await this.complete(() => startStore(core, plan)) })
       await this.advance((2 * this.random.float() * config.storeHeartbeatMs) / stores)
     }
-    for (let at = 0; at < clientPlan.count; at++) {
+    for (let at = 0; at < this.plan.clients; at++) {
       const core = this.#machine(`${clientPrefix}${at + 1}`, clientPlan.iterationMs)
       const env = core.start()
       this.clients.push({ core, env, client: connectFrom(env, pdAddresses, { keyspace, pdTimeoutMs: 10_000 }) })

@@ -189,7 +189,7 @@ function notesOf(results: SimulatedResults): string[] {
     '"Variation" is the standard deviation between rounds. "Sustained" is the rate that the stores with the most leaders allow in a long ' +
       'run. The columns from "store µs" on are per operation.',
     `These figures are simulated, on at most ${results.nodes} nodes. Each store and PD member has a virtual core for its event loop. A log ` +
-      `sync takes ${syncMs} ms, and ${clientPlan.count} clients take no CPU time.`,
+      `sync takes ${syncMs} ms, and ${clientPlan.raw} clients, or ${clientPlan.txn} for transactions, take no CPU time.`,
     'Two choices favour the result. On three nodes, copysets divide the stores into independent triples ("peers" is 2), which share only ' +
       'PD and the clients. And the number of clients is fixed, so their batches do not shrink as the cluster grows.',
     "The simulation leaves out: limits of networks, disks and memory; RocksDB's compactions and cache misses; the other threads; pauses for " +

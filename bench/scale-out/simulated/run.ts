@@ -16,7 +16,7 @@ import { ScaleOut } from '../run.js'
 import { stepReporter, type ReportStep } from '../steps.js'
 import { placeRegions } from './balancing.js'
 import { fitCharges, works, type Charges } from './charges.js'
-import { SimulatedCluster } from './cluster.js'
+import { clientPlan, SimulatedCluster } from './cluster.js'
 import { measureLoad } from './load.js'
 import { checkSamples, fitSamples } from './real-loads.js'
 import { chargesSection, simulatedSection, verdictOf, type SimulatedResults } from './report.js'
@@ -139,10 +139,12 @@ class Simulation {
       (about: string): ReportStep =>
       text =>
         this.#report(`${stores} simulated stores, ${about}: ${text}`)
-    const plan = { stores, nodes, charges, keyspace, seed, config: this.#config }
+    const isTxn = group[0]!.name === 'txn'
+    const clients = isTxn ? clientPlan.txn : clientPlan.raw
+    const plan = { stores, nodes, clients, charges, keyspace, seed, config: this.#config }
     const cluster = new SimulatedCluster(plan, this.#context.signal)
     await cluster.start()
-    const placement = await placeRegions(cluster, { records, isTxn: group[0]!.name === 'txn' }, reportOn('placement'))
+    const placement = await placeRegions(cluster, { records, isTxn }, reportOn('placement'))
     for (const row of group) {
       const { warmUpMs, roundMs } = times[row.name]
       const load = {
