@@ -847,6 +847,8 @@ interface Traffic {
     readonly ms: number;
     /** One row per region: its id, then its Counts. */
     readonly rows: readonly number[];
+    /** Only so many rows, the first, are those of single regions. The others are a sample of the rest. Absent: all are. */
+    readonly exactRows?: number | undefined;
 }
 
 /** The stages of a request between its arrival at a store and its response. docs/operate/monitoring.md explains each. */
@@ -2342,6 +2344,8 @@ interface SyncLogBackupRequest {
     readonly endReason?: string | undefined;
     readonly flushIntervalMs?: number | undefined;
     readonly storedRegistryTs?: bigint | undefined;
+    readonly packedFlush?: number | undefined;
+    readonly packedSpans?: Uint8Array | undefined;
 }
 interface SyncLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -2351,6 +2355,7 @@ interface SyncLogBackupResponse {
     readonly writesCheckpoint: boolean;
     readonly isBackingUp: boolean;
     readonly defersSpans?: boolean | undefined;
+    readonly takesPackedSpans?: boolean | undefined;
 }
 interface ControlLogBackupRequest {
     readonly action: string;
@@ -2440,6 +2445,7 @@ interface StoreHeartbeatResponse {
     readonly resourceControl?: ResourceControl$1 | undefined;
     readonly recoveredMs?: number | undefined;
     readonly storesDigest?: number | undefined;
+    readonly sampledRowsMax?: number | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -3704,7 +3710,7 @@ interface LogBackupRequests {
         /** The revision of the task that the store runs, or 0. PD ignores the other fields unless it is the current one. */
         readonly revision: bigint;
         readonly startTs: Ts;
-        /** Counts the store's flushes. 0: the request has no `spans` and no `head`. */
+        /** Counts the store's flushes. 0: the request has no `spans`, and a `head` only with `packedFlush`. */
         readonly flush: number;
         readonly spans: readonly CheckpointSpan[];
         readonly head: string;
@@ -3721,6 +3727,9 @@ interface LogBackupRequests {
         readonly flushIntervalMs?: number | undefined;
         /** The `registryTs` of the last checkpoint that this store has written. */
         readonly storedRegistryTs?: Ts | undefined;
+        /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). An older PD finds no flush in such a request. */
+        readonly packedFlush?: number | undefined;
+        readonly packedSpans?: Uint8Array | undefined;
     };
     /** Shows or changes the task. */
     ControlLogBackup: {
@@ -3753,6 +3762,7 @@ interface LogBackupResponses {
         readonly isBackingUp: boolean;
         /** PD computes the next checkpoint only in several seconds, so the store should not report its flushes yet. */
         readonly defersSpans?: boolean | undefined;
+        readonly takesPackedSpans?: boolean | undefined;
     };
     ControlLogBackup: {
         readonly task: LogTask | undefined;
@@ -4463,6 +4473,8 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly stores: readonly StoreMeta[];
         /** A checksum of the list of stores. If the request had the same, `stores` is empty. */
         readonly storesDigest?: number | undefined;
+        /** Beside its busiest regions, the store's traffic needs only a sample of this many rows. Absent: PD wants all. */
+        readonly sampledRowsMax?: number | undefined;
         readonly fullStoreIds: readonly StoreId[];
         readonly lowStoreIds: readonly StoreId[];
         /** The features enabled in the cluster (wire/features.ts). */
