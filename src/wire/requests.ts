@@ -126,7 +126,7 @@ const table = {
   PdIngest: { kind: 55, server: ['pd'], role: 'admin', from: 'admins', work: 'control', priority: 'exempt',
     writes: true, response: small, keys: { rows: 'etcd' } },
   SyncLogBackup: { kind: 53, server: ['pd'], role: 'admin', from: 'stores', work: 'control', priority: 'exempt',
-    writes: true, response: small, keys: { spans: 'nested', failure: 'noKey' } },
+    writes: true, response: small, keys: { spans: 'nested', packedSpans: 'nested', failure: 'noKey' } },
   ControlLogBackup: { kind: 125, server: ['pd'], role: 'admin', from: 'admins', work: 'control', priority: 'exempt',
     writes: true, response: small, keys: { info: 'nested' } },
 
