@@ -36,8 +36,16 @@ function append(log: NativeRaftLog, id: number, bytes = 500, kept = 3): Promise<
   })
 }
 
-const hasPlaintext = (dir: string): boolean =>
-  readdirSync(dir).some(name => readFileSync(join(dir, name)).includes(marker))
+/** An open log may rename a segment between the listing and the read. The search then starts again. */
+function hasPlaintext(dir: string): boolean {
+  const names = readdirSync(dir)
+  try {
+    return names.some(name => readFileSync(join(dir, name)).includes(marker))
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return hasPlaintext(dir)
+    throw error
+  }
+}
 const versionOf = (dir: string): number => readFileSync(join(dir, 'SECRET-KEY.seg')).readUInt32LE(8)
 const rewritten = (log: NativeRaftLog): Promise<true> =>
   waitFor('the rewrite', patienceMs, () => log.rewriteOutdated() === undefined || undefined, 1)

@@ -173,6 +173,7 @@ t.test(
     coordinator.round()
     t.equal(lookups().length, 0)
     tree.forget(regions[0]!.regionId)
+    t.equal(lookups().length, 1, 'the patrol looks the region up at once')
     coordinator.round()
     t.equal(lookups().length, 30, 'those of one store')
     check('after a region has gone')
