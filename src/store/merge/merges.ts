@@ -83,11 +83,29 @@ export class Merges {
     const isSilent = source.region!.peers.some(
       one => !source.isAlive(one.peerId, this.#nowMs, this.#ports.handOver.silentMsMax),
     )
-    const reason = isSilent ? 'a replica is not responding' : this.#validate(source, target, epoch)
-    if (reason !== undefined) return done(reason)
-    this.#ports.shared.observers.before('merge', source, () => {
-      this.#freeze(source, target, epoch, done)
+    if (isSilent) return done('a replica is not responding')
+    // Nor for one that lags: PD repeats the operator, so the region would be blocked again and again until the replica catches up.
+    const { committed } = source.node
+    const isCaughtUp = (): boolean => source.region!.peers.every(({ peerId }) => source.hasEntry(peerId, committed))
+    this.#awaitReplicas(source, target, epoch, isCaughtUp, reason => {
+      if (reason !== undefined) return done(reason)
+      this.#ports.shared.observers.before('merge', source, () => {
+        this.#freeze(source, target, epoch, done)
+      })
     })
+  }
+
+  /** Polls until `isReady`. `done` receives a reason if the merge becomes invalid or the time runs out first. */
+  #awaitReplicas(source: Peer, target: RegionId, epoch: Epoch, isReady: () => boolean, done: Begun): void {
+    const { shared } = this.#ports
+    const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * shared.timing.tickMs
+    const poll = (): void => {
+      const reason =
+        this.#validate(source, target, epoch) ?? (this.#nowMs >= deadlineMs ? 'a replica is lagging' : undefined)
+      if (reason !== undefined || isReady()) done(reason)
+      else shared.later(storeLimits.mergePollMs, poll)
+    }
+    poll()
   }
 
   #validate(source: Peer, targetId: RegionId, epoch: Epoch): string | undefined {
@@ -105,19 +123,13 @@ export class Merges {
 
   /** Blocks proposals until all replicas have the whole log. A replica can then lack only PrepareMerge, which CommitMerge includes. */
   #freeze(source: Peer, target: RegionId, epoch: Epoch, done: Begun): void {
-    const { shared } = this.#ports
-    const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * shared.timing.tickMs
+    const hasAll = (): boolean => hasAllEverywhere(source)
     source.beginFreeze()
-    const poll = (): void => {
-      const reason = this.#validate(source, target, epoch)
-      const isLate = this.#nowMs >= deadlineMs
-      if (reason === undefined && !isLate && !hasAllEverywhere(source))
-        return shared.later(storeLimits.mergePollMs, poll)
-      const refusal = reason ?? (isLate ? 'a replica is lagging' : this.#prepare(source, target))
+    this.#awaitReplicas(source, target, epoch, hasAll, reason => {
+      const refusal = reason ?? this.#prepare(source, target)
       if (refusal !== undefined) this.#thaw(source)
       done(refusal)
-    }
-    poll()
+    })
   }
 
   #prepare(source: Peer, targetId: RegionId): string | undefined {

@@ -126,6 +126,29 @@ t.test(
   },
 )
 
+t.test('a merge blocks no writes while a replica responds but lags, and completes once it has caught up', t => {
+  const { cluster, left, right } = halves(3, 8)
+  const leader = cluster.elect(left.regionId)
+  const lagging = left.peers.find(({ storeId }) => storeId !== leader.id)!
+  cluster.keeps = ({ message }) => message.to === lagging.peerId && message.type === MessageType.Append
+  cluster.mustPut('a', 'a1')
+  cluster.operators.push(mergeOperator(cluster, left, right))
+  const puts: ReturnType<StoreCluster['put']>[] = []
+  let blocked = 0
+  for (let at = 0; at < 100; at++) {
+    puts.push(cluster.put(leader, 'b', `b${at}`, left))
+    cluster.world.runFor(50)
+    // Each put gets 200 ms. With one follower stuck a few take 100 ms even without a merge, which blocks for 300 ms.
+    if (at >= 3 && puts[at - 3]!.result?.ok !== true) blocked++
+  }
+  t.equal(blocked, 0)
+  cluster.keeps = undefined
+  t.ok(cluster.world.until(() => isWhole(cluster, left), 20_000))
+  t.same([cluster.mustGet('a'), cluster.mustGet('b')], ['a1', 'b99'])
+  t.same(cluster.fatal, [])
+  t.end()
+})
+
 t.test('a replica that was away during the merge gets it by entry, or by raft snapshot when the log is cut', t => {
   for (const [seed, config] of [
     [6, {}],
