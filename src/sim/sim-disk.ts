@@ -86,7 +86,7 @@ export class SimDisk {
   /** The durable part of the log is corrupt, so it can be neither read nor reopened. */
   isLogDamaged = false
   availableBytes = ampleBytes
-  /** The free space that was last reported to the store, and when that value was first reported. */
+  /** The free space at the store's last poll, and when a poll first found that value. */
   reportedSpace: { readonly bytes: number; readonly since: number } | undefined
   /** The engine's corrupt blocks; undefined until the engine is opened. */
   rot: Rot | undefined
@@ -186,10 +186,13 @@ export class SimDisk {
     for (const resume of reads) resume()
   }
 
-  /** Answers the store's query for disk space. */
-  space(now: number): { readonly capacityBytes: number; readonly availableBytes: number } {
+  /**
+   * Answers the store's query for disk space.
+   * @param isFresh  the query is for one snapshot or upload. The store rates its disk only by its polls.
+   */
+  space(now: number, isFresh = false): { readonly capacityBytes: number; readonly availableBytes: number } {
     const { availableBytes: bytes } = this
-    if (this.reportedSpace?.bytes !== bytes) this.reportedSpace = { bytes, since: now }
+    if (!isFresh && this.reportedSpace?.bytes !== bytes) this.reportedSpace = { bytes, since: now }
     return { capacityBytes, availableBytes: bytes }
   }
 

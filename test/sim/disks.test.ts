@@ -2,13 +2,19 @@
 import t from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
+import { regionId } from '../../src/common/ids.js'
 import { Cf } from '../../src/engine/api.js'
 import type { ReadDone } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
+import { entry } from '../../src/raft/message.js'
+import { EntryType } from '../../src/raft/types.js'
+import { DiskFaults } from '../../src/sim/cluster/faults/disk-faults.js'
+import type { DiskScene } from '../../src/sim/cluster/faults/disk-faults.js'
 import { OracleFailure } from '../../src/sim/failure.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Rot, rottenEngine } from '../../src/sim/rot.js'
+import { SimDisk } from '../../src/sim/sim-disk.js'
 
 const all = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 10, bytesMax: 1_000 }
 
@@ -92,5 +98,31 @@ t.test('files are dropped only when no region has rows in them', t => {
   inner.write(new BatchWriter().del(Cf.Default, utf8('b')).finish())
   engine.dropFiles(Cf.Default, utf8('b'), utf8('b'))
   t.equal(rot.isThere, false)
+  t.end()
+})
+
+t.test('a follower must refuse entries once its poll has found the disk nearly full', t => {
+  const random = new SimRandom(1, 'disk')
+  const disk = new SimDisk('store-1', random)
+  const storeHosts = [{ disk, store: { peers: () => [{ role: 'follower' }] } }]
+  const entries = [entry({ term: 1, index: 1 }, EntryType.Normal, utf8('a'))]
+  const appendAt = (now: number) => (): void => {
+    const scene = { plan: { store: { reserveDiskBytes: 100 } }, scheduler: { now }, storeHosts }
+    new DiskFaults(scene as unknown as DiskScene, random).onLog(disk, [
+      { kind: 'entries', regionId: regionId(1), entries },
+    ])
+  }
+  const violation = { message: /takes no entries of others/ }
+  disk.space(0)
+  disk.fill(10, 0)
+  t.equal(disk.space(100, true).availableBytes, 10)
+  t.doesNotThrow(appendAt(900), 'a measurement for a snapshot is not a poll')
+  disk.space(1_000)
+  t.throws(appendAt(1_200), violation)
+  disk.free()
+  disk.space(1_300, true)
+  t.throws(appendAt(1_400), violation, 'nor does it end the refusal')
+  disk.space(2_000)
+  t.doesNotThrow(appendAt(2_300))
   t.end()
 })

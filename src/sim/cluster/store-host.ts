@@ -126,7 +126,7 @@ export class StoreHost {
       keeper,
       raftLog,
       engine: hasDiskFaults ? disk.failingEngine(env, persistChance) : disk.watchedEngine(persistChance),
-      ...(hasDiskFaults && { diskSpace: () => disk.space(world.scheduler.now) }),
+      ...(hasDiskFaults && { diskSpace: (isFresh?: boolean) => disk.space(world.scheduler.now, isFresh) }),
       logBackup: this.logBackup?.(env),
       signal: never,
       metered: (name, handler) => this.#charging(name, handler, () => this.costs?.runMs ?? world.plan.requestMs),

@@ -133,7 +133,7 @@ export class DiskFaults {
     return this.#emptyEntries.get(key) === index
   }
 
-  /** Checks that a store that knows its disk is nearly full appends no entries as a follower. */
+  /** Checks that a store whose last poll found its disk nearly full appends no entries as a follower. */
   onLog(disk: SimDisk, ops: readonly LogOp[]): void {
     const {
       scheduler,
