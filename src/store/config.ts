@@ -160,7 +160,7 @@ export const storeLimits = {
   snapshotOverlapBackoffMs: [250, 2_000],
   /** The pauses before resuming a broken stream. If none of the attempts delivers a chunk, the snapshot is abandoned. */
   snapshotResumeMs: [100, 400, 1_000],
-  /** An incoming snapshot reserves its range, until nothing of it has arrived for this long. */
+  /** An incoming snapshot reserves its range and its slot, until nothing of it has arrived for this long. */
   snapshotClaimMs: 3_000,
   /** Bytes of entries that recovery reads from the log at a time. */
   replayBytes: 4 << 20,

@@ -67,7 +67,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   }
 
   begin(snapshotId: string, envelope: RaftEnvelope, totalBytes: number, done: Done): void {
-    const { deps, config, env } = this.#shared
+    const { deps, env } = this.#shared
     if (snapshotId.length > snapshotIdLengthMax)
       return done(invalid(`a snapshot id has at most ${snapshotIdLengthMax} characters`))
     const data = envelope.message.snapshot && decodeSnapshotData(envelope.message.snapshot.data)
@@ -85,7 +85,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     this.#dropAbandoned(envelope)
     const claimed = this.#arrivingIn(data.region)
     if (claimed !== undefined) return done({ kind: 'EpochNotMatch', currentRegions: [claimed] })
-    if (this.#incoming.size >= config.snapshotConcurrencyMax) {
+    if (!this.#hasSlot()) {
       return done({ kind: 'ServerIsBusy', reason: 'too many snapshots are in progress', backoffMs: 500 })
     }
     const refusal = this.#refusal(totalBytes, envelope)
@@ -105,6 +105,20 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
       touchedAtMs: env.clock.monotonicMs(),
     })
     done(undefined)
+  }
+
+  /**
+   * A snapshot whose sender is silent does not count, because a failed store would otherwise block the regions that need this replica for
+   * their quorum. It is kept, because its sender may only be waiting for its rate limit. The total is at most twice the configured limit.
+   */
+  #hasSlot(): boolean {
+    const { config, env } = this.#shared
+    const sinceMs = env.clock.monotonicMs() - storeLimits.snapshotClaimMs
+    const active = [...this.#incoming.values()].filter(
+      ({ phase, touchedAtMs, bytes, claim }) =>
+        phase !== 'arriving' || touchedAtMs > sinceMs || claim.writtenBytes < bytes,
+    )
+    return active.length < config.snapshotConcurrencyMax && this.#incoming.size < 2 * config.snapshotConcurrencyMax
   }
 
   /** Finds an incoming snapshot of a region that has split since. Its children must not take its range: its log will create them anyway. */

@@ -25,12 +25,14 @@ const self = storeId(3)
 /**
  * @param runs  what the engine has yet to do
  * @param failure  the result of every staged write
+ * @param clock  the store's monotonic clock
  */
 function receiver(
   snapshotConcurrencyMax: number,
   runs: (() => void)[] = [],
   freeBytes = Infinity,
   failure?: StorageError,
+  clock = { monotonicMs: () => 0 },
 ): SnapshotReceiver {
   const failing = {
     stage: () => ({
@@ -51,7 +53,7 @@ function receiver(
       deps: { storeId: self, engine },
       config: { snapshotConcurrencyMax },
       counters: {},
-      env: { clock: { monotonicMs: () => 0 }, log: () => {}, failpoint: () => {} },
+      env: { clock, log: () => {}, failpoint: () => {} },
       guarded: (run: () => void) => {
         run()
       },
@@ -107,6 +109,33 @@ t.test('a snapshot that its sender gave up takes no place from the next one of t
   t.equal(begin(7, '2-7-50-1', 7), 'taken', 'a later leader')
   t.equal(begin(7, '1-7-50-4', 6), 'ServerIsBusy', 'one that leads no more')
   t.equal(store.count, 1)
+  t.end()
+})
+
+t.test('a snapshot whose sender is silent keeps no other region waiting, and can still finish', t => {
+  let nowMs = 0
+  const runs: (() => void)[] = []
+  const store = receiver(1, runs, Infinity, undefined, { monotonicMs: () => nowMs })
+  let outcome = ''
+  const done = (error: ServerError | undefined): void => {
+    outcome = error?.kind ?? 'ok'
+  }
+  const begin = (id: number, afterMs: number): string => {
+    nowMs += afterMs
+    store.begin(`id-${id}`, snapshotOf(id, `id-${id}`, 6), 0, done)
+    return outcome
+  }
+  const rows = new BatchWriter().put(Cf.Default, Uint8Array.of(1), new Uint8Array(100)).finish()
+  t.equal(begin(7, 0), 'ok')
+  store.chunk('id-7', 0, rows, crc32c(rows), done)
+  t.equal(begin(8, 5_000), 'ServerIsBusy', 'the sender waits for this disk')
+  for (const run of runs.splice(0)) run()
+  t.equal(begin(8, 1_000), 'ServerIsBusy', 'a short pause')
+  t.equal(begin(8, 4_000), 'ok', 'the sender is silent')
+  t.equal(begin(9, 5_000), 'ServerIsBusy', 'silent snapshots have a limit too')
+  store.end('id-7', 1, crc32c(rows), done)
+  for (const run of runs) run()
+  t.equal(store.take('id-7')?.bytes, rows.length)
   t.end()
 })
 
