@@ -48,6 +48,8 @@ const quietMs = 6_000
 const quietEventsMax = 0.105
 /** Events per process and GC round. PD scans all stores for locks and replicates the safe point, in some seeds ten times a second. */
 const gcRoundEvents = 4
+/** Further events per PD member and GC round, which costs it ten: four Raft messages, two log writes, three turns and a timer. */
+const gcRoundMemberEvents = 6
 const stepMs = 250
 /** The share of seeds that spread over distant zones. */
 const zonesShare = 0.3
@@ -336,11 +338,14 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   }
   const complaint = world.complaints[complaintsBefore]
   if (complaint !== undefined) throw new OracleFailure('nobody complains in quiet times', file, complaint)
-  const rate = (world.scheduler.events - eventsBefore) / quietMs / (world.nodes.length + before.size * 3)
+  const units = world.nodes.length + before.size * 3
+  const rate = (world.scheduler.events - eventsBefore) / quietMs / units
   // Allow for periodic work: size checks, and GC checks, which some seeds run twenty times a second.
   const { gcCheckMs, splitCheckMs } = world.plan.store
   const { gcLifeTimeMs = 0 } = world.plan.pd
-  const collecting = gcLifeTimeMs === 0 ? 0 : gcRoundEvents / gcRoundMs(gcLifeTimeMs)
+  const members = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd?.members().length ?? 0
+  const roundEvents = gcRoundEvents + (gcRoundMemberEvents * members) / units
+  const collecting = gcLifeTimeMs === 0 ? 0 : roundEvents / gcRoundMs(gcLifeTimeMs)
   const { tickMs } = defaultStoreConfig
   const heartbeats = (quietEventsMax * tickMs) / Math.min(tickMs, ...(world.plan.ticksMs ?? []))
   if (rate > heartbeats + collecting + 1 / gcCheckMs + 1 / splitCheckMs) {
