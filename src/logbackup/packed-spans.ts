@@ -15,6 +15,9 @@ const spanBytesMin = 6
 /** The most bytes that a report's fields may have when they are unpacked. Without a limit, a small report could fill PD's memory. */
 export const unpackedBytesMax = 4 * limits.frameBytesMax
 
+export const unpackedBytesOf = (spans: readonly CheckpointSpan[]): number =>
+  spans.reduce((sum, { start, end }) => sum + start.length + end.length + tsBytes, 0)
+
 export function packSpans(spans: readonly CheckpointSpan[]): Uint8Array {
   const writer = new ByteWriter('varint').uint(spans.length)
   const write = (field: Uint8Array, previous: Uint8Array): void => {

@@ -14,6 +14,7 @@ import { SpanSweep } from '../../src/logbackup/pd/span-sweep.js'
 import { TaskRecord } from '../../src/logbackup/pd/task-record.js'
 import { coveredTs } from '../../src/logbackup/spans.js'
 import { isWanted } from '../../src/logbackup/store/log-backup.js'
+import { RegionFeeds } from '../../src/logbackup/store/region-feeds.js'
 import type { CheckpointSpan } from '../../src/wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
 import { fc } from '../fast-check.js'
@@ -284,5 +285,37 @@ t.test('a store sends no spans while PD defers them, and the log has every row a
     syncs.restore()
     await log.catchUp(c)
     t.strictSame(await log.rows(), { a: 'v', b: 'v' })
+  })
+})
+
+t.test('a store whose spans are too large to report says so, and the log continues once they fit', t => {
+  const log = new SimLog()
+  return play(t, { members: 1, stores: 1, logBackup: log.host }, async c => {
+    await log.start(c)
+    const { snapshot } = RegionFeeds.prototype
+    let added: CheckpointSpan[] = []
+    t.capture(RegionFeeds.prototype, 'snapshot', function (this: RegionFeeds) {
+      const { spans, commit } = snapshot.call(this)
+      return { spans: [...added, ...spans], commit }
+    })
+    const keys = [1, 2].map(byte => new Uint8Array(8 << 10).fill(byte))
+    const problems = async (): Promise<string> => String((await c.pd.controlLogBackup({})).problems)
+    // The first report is too large only when it is unpacked, and the second only for a frame.
+    for (const [length, distinct] of [
+      [13_000, 1],
+      [1_100, 2],
+    ] as const) {
+      added = Array.from({ length }, (_, at) => ({
+        start: keys[at % distinct]!,
+        end: keys[at % distinct]!,
+        ts: ts(1n),
+      }))
+      await c.client().transact(txn => Promise.resolve(txn.put('k', `${length}`)))
+      await c.sleep(3_000)
+      t.match(await problems(), /store \d+: the checkpoint cannot advance, because the boundary keys/)
+      added = []
+      await log.catchUp(c)
+      t.strictSame([await log.rows(), await problems()], [{ k: `${length}` }, ''])
+    }
   })
 })

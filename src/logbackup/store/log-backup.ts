@@ -2,13 +2,14 @@ import { AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
+import { limits } from '../../common/flow/limits.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
-import { packSpans } from '../packed-spans.js'
+import { packSpans, unpackedBytesMax, unpackedBytesOf } from '../packed-spans.js'
 import { sleep } from './api.js'
 import type { FlushedCheckpoints, RegionCheckpoint } from './api.js'
 import { BackupStatus } from './backup-status.js'
@@ -26,6 +27,8 @@ export const syncMs = 1_000
 export const eagerMs = 700
 const flushNowMsMax = 30_000
 const problemLengthMax = 1_000
+/** Leaves space for the request's other fields. */
+const reportBytesMax = limits.frameBytesMax - (64 << 10)
 
 /** Whether the store's next request should have the spans of a flush, by PD's last response. */
 export const isWanted = (flush: number, last: Responses['SyncLogBackup'] | undefined): boolean =>
@@ -64,6 +67,8 @@ export class LogBackup implements FlushedCheckpoints {
   #nextSync: Promise<boolean> | undefined
   #syncedAtMs = Number.NEGATIVE_INFINITY
   #wantedTs = tsZero
+  /** Set while the spans are too large to report. */
+  #sizeProblem = ''
   #ranges: LogTask['ranges'] = []
   /** Whether the tick's timer is set. It stops with the first tick after the task has ended. */
   #isTicking = false
@@ -128,19 +133,17 @@ export class LogBackup implements FlushedCheckpoints {
   async #syncOnce(): Promise<boolean> {
     const { env, pd, incarnation } = this.#ports
     const { task, run } = this.#running ?? {}
-    const { number, spans, head } = this.#flush
-    const isNews = spans.length > 0 && isWanted(number, this.state)
     this.#syncedAtMs = env.clock.monotonicMs()
     try {
       const response = await pd.syncLogBackup({
         incarnation,
         revision: task?.revision ?? 0n,
         startTs: run?.startTs ?? tsZero,
-        ...(isNews ? reportOf({ flush: number, spans, head }, this.state) : noFlush),
+        ...this.#nextReport(),
         storedTs: run?.storedTs ?? tsZero,
         storedRegistryTs: run?.storedRegistryTs,
         wantedTs: this.#wantedTs,
-        problem: run?.problem.slice(0, problemLengthMax) ?? '',
+        problem: this.#sizeProblem || (run?.problem.slice(0, problemLengthMax) ?? ''),
         failure: run?.failure ?? emptyBytes,
         flushIntervalMs: run?.flushIntervalMs,
         ...(run?.endReason !== undefined && { endReason: run.endReason }),
@@ -152,6 +155,24 @@ export class LogBackup implements FlushedCheckpoints {
       else env.log('debug', 'log-backup.sync-failed', { reason: (error as Error).message })
       return false
     }
+  }
+
+  /** Leaves out spans that are too large, so that the request still reaches PD and says why the checkpoint has stopped. */
+  #nextReport(): FlushReport {
+    const { number, spans, head } = this.#flush
+    if (spans.length === 0 || !isWanted(number, this.state)) return noFlush
+    const bytes = unpackedBytesOf(spans)
+    const report = bytes > unpackedBytesMax ? undefined : reportOf({ flush: number, spans, head }, this.state)
+    if (report !== undefined && (report.packedSpans?.length ?? bytes) <= reportBytesMax) {
+      this.#sizeProblem = ''
+      return report
+    }
+    const reason =
+      `the checkpoint cannot advance, because the boundary keys of the regions that this store leads take ${bytes} bytes. ` +
+      `A report holds ${unpackedBytesMax} bytes, and ${reportBytesMax} after prefix compression. Add stores or merge regions`
+    if (this.#sizeProblem === '') this.#ports.env.log('warn', 'log-backup.report-too-large', { reason })
+    this.#sizeProblem = reason
+    return noFlush
   }
 
   async #follow(response: Responses['SyncLogBackup']): Promise<void> {
@@ -220,6 +241,7 @@ export class LogBackup implements FlushedCheckpoints {
     this.#running.run.close()
     this.#status.endRun()
     this.#flush = { ...this.#flush, spans: [] }
+    this.#sizeProblem = ''
   }
 
   #tick(): void {
