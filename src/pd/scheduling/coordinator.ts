@@ -23,6 +23,7 @@ import { placeOf } from '../core/schedule/moves.js'
 import { Round } from '../core/schedule/round.js'
 import type { Cluster, Scheduler } from '../core/schedule/round.js'
 import { Scatterer } from '../core/schedule/scatterer.js'
+import { isEviction } from '../core/schedule/scheduler-names.js'
 import { createScheduler, needsAllRegions } from '../core/schedule/schedulers.js'
 import type { SchedulerEntry, SchedulingChange } from '../core/schedule/scheduling-state.js'
 import { SplitQueue } from '../core/schedule/split-queue.js'
@@ -226,7 +227,7 @@ export class Coordinator {
     }
     if (this.unknown() === undefined) this.progress.observe(round)
     this.#isBusy = operators.countOf('scheduler') > 0
-    const isEvicting = operators.all().some(({ by }) => by?.startsWith('evict-') === true)
+    const isEvicting = operators.all().some(({ by }) => by !== undefined && isEviction(by))
     const roundMs = this.nowMs - nowMs
     this.#restMs = Math.min(idleMs, intervalPerRound[isEvicting ? 'evicting' : 'usual'] * roundMs)
     this.roundTimes.observe(roundMs)

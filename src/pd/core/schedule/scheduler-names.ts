@@ -57,3 +57,9 @@ export function parseSchedulerName(name: string): SchedulerName | undefined {
     storeId: suffixes[kind] === 'STORE' ? storeId(Number(name.substring(kind.length + 1))) : undefined,
   }
 }
+
+/** Whether the named scheduler moves all leaders off a store. */
+export function isEviction(name: string): boolean {
+  const kind = parseSchedulerName(name)?.kind
+  return kind === 'evict-leader' || kind === 'evict-slow-store' || kind === 'evict-stopping-store'
+}
