@@ -13,6 +13,9 @@ const waitingMax = 4_096
  * Serves one large request with region heartbeats in each event-loop iteration. When a host is lost, all stores report many regions at the
  * same moment, and timestamps must not wait for all of them. Unlike slices.ts it does not pause, because the stores' requests would time
  * out. Requests keep their order.
+ *
+ * The transport's `Turns` bounds decoding, which comes before this queue. It cannot bound the handlers, because it serves a connection at
+ * once if that has under 16 KiB of input, or if much input is queued.
  */
 export function inTurns(env: Env, serve: RpcHandler<'RegionHeartbeat'>): RpcHandler<'RegionHeartbeat'> {
   const waiting = new WaitQueue<Parameters<typeof serve>>('region heartbeats', waitingMax)
