@@ -53,8 +53,9 @@ export async function* regionPages(
 type RegionCounts = ReadonlyMap<number, { readonly leaders: number; readonly regions: number }>
 
 /**
- * The replicas and the leaders on each store, from PD's totals. A silent store leads nothing. The routes are counted only if PD lacks
- * regions, as a new leader does, or if a store that responds has stopped leading some without a successor.
+ * The replicas and the leaders on each store, from PD's totals. The routes are counted only if PD lacks regions, as a new leader does.
+ * The totals include a region that has lost its leader until a successor reports. So a silent store leads nothing, and while there are such
+ * regions, the others lead no more than their last heartbeat said.
  */
 export async function countRegions(
   pd: Pick<Connection['pd'], 'scanRegions' | 'getHealth' | 'getScheduling'>,
@@ -65,13 +66,13 @@ export async function countRegions(
   })
   if (scheduling?.unknown !== '' || health?.holes !== 0) return await countRoutes(pd)
   const counts = new Map<number, { leaders: number; regions: number }>()
-  let unexplained = health.withoutLeader
+  const reported = new Map(health.stores.map(({ storeId, stats }) => [storeId, stats.leaderCount]))
   for (const { storeId, liveness, state, leaders, regions } of scheduling.stores) {
     const isSilent = liveness === 'disconnected' || liveness === 'down' || state === 'removed'
-    if (isSilent) unexplained -= leaders
-    counts.set(storeId, { leaders: isSilent ? 0 : leaders, regions })
+    const leadersMax = health.withoutLeader > 0 && liveness === 'up' ? (reported.get(storeId) ?? leaders) : leaders
+    counts.set(storeId, { leaders: isSilent ? 0 : Math.min(leaders, leadersMax), regions })
   }
-  return unexplained > 0 ? await countRoutes(pd) : counts
+  return counts
 }
 
 async function countRoutes(pd: Pick<Connection['pd'], 'scanRegions'>): Promise<RegionCounts> {

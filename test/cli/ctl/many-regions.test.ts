@@ -66,27 +66,31 @@ t.test('ctl region prints each page before it fetches the next', async t => {
   t.match(textOf(await print(t, 0, false)), /^id +from +to +epoch +leader +replicas\n$/)
 })
 
-t.test("ctl store takes PD's totals, and counts the routes in one pass only if they may differ", async t => {
-  const counts = [1_250, 1_250, 0].map((leaders, at) => [at + 1, { leaders, regions: 2_500 }] as const)
-  const stores = counts.map(([storeId, count]) => ({ storeId, ...count, liveness: 'up' }))
-  const without = (dead: number) =>
-    stores.map(one => (one.storeId === dead ? { ...one, liveness: 'disconnected' } : one))
-  for (const [state, served] of [
-    [{}, 0],
-    [{ withoutLeader: 1 }, 2_500],
-    [{ holes: 1 }, 2_500],
-    [{ stores: without(1), withoutLeader: 1_251 }, 2_500],
-    [{ stores: without(3) }, 0],
-    [{ unknown: 'store 1 has not confirmed its regions' }, 2_500],
+t.test("ctl store takes PD's totals, and counts the routes in one pass only if PD lacks regions", async t => {
+  const inTree = [1_250, 1_250, 0]
+  for (const [state, leaders, served] of [
+    [{}, inTree, 0],
+    [{ holes: 1 }, inTree, 2_500],
+    [{ unknown: 'store 1 has not confirmed its regions' }, inTree, 2_500],
+    [{ reported: [1_000, 1_500, 0] }, inTree, 0],
+    [{ withoutLeader: 1, reported: [1_249, 1_250, 0] }, [1_249, 1_250, 0], 0],
+    [{ dead: [3] }, inTree, 0],
+    // The count of regions without a leader may lag in either direction.
+    ...[0, 1_250, 1_251].map(withoutLeader => [{ dead: [1], withoutLeader }, [0, 1_250, 0], 0] as const),
+    [{ dead: [1, 3], withoutLeader: 100, reported: [1_250, 0, 0] }, [0, 0, 0], 0],
   ] as const) {
-    const status = async () => ({ withoutLeader: 0, holes: 0, unknown: '', stores, ...state })
+    const { dead = [], reported = inTree } = state as { dead?: readonly number[]; reported?: readonly number[] }
+    const stores = inTree.map((leaders, at) => ({
+      storeId: at + 1,
+      leaders,
+      regions: 2_500,
+      liveness: dead.includes(at + 1) ? 'disconnected' : 'up',
+      stats: { leaderCount: reported[at] },
+    }))
+    const status = async () => ({ withoutLeader: 0, holes: 0, unknown: '', stores, ...state }) as never
     const pd = Object.assign(pdOf(2_500), { getHealth: status, getScheduling: status })
-    t.same([[...(await countRegions(pd))], pd.served], [counts, served])
-  }
-  for (const withoutLeader of [0, 1_250]) {
-    const status = async () => ({ withoutLeader, holes: 0, unknown: '', stores: without(1) }) as never
-    const pd = Object.assign(pdOf(2_500), { getHealth: status, getScheduling: status })
-    t.same([(await countRegions(pd)).get(1), pd.served], [{ leaders: 0, regions: 2_500 }, 0], 'a silent store')
+    const counts = leaders.map((leaders, at) => [at + 1, { leaders, regions: 2_500 }])
+    t.same([[...(await countRegions(pd))], pd.served], [counts, served], JSON.stringify(state))
   }
 })
 
