@@ -4,7 +4,7 @@ import type { PeerRole } from '../../src/common/cluster/region.js'
 import type { ConditionKind } from '../../src/meta/conditions.js'
 import type { Machine } from '../../src/sim/cluster/faults/degradations.js'
 import { holdsQuorums } from '../../src/sim/cluster/healthy-part.js'
-import { drawPlan, isRecovering } from '../../src/sim/cluster/run.js'
+import { checkQuiet, drawPlan, isRecovering } from '../../src/sim/cluster/run.js'
 import { degradations } from '../../src/sim/cluster/plan.js'
 import { Calls } from '../../src/sim/cluster/steady-client.js'
 import { restDeadlineOf } from '../../src/sim/cluster/store-leases.js'
@@ -77,6 +77,38 @@ t.test('seeds draw every degradation, mixed timings, and shared hosts in distant
   const plans = Array.from({ length: 200 }, (_, seed) => drawPlan(new SimRandom(seed, 'cluster'), {}))
   t.same(new Set(plans.flatMap(plan => plan.degraded ?? [])), new Set(degradations))
   t.ok(plans.some(plan => plan.degraded && plan.ticksMs && plan.geo && plan.hosts))
+})
+
+t.test('a seed with a narrow Raft window gets every degradation but a slow event loop', async t => {
+  const kinds = Array.from({ length: 400 }, (_, seed) => drawPlan(new SimRandom(seed, 'cluster'), {}))
+    .filter(({ store }) => store.raftInflightMessagesMax * store.raftMessageBytesMax < 4_096)
+    .flatMap(plan => plan.degraded ?? [])
+  t.same(
+    degradations.filter(kind => !kinds.includes(kind)),
+    ['slowLoop'],
+  )
+})
+
+t.test('the idle check reports traffic above its allowance for heartbeats and GC rounds', async t => {
+  const check = (members: number, events: number): Promise<void> => {
+    const scheduler = { now: 0, events: 0 }
+    const world = {
+      scheduler,
+      plan: { store: { gcCheckMs: Infinity, splitCheckMs: Infinity }, pd: { gcLifeTimeMs: 300 } },
+      nodes: { length: 8 },
+      pdHosts: [{ pd: { isLeader: true, members: () => ({ length: members }) } }],
+      leaders: () => [],
+      complaints: [],
+      history: { open: 0 },
+      expiringValues: { expiries: 0 },
+    }
+    return checkQuiet(world as unknown as ClusterWorld, async () => void (scheduler.events = events))
+  }
+  // In 6 s, eight processes may have 5,040 events for heartbeats and 1,920 for 60 GC rounds. Each PD member adds 360.
+  const tooMany = { message: /events a ms for each process and replica/ }
+  await t.resolves(check(5, 8_750))
+  await t.rejects(check(5, 8_770), tooMany)
+  await t.rejects(check(1, 7_330), tooMany)
 })
 
 t.test('the idle period waits for each condition that keeps leaders off a store after its fault', async t => {

@@ -19,6 +19,7 @@ import type { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
 import { channelsFrom, connectFrom } from './connect-from.js'
 import { termsOf } from './checks/liveness.js'
+import { hasWideRaftWindow } from './plan.js'
 import type { Burst, ClusterPlan } from './plan.js'
 import type { ClusterWorld } from './world.js'
 
@@ -54,8 +55,8 @@ export function withOverload(plan: ClusterPlan, random: SimRandom): ClusterPlan 
   const isSuitable = plan.geo === undefined && plan.store.splitRequestsMin > 1_000
   if (!isSuitable || plan.slowdown !== undefined || !random.chance(burstShare)) return charged
   // CPU time must be what limits writes, and not Raft's window. The versions of transactions would split tiny regions without end.
-  const { raftInflightMessagesMax, raftMessageBytesMax, regionSplitBytes } = plan.store
-  const mayWrite = raftInflightMessagesMax * raftMessageBytesMax >= 4_096
+  const { regionSplitBytes } = plan.store
+  const mayWrite = hasWideRaftWindow(plan)
   const work = random.pick([
     'gets' as const,
     ...(mayWrite ? (['puts'] as const) : []),

@@ -431,3 +431,7 @@ export function describeCluster(plan: ClusterPlan): string {
     describePlacement(plan)
   )
 }
+
+/** Whether a Raft leader can send a follower many entries in one round trip. Some seeds allow only one small entry. */
+export const hasWideRaftWindow = ({ store }: ClusterPlan): boolean =>
+  store.raftInflightMessagesMax * store.raftMessageBytesMax >= 4_096

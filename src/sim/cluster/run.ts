@@ -321,7 +321,7 @@ function isMergeDue(world: ClusterWorld): boolean {
 }
 
 /** Checks that a healthy cluster without requests does nothing but send heartbeats. */
-async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
+export async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const before = leaderships(world)
   const eventsBefore = world.scheduler.events
   const complaintsBefore = world.complaints.length

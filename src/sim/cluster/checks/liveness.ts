@@ -9,7 +9,7 @@ import { degrade, repair } from '../faults/degradations.js'
 import type { Machine } from '../faults/degradations.js'
 import { holdsQuorums, pickDegraded } from '../healthy-part.js'
 import { ListedStores } from '../listed-stores.js'
-import { degradations } from '../plan.js'
+import { degradations, hasWideRaftWindow } from '../plan.js'
 import type { ClusterPlan } from '../plan.js'
 import { SteadyClient } from '../steady-client.js'
 import { longestElectionMs } from '../timings.js'
@@ -32,11 +32,14 @@ export function withDegradation(plan: ClusterPlan, random: SimRandom): ClusterPl
   if (!random.chance(degradedShare)) return plan
   // Hung reads replace some other faults of disks. They have their own random stream, so that other seeds keep their plans.
   const [others, reads] = [degradations.filter(kind => kind !== 'hungReads'), random.fork('reads')]
-  const degraded = Array.from({ length: random.pick([1, 2, 2, 3])! }, () => random.pick(others)!).map(kind =>
+  const drawn = Array.from({ length: random.pick([1, 2, 2, 3])! }, () => random.pick(others)!).map(kind =>
     (kind === 'stallingDisk' || kind === 'readOnlyDisk') && reads.chance(hungReadsShare) ? 'hungReads' : kind,
   )
+  // The fault phase can leave hundreds of entries on the degraded store alone, and no follower can take over before it has them.
+  // At one entry for each slow event-loop iteration, that takes minutes.
+  const degraded = drawn.filter(kind => kind !== 'slowLoop' || hasWideRaftWindow(plan))
   // A sole PD member cannot be degraded.
-  return { ...plan, degraded, pds: random.chance(0.6) ? 3 : plan.pds }
+  return { ...plan, ...(degraded.length > 0 && { degraded }), pds: random.chance(0.6) ? 3 : plan.pds }
 }
 
 export const describeDegradation = ({ degraded }: ClusterPlan): string =>

@@ -11,6 +11,7 @@ import type { SimRandom } from '../../random.js'
 import type { SimNode } from '../../sim-env.js'
 import { listedMs, ListedStores } from '../listed-stores.js'
 import { termsOf } from '../checks/liveness.js'
+import { hasWideRaftWindow } from '../plan.js'
 import type { ClusterPlan, Slowdown } from '../plan.js'
 import { checkTiling } from '../checks/region-audit.js'
 import { SteadyClient } from '../steady-client.js'
@@ -24,7 +25,6 @@ const shares = { onePd: 0.05, threePds: 0.15 } as const
 const observedMs = 20_000
 /** Slow links and event loops delay heartbeats, so their onset may cause elections for this long. */
 const onsetMs = 10_000
-const batchBytesMin = 4_096
 /** In this share of the seeds, writes are rare until the full slowdown has lasted for `quietMs`. */
 const quietShare = 0.6
 const quietMs = 15_000
@@ -37,8 +37,7 @@ const preferredMs = 90_000
 
 export function withSlowdown(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   // With a few tiny messages in flight, a sync carries one entry, and a request waits for a sync of each request before it.
-  const batches = plan.store.raftInflightMessagesMax * plan.store.raftMessageBytesMax >= batchBytesMin
-  if (!batches || !random.chance(plan.pds > 1 ? shares.threePds : shares.onePd)) return plan
+  if (!hasWideRaftWindow(plan) || !random.chance(plan.pds > 1 ? shares.threePds : shares.onePd)) return plan
   const [part, leastMs, mostMs] = random.pick([
     ['disks', 300, 700],
     ['disks', 900, 1_200],
