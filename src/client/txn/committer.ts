@@ -5,6 +5,7 @@ import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { regionContains } from '../../common/cluster/region.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
+import { noExtras } from '../../wire/context.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
@@ -410,15 +411,19 @@ export class Committer {
     if (keys.length === 0) return
     const { startTs } = this.#plan
     const { background } = this.#parts
+    const isAwaited = background.isFull
+    // A store delays these commits to batch them, because usually no caller waits. It does not delay a request that has extras.
+    const contextOf = (context: RequestContext): RequestContext =>
+      isAwaited ? { ...context, extras: context.extras ?? noExtras } : context
     const done = background.run(() =>
       this.#calls.each(
         'KvCommit',
         keys,
-        (context, part) => ({ context, startTs, commitTs, keys: part }),
+        (context, part) => ({ context: contextOf(context), startTs, commitTs, keys: part }),
         this.#afterwards(),
       ),
     )
-    if (background.isFull) await done
+    if (isAwaited) await done
   }
 
   /** The deadline for background cleanup. Reusing a short commit timeout would leave locks behind. */

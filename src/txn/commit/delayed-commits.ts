@@ -91,6 +91,7 @@ export class DelayedCommits implements RegionObserver {
   add(commit: Commit): boolean {
     const { context, keys } = commit.request
     const region = this.#regions.get(context.regionId)
+    // A client that waits for this commit sends extras.
     if (region === undefined || context.extras !== undefined || keys.length === 0 || keys.length > commitDelays.keysMax)
       return false
     const nowMs = this.#nowMs
