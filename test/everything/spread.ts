@@ -10,13 +10,14 @@ import { toTxnKey } from '../../src/client/txn/keys.js'
 import { v1Keyspace } from '../../src/client/v1-keyspace.js'
 import { equalBytes, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import type { RegionId } from '../../src/common/ids.js'
 import type { KarstClient } from '../../src/index.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { Site } from './site.js'
 import { textOf } from './tenant.js'
 
-const splitKeysMax = 100
+const regionsPerPart = 100
 const rowsPerTxn = 20
 const lanes = 4
 
@@ -43,8 +44,12 @@ export class Spread {
     }
     await callPd(site.processes.pdAddresses[0]!, 'config/region-label/rule', rule, site.ca.filesOf('admin'))
     const boundaries = Array.from({ length: count + 1 }, (_, at) => boundaryOf(at))
-    for (let at = 0; at < boundaries.length; at += splitKeysMax)
-      await splitAt(site, boundaries.slice(at, at + splitKeysMax))
+    // A few regions are scattered first. Otherwise all would start on the same stores, and PD would move half of their replicas.
+    const firsts = boundaries.filter((_, at) => at % regionsPerPart === 0 || at === count)
+    await splitAt(site, firsts)
+    await scatter(site, firsts.slice(0, -1))
+    for (let at = 0; at + 1 < count; at += regionsPerPart)
+      await splitAt(site, boundaries.slice(at + 1, Math.min(at + regionsPerPart, count)))
     const client = await site.connect('admin', { keyspace: v1Keyspace, allowV1Keys: true, timeoutMs: patienceMs })
     const spread = new Spread(site, client, count)
     await spread.#write()
@@ -98,4 +103,22 @@ async function splitAt({ admin }: Site, keys: readonly Uint8Array[]): Promise<vo
     return undefined
   }
   await waitFor(`${keys.length} splits`, patienceMs, poll, 200)
+}
+
+/** Scatters the regions that start at the keys. PD refuses a region for which it has another operator. */
+async function scatter({ admin: { pd } }: Site, keys: readonly Uint8Array[]): Promise<void> {
+  const regionAt = async (key: Uint8Array): Promise<RegionId | undefined> => {
+    const { region } = (await pd.getRegion(key)) ?? {}
+    return region && equalBytes(region.startKey, key) ? region.regionId : undefined
+  }
+  const ids = await Promise.all(keys.map(key => waitFor('a new region', patienceMs, () => regionAt(key), 200)))
+  let left = ids
+  const isAccepted = async (): Promise<true | undefined> => {
+    left = (await pd.scatterRegions(left, 'spread')).map(({ regionId }) => regionId)
+    return left.length === 0 || undefined
+  }
+  await waitFor('a scatter', patienceMs, isAccepted, 1_000)
+  const isDone = async (): Promise<true | undefined> =>
+    (await pd.getOperators(ids)).every(({ status }) => status !== 'running' && status !== 'waiting') || undefined
+  await waitFor('the end of a scatter', patienceMs, isDone, 500)
 }
