@@ -56,7 +56,7 @@ async function drain(pd: DrainPd, meta: StoreMeta): Promise<DrainStep> {
 export function drainText(step: DrainStep | undefined): string {
   switch (step?.kind) {
     case 'moving':
-      return `draining, ${step.regions} regions left`
+      return `draining, ${step.regions} ${step.regions === 1 ? 'region' : 'regions'} left`
     case 'blocked':
       return (
         `cannot be drained now: ${step.reason}. It keeps its data, and the node keeps trying. Add stores on other ` +

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { obstacleLists, obstaclesOf } from '../../common/obstacles.js'
 import type { Obstacle } from '../../common/obstacles.js'
 import { obstaclesIn } from '../../common/old-messages.js'
-import { bytesText } from '../../dashboard/format.js'
+import { bytesText, plural } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
 import { nodeStatuses } from '../../pd/core/stores/node-status.js'
 import type { NodeStatus } from '../../pd/core/stores/node-status.js'
@@ -206,7 +206,7 @@ async function maintenance(
     // Check again, because another node may have failed or entered maintenance meanwhile.
     const after = await lastingObstacles(connection, node, force ? 1 : checksMax.after)
     const obstacles = [
-      ...obstaclesOf('leaders-left', leaders === 0 ? [] : [`it still leads ${leaders} regions`]),
+      ...obstaclesOf('leaders-left', leaders === 0 ? [] : [`it still leads ${plural(leaders, 'region')}`]),
       ...after,
     ]
     if (obstacles.length > 0 && !force)

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { fromHex } from '../../common/encoding/bytes.js'
 import { storeId } from '../../common/ids.js'
+import { plural } from '../../dashboard/format.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { idOption, onCluster } from './ctl-cluster.js'
@@ -94,7 +95,8 @@ async function check(_options: unknown, command: Command): Promise<void> {
     if (holes > 0) printLine(`! PD knows no region for ${holes} key ranges`)
     for (const { text } of violations) printLine(`! ${text}`)
     if (violationCount > violations.length) printLine(`! and ${violationCount - violations.length} more`)
-    if (violationCount === 0) printLine(`${regions} regions satisfy the rules`)
+    if (violationCount === 0)
+      printLine(`${plural(regions, 'region')} ${regions === 1 ? 'satisfies' : 'satisfy'} the rules`)
   })
 }
 

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import type { RegionId } from '../../common/ids.js'
+import { plural } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
@@ -102,7 +103,7 @@ async function scatter(
   }))
   const open = new Set(ids.filter(id => !failed.some(one => one.region === id)))
   while (open.size > 0) {
-    await pause(pollMs, `${open.size} regions are still being scattered`)
+    await pause(pollMs, `${plural(open.size, 'region')} ${open.size === 1 ? 'is' : 'are'} still being scattered`)
     const records = (await pd.getOperators([...open])).filter(one => one.by === scatterName)
     for (const region of open) {
       const { status = 'not known', detail = 'another member leads PD now' } =

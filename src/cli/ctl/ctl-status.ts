@@ -69,7 +69,7 @@ export function addStatus(ctl: Command): void {
           problemCount:
             problems.length + (known === undefined ? 0 : known.health.problemCount - known.health.problems.length),
           nodes: nodes.all.length,
-          warnings: nodeWarnings(nodes),
+          warnings: known === undefined ? [] : nodeWarnings(nodes),
         }
         if (options.json) printJson(view)
         else print(view, nodes, new Set(view.storesWithoutAnswer), known?.scheduling?.stores ?? [])
@@ -204,8 +204,11 @@ const storeProblems = (
 const hasBadDisk = (health: ClusterHealth | undefined, { storeId }: StoreMeta): boolean =>
   health?.problems.some(({ kind, subject }) => subject === storeId && problemRowOf(kind).explainsLag) === true
 
-const nodeWarnings = ({ warning }: Nodes): readonly KnownProblem[] =>
-  warning === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text: warning }]
+/** A cluster without stores gets only a warning, so that a script can wait for PD with this command before it starts them. */
+function nodeWarnings({ all, warning }: Nodes): readonly KnownProblem[] {
+  const text = all.length === 0 ? 'the cluster has no stores, so it cannot serve data: start a node' : warning
+  return text === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text }]
+}
 
 interface SchedulingView {
   readonly isPaused: boolean
@@ -242,11 +245,12 @@ const gcView = (status: GcStatus | undefined): GcView | null =>
         ),
       }
 
-const gcRows = (view: GcView | null): readonly string[][] =>
+/** Without stores there is nothing to collect, and PD's reason, that a node lacks the feature, would mislead. */
+const gcRows = (view: GcView | null, { all }: Nodes): readonly string[][] =>
   view === null
     ? []
     : [
-        ...(view.heldBy === null ? [] : [['GC', `held by ${view.heldBy}`]]),
+        ...(view.heldBy === null || all.length === 0 ? [] : [['GC', `held back: ${view.heldBy}`]]),
         ...view.unlimitedHolds.map(({ owner, ts, unmovedMs }) => [
           'GC hold',
           `${owner} at ${ts}, unlimited, not moved for ${Math.round(unmovedMs / 1_000)} s`,
@@ -280,11 +284,11 @@ function print(view: View, nodes: Nodes, silent: ReadonlySet<number>, stores: Sc
     ['cluster', view.clusterId],
     [
       ['PD', `${members.length} ${members.length === 1 ? 'member' : 'members'}, leader ${leader}`],
-      ...storeRows(nodes, silent),
+      ...(nodes.all.length > 0 ? storeRows(nodes, silent) : [['stores', health === null ? 'not known' : 'none']]),
       ['regions', health === null ? 'not known' : regionsText(health)],
       ...(view.repair === null ? [] : [['repair', repairText(view.repair)]]),
       ...schedulingRows(view.scheduling),
-      ...gcRows(view.gc),
+      ...gcRows(view.gc, nodes),
     ],
   )
   if (problems.length + warnings.length === 0) return

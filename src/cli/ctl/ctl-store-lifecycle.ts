@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { storeId } from '../../common/ids.js'
 import { isUnknownAction } from '../../common/old-messages.js'
+import { plural } from '../../dashboard/format.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { storeLimitMax } from '../../pd/core/schedule/config.js'
@@ -17,8 +18,14 @@ const stuckPollsMax = 30
 /** Polls to wait for a new PD leader to learn all regions, which takes two reports from each store. */
 const unknownPollsMax = 30
 
-function progressText({ state, progress }: StoreStatus): string {
+export function progressText({
+  state,
+  regions,
+  progress,
+}: Pick<StoreStatus, 'state' | 'regions' | 'progress'>): string {
   if (progress === undefined) return state === 'removing' ? 'not known yet' : ''
+  // PD updates the progress less often than the count of regions.
+  if (state === 'removing' && regions === 0) return '100 %'
   return `${progress.percent} %, ${progress.secondsLeft < 0 ? 'time left not known' : `${progress.secondsLeft} s left`}`
 }
 
@@ -44,7 +51,7 @@ export function addStoreLifecycle(store: Command): void {
         await pd.changeScheduling({ action: 'limit', storeId: storeId(id), limit: wanted })
         const { limit } = await statusOf(pd, id)
         if (options.json) printJson({ ok: true, id, limit })
-        else printLine(`store ${id}: ${limit} regions per minute`)
+        else printLine(`store ${id}: ${plural(limit, 'region')} per minute`)
       })
     })
 }
@@ -167,7 +174,8 @@ export async function untilRemoved(pd: PdClient, id: number, report: (line: stri
     if (status.state === 'removed') return
     if (status.state !== 'removing')
       throw new CommandError('Cancelled', `the removal was cancelled: store ${id} was returned to service`)
-    if (status.regions !== before) report(`${status.regions} regions left: ${progressText(status)}`)
+    if (status.regions !== before && status.regions > 0)
+      report(`${plural(status.regions, 'region')} left${status.progress ? `: ${progressText(status)}` : ''}`)
     const obstacles = status.regions === before ? await obstaclesOf(pd, id) : []
     stuckPolls = obstacles.length === 0 ? 0 : stuckPolls + 1
     if (stuckPolls === stuckPollsMax) throw infeasible(id, obstacles, 'It stays offline, and is not safe to stop')
