@@ -4,7 +4,8 @@ import type { Ts } from '../common/ids.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { PackedRows } from '../common/encoding/rows.js'
-import { keyspaceIdOf } from '../meta/keyspaces.js'
+import { keyspaceIdOf, keyspacesOf } from '../meta/keyspaces.js'
+import { Registry } from '../meta/registry.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { backupFolders, chainOf } from './catalog.js'
 import type { Backup } from './catalog.js'
@@ -26,7 +27,7 @@ import type { FileMarks, ListedFile } from './pieces.js'
 import { presplit } from './presplit.js'
 import { pastGrants, registryAt } from './registry-at.js'
 import type { RegistryAt } from './registry-at.js'
-import { beginHistory, checkHistory, RegistryRestore } from './registry.js'
+import { beginHistory, checkHistory, readRegistry, RegistryRestore } from './registry.js'
 import type { RestoredRegistry } from './registry.js'
 import { restorePlacement } from './restore-placement.js'
 import { locationArguments, RestoreState } from './restore-state.js'
@@ -331,10 +332,23 @@ export class Restore {
       throw new BackupError(
         'TargetNotEmpty',
         `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${describeSpace(spaceOf(key))} ` +
-          `(${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any ` +
-          'application starts on it, or restore one keyspace of a full backup with --keyspace',
+          `(${describeKey(kind, key)}). Nothing was written. ${await this.#notEmptyAdvice()}`,
       )
     }
+  }
+
+  async #notEmptyAdvice(): Promise<string> {
+    const { keyspace } = this.#options
+    const newCluster = 'Restore into a new cluster, before TiDB or any application starts on it'
+    if (keyspace === undefined)
+      return `${newCluster}. A keyspace that is empty or removed here can be restored alone from a full backup, with --keyspace`
+    // Keyspace 0 cannot be removed, and neither can rows that have no name in the target.
+    const id = keyspacesOf(Registry.of(1, await readRegistry(this.#link))).byName(keyspace)?.id
+    if (id === undefined || id === 0) return newCluster
+    return (
+      `${newCluster}. Or delete all present data of the keyspace with \`karst ctl keyspace disable ${keyspace}\` and ` +
+      `\`karst ctl keyspace remove ${keyspace}\`, and restore again. The removal also withdraws its grants`
+    )
   }
 
   /** Moves PD's timestamps past the restored point, and past the source's later ones, so that fencing tokens keep increasing. */

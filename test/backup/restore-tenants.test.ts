@@ -154,7 +154,10 @@ await t.test('a removed keyspace is restored beside its neighbours, whose histor
   await source.create('empty')
   const name = await source.takeBase()
   await addTenant(source, 'empty', 'later')
-  t.match(await source.restore(source, { name, keyspace: 'empty' }), { message: /already has transactional data/ })
+  t.match(await source.restore(source, { name, keyspace: 'empty' }), {
+    message:
+      /already has transactional data.*`karst ctl keyspace disable empty` and `karst ctl keyspace remove empty`, and restore again/,
+  })
   const positions = { shop: await source.use('shop', follow), mail: await source.use('mail', follow) }
   await remove(source, 'shop')
   t.match(await source.restore(source, { name }), { message: /--keyspace/ })
