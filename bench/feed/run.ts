@@ -1,4 +1,4 @@
-/** `karst bench feed`: the delay and the cost of the change feed. docs/evaluate/benchmarks.md describes the method. */
+/** `karst bench feed`: the delay and the cost of the change feed. bench/README.md describes the method. */
 import { resolve } from 'node:path'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'

@@ -1,4 +1,4 @@
-/** `karst bench pitr`: the age, the cost and the replay rate of a continuous backup. docs/evaluate/benchmarks.md describes the method. */
+/** `karst bench pitr`: the age, the cost and the replay rate of a continuous backup. bench/README.md describes the method. */
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { programPath } from '#package'

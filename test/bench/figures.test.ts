@@ -84,7 +84,7 @@ t.test('every figure has its markers in the manual, and makes its table', async 
   const cases: Record<string, readonly [object, ...string[]]> = {
     throughput: [alone, aloneRow],
     spread: [alone, aloneRow, 'client-go put-spread get-spread txn-2-spread'],
-    failover: [kills, '| karst | 900 |', '| etcd 3.4 |'],
+    failover: [kills, '| karst | 900 |', '<!-- end -->\n\n## Migration'],
     regions: [cost, 'splits | 250 MiB', 'restart | 210 MiB', '4.5% of a core', '3,300 regions', '| 2.5 s', '| 9.0 s'],
     'tikv-spread': [compared, comparedRow, 'beside TiKV 8.0.0'],
     tikv: [compared, comparedRow, '--vs tikv --rounds 9 --tikv-dir FOLDER'],
