@@ -73,7 +73,7 @@ async function checkServices(shell) {
   console.log('ok - PD and three stores start, take a write and reload')
 
   shell('systemctl disable karst-store@store-3; systemctl enable --now karst-node@store-3; systemctl reload karst-node@store-3')
-  const running = () => shell('systemctl list-units --state=active --plain --no-legend "karst-*@*" | cut -d " " -f 1')
+  const running = () => shell('systemctl list-units --state=active,reloading --plain --no-legend "karst-*@*" | cut -d " " -f 1')
     + shell('karst ctl store --json').match(/"address"[^,]*/g)?.join()
   const units = running()
   assert.match(units, /^karst-node@store-3.service\nkarst-pd@pd-1.service\nkarst-store@store-1.service\nkarst-store@store-2.service"/)
