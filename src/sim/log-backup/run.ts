@@ -119,6 +119,16 @@ class Drill {
     throw new OracleFailure('the log of a healthy cluster advances', file, describeState(this.#world))
   }
 
+  /** Waits for the last round of bulk writes. It begins with a random pause, so it may write long after the faults have ended. */
+  async #awaitBulkWrites(): Promise<void> {
+    for (let waitedMs = 0; this.#workload.isBulkWriting; waitedMs += stepMs) {
+      if (waitedMs >= catchUpMsMax)
+        throw new OracleFailure('a bulk write to a healthy cluster ends', file, describeState(this.#world))
+      await this.#pass(stepMs)
+      this.#world.resetSchedulers()
+    }
+  }
+
   async run(): Promise<void> {
     const [world, random, bucket, workload] = [this.#world, this.#random, this.#bucket, this.#workload]
     world.boot()
@@ -144,6 +154,7 @@ class Drill {
     bucket.meanDelayMs = 5
     // Requests that were sent before the healing may still be running.
     await this.#pass(6_000)
+    await this.#awaitBulkWrites()
     const last = await this.#catchUp()
     await this.#checkFacts(last)
     for (const log of random.shuffled(this.#logs()).slice(0, checkpointsChecked)) await this.#checkPoints(log())
@@ -176,13 +187,15 @@ class Drill {
     }
   }
 
-  /** Checks the rows that were ingested, and those in and beside a range that was destroyed. */
+  /**
+   * Checks the rows that were ingested, and those in and beside a range that was destroyed.
+   * @param log  its checkpoint must be later than all bulk writes
+   */
   async #checkFacts(log: ReplayedLog): Promise<void> {
     const { fromTs, checkpointTs } = log.checkpoint
     const { facts, destroyed } = this.#workload
     const atEnd = [...facts.filter(({ lasts }) => lasts), ...destroyed.map(key => ({ key, value: undefined }))]
     for (const { key, value, ts } of [...facts, ...atEnd.map(fact => ({ ...fact, ts: checkpointTs }))]) {
-      if (ts > checkpointTs) continue
       const found = (await this.#restore(log, fromTs, ts)).get(toHex(engineKeyOf(key)))
       if ((found && fromUtf8(found.value)) === value) continue
       const text = `at ${ts}, ${key} is ${found === undefined ? 'missing' : 'present'} after a bulk write`

@@ -38,6 +38,8 @@ export interface Fact {
 export class LogWorkload {
   readonly env: SimEnv
   readonly facts: Fact[] = []
+  /** While it is true, `facts` and `destroyed` may still grow. */
+  isBulkWriting = false
   readonly #client: KarstClient
   readonly #channel: ReturnType<typeof channelsFrom>
 
@@ -101,11 +103,13 @@ export class LogWorkload {
 
   /** Ingests rows at old timestamps and destroys ranges, each in keys of its own. */
   async bulkWrite(roundsMax: number): Promise<void> {
+    this.isBulkWriting = true
     for (let round = 0; round < roundsMax && !this.world.isHealed; round++) {
       const oldTs = await this.now()
       await pause(this.env, this.random.exponential(1_500))
       await (this.random.chance(0.5) ? this.#ingest(`bulk${round}/`, oldTs) : this.#destroy(`bulk${round}/`))
     }
+    this.isBulkWriting = false
   }
 
   async #ingest(key: string, commitTs: Ts): Promise<void> {
