@@ -31,3 +31,15 @@ t.test('a commit at the limit of background tasks does not wait for a batching d
     t.ok(fullMs < usualMs + commitDelays.minMs / 2, `but not for a delay: ${fullMs} ms`)
   })
 })
+
+t.test('the limit is reached before a task is added that would exceed it', async t => {
+  const background = new Background(2)
+  const wasFull = [1, 2, 3].map(() => {
+    const { isFull } = background
+    void background.run(() => Promise.resolve())
+    return isFull
+  })
+  t.strictSame(wasFull, [false, false, true])
+  await background.drained()
+  t.notOk(background.isFull)
+})

@@ -23,7 +23,7 @@ export class Background {
   }
   /** The task limit is reached, so a caller that adds a task now should wait for that task. */
   get isFull(): boolean {
-    return this.#tasks > this.#tasksMax
+    return this.#tasks >= this.#tasksMax
   }
 
   /** @returns when the task has ended; never rejects */
