@@ -294,9 +294,10 @@ t.test('a store whose spans are too large to report says so, and the log continu
     await log.start(c)
     const { snapshot } = RegionFeeds.prototype
     let added: CheckpointSpan[] = []
+    let hasSpans = true
     t.capture(RegionFeeds.prototype, 'snapshot', function (this: RegionFeeds) {
       const { spans, commit } = snapshot.call(this)
-      return { spans: [...added, ...spans], commit }
+      return { spans: hasSpans ? [...added, ...spans] : [], commit }
     })
     const keys = [1, 2].map(byte => new Uint8Array(8 << 10).fill(byte))
     const problems = async (): Promise<string> => String((await c.pd.controlLogBackup({})).problems)
@@ -313,6 +314,12 @@ t.test('a store whose spans are too large to report says so, and the log continu
       await c.client().transact(txn => Promise.resolve(txn.put('k', `${length}`)))
       await c.sleep(3_000)
       t.match(await problems(), /store \d+: the checkpoint cannot advance, because the boundary keys/)
+      if (distinct === 1) {
+        hasSpans = false
+        await c.sleep(5_000)
+        t.equal(await problems(), '', 'a store that has no spans left has no problem')
+        hasSpans = true
+      }
       added = []
       await log.catchUp(c)
       t.strictSame([await log.rows(), await problems()], [{ k: `${length}` }, ''])

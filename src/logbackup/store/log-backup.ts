@@ -143,7 +143,7 @@ export class LogBackup implements FlushedCheckpoints {
         storedTs: run?.storedTs ?? tsZero,
         storedRegistryTs: run?.storedRegistryTs,
         wantedTs: this.#wantedTs,
-        problem: this.#sizeProblem || (run?.problem.slice(0, problemLengthMax) ?? ''),
+        problem: run?.problem.slice(0, problemLengthMax) || this.#sizeProblem,
         failure: run?.failure ?? emptyBytes,
         flushIntervalMs: run?.flushIntervalMs,
         ...(run?.endReason !== undefined && { endReason: run.endReason }),
@@ -160,6 +160,7 @@ export class LogBackup implements FlushedCheckpoints {
   /** Leaves out spans that are too large, so that the request still reaches PD and says why the checkpoint has stopped. */
   #nextReport(): FlushReport {
     const { number, spans, head } = this.#flush
+    if (spans.length === 0) this.#sizeProblem = ''
     if (spans.length === 0 || !isWanted(number, this.state)) return noFlush
     const bytes = unpackedBytesOf(spans)
     const report = bytes > unpackedBytesMax ? undefined : reportOf({ flush: number, spans, head }, this.state)
