@@ -332,19 +332,20 @@ export class Restore {
       throw new BackupError(
         'TargetNotEmpty',
         `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${describeSpace(spaceOf(key))} ` +
-          `(${describeKey(kind, key)}). Nothing was written. ${await this.#notEmptyAdvice()}`,
+          `(${describeKey(kind, key)}). Nothing was written. ${await this.#notEmptyAdvice(key)}`,
       )
     }
   }
 
-  async #notEmptyAdvice(): Promise<string> {
+  /** @param key  a row that the target has */
+  async #notEmptyAdvice(key: Uint8Array): Promise<string> {
     const { keyspace } = this.#options
     const newCluster = 'Restore into a new cluster, before TiDB or any application starts on it'
     if (keyspace === undefined)
       return `${newCluster}. A keyspace that is empty or removed here can be restored alone from a full backup, with --keyspace`
-    // Keyspace 0 cannot be removed, and neither can rows that have no name in the target.
+    // Keyspace 0 cannot be removed. The name may be missing in the target, or have another number than the row.
     const id = keyspacesOf(Registry.of(1, await readRegistry(this.#link))).byName(keyspace)?.id
-    if (id === undefined || id === 0) return newCluster
+    if (id === undefined || id === 0 || id !== keyspaceIdOf(key)) return newCluster
     return (
       `${newCluster}. Or delete all present data of the keyspace with \`karst ctl keyspace disable ${keyspace}\` and ` +
       `\`karst ctl keyspace remove ${keyspace}\`, and restore again. The removal also withdraws its grants`
