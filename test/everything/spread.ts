@@ -105,7 +105,7 @@ async function splitAt({ admin }: Site, keys: readonly Uint8Array[]): Promise<vo
   await waitFor(`${keys.length} splits`, patienceMs, poll, 200)
 }
 
-/** Scatters the regions that start at the keys. PD refuses a region for which it has another operator. */
+/** Scatters the regions that start at the keys. A move that fails is left to the balancer. */
 async function scatter({ admin: { pd } }: Site, keys: readonly Uint8Array[]): Promise<void> {
   const regionAt = async (key: Uint8Array): Promise<RegionId | undefined> => {
     const { region } = (await pd.getRegion(key)) ?? {}
