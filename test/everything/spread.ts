@@ -114,7 +114,8 @@ async function scatter({ admin: { pd } }: Site, keys: readonly Uint8Array[]): Pr
   const ids = await Promise.all(keys.map(key => waitFor('a new region', patienceMs, () => regionAt(key), 200)))
   let left = ids
   const isAccepted = async (): Promise<true | undefined> => {
-    left = (await pd.scatterRegions(left, 'spread')).map(({ regionId }) => regionId)
+    const refused = await pd.scatterRegions(left, 'spread')
+    left = left.filter(id => refused.some(({ regionId }) => regionId === id))
     return left.length === 0 || undefined
   }
   await waitFor('a scatter', patienceMs, isAccepted, 1_000)
