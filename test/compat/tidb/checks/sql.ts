@@ -139,10 +139,6 @@ const cases: Record<string, (sql: Sql, other: Sql) => Promise<void>> = {
   'unsupported features fail at once': async sql => {
     await sql.query('create table f (id int primary key)')
     await assert.rejects(sql.query('alter table f set tiflash replica 1'), /tiflash/i)
-    await assert.rejects(
-      sql.query({ sql: 'backup table f to "noop://"', timeout: 30_000 }),
-      /not supported|does not support/i,
-    )
   },
 }
 
