@@ -44,7 +44,7 @@ export function addGc(ctl: Command): void {
         printLine(`life time   ${status.lifeTimeMs === 0 ? 'unlimited' : seconds(status.lifeTimeMs)}`)
         if (status.requestedAgeMs !== undefined)
           printLine(`requested   ${requestedText(status.requestedAgeMs, status.lifeTimeMs)}`)
-        printLine(`held back   ${status.heldBy === '' ? 'no' : safe(status.heldBy)}`)
+        printLine(`held by     ${status.heldBy === '' ? 'none' : safe(status.heldBy)}`)
         printLine(`resolved    ${resolvedText(slowest)}`)
         if (barriers.length === 0) return
         printTable(

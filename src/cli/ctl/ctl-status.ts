@@ -250,7 +250,7 @@ const gcRows = (view: GcView | null, { all }: Nodes): readonly string[][] =>
   view === null
     ? []
     : [
-        ...(view.heldBy === null || all.length === 0 ? [] : [['GC', `held back: ${view.heldBy}`]]),
+        ...(view.heldBy === null || all.length === 0 ? [] : [['GC', `held by ${view.heldBy}`]]),
         ...view.unlimitedHolds.map(({ owner, ts, unmovedMs }) => [
           'GC hold',
           `${owner} at ${ts}, unlimited, not moved for ${Math.round(unmovedMs / 1_000)} s`,
