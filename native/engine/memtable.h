@@ -8,7 +8,7 @@ namespace karst {
 
 class InsertionLogs;
 
-/** In place of RocksDB's skip list, which costs more (docs/benchmarks.md). For its bytewise comparator, and one writer at a time. */
+/** In place of RocksDB's skip list, which costs more. For its bytewise comparator, and one writer at a time. */
 std::shared_ptr<rocksdb::MemTableRepFactory> NewTreeMemtables(std::shared_ptr<InsertionLogs> logs = nullptr);
 
 }  // namespace karst
