@@ -9,7 +9,7 @@ import { isLong, rounds } from '../long.js'
 interface Plant {
   readonly name: string
   readonly oracle: string
-  readonly seed: number
+  readonly known: { readonly from: number }
   readonly mistakes: readonly string[]
 }
 interface Tools {
@@ -47,10 +47,11 @@ if (isLong)
       const bundle = join(folder, `${plant.name}.js`)
       await tools.buildPlanted(plant, bundle)
       const planted = (await import(pathToFileURL(bundle).href)) as { readonly runSeed: typeof runSeed }
-      t.equal(
-        (await planted.runSeed('cluster', { ...options, seed: plant.seed, hasStoreLeases: false })).failure?.rule,
-        plant.oracle,
-        plant.name,
-      )
+      const { failure } = await planted.runSeed('cluster', {
+        ...options,
+        seed: plant.known.from,
+        hasStoreLeases: false,
+      })
+      t.equal(failure?.rule, plant.oracle, plant.name)
     }
   })
