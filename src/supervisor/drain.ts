@@ -1,4 +1,5 @@
 /** Moves the replicas off the stores that a lower count has given up, and finds out when PD has released them. */
+import { plural } from '../dashboard/format.js'
 import type { PdClient } from '../pd/api.js'
 import type { StoreMeta } from '../wire/messages.js'
 import type { StoreRecord } from './record.js'
@@ -56,7 +57,7 @@ async function drain(pd: DrainPd, meta: StoreMeta): Promise<DrainStep> {
 export function drainText(step: DrainStep | undefined): string {
   switch (step?.kind) {
     case 'moving':
-      return `draining, ${step.regions} ${step.regions === 1 ? 'region' : 'regions'} left`
+      return `draining, ${plural(step.regions, 'region')} left`
     case 'blocked':
       return (
         `cannot be drained now: ${step.reason}. It keeps its data, and the node keeps trying. Add stores on other ` +

@@ -205,10 +205,8 @@ const hasBadDisk = (health: ClusterHealth | undefined, { storeId }: StoreMeta): 
   health?.problems.some(({ kind, subject }) => subject === storeId && problemRowOf(kind).explainsLag) === true
 
 /** A cluster without stores gets only a warning, so that a script can wait for PD with this command before it starts them. */
-function nodeWarnings({ all, warning }: Nodes): readonly KnownProblem[] {
-  const text = all.length === 0 ? 'the cluster has no stores, so it cannot serve data: start a node' : warning
-  return text === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text }]
-}
+const nodeWarnings = ({ warning }: Nodes): readonly KnownProblem[] =>
+  warning === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text: warning }]
 
 interface SchedulingView {
   readonly isPaused: boolean

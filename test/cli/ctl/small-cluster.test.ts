@@ -11,6 +11,8 @@ t.test('status warns of a cluster without stores, and exits with 0', async t => 
   const status = await karst(['ctl', 'status', '--pd', cluster.pdAddresses.join()])
   t.match(status, { code: 0, out: /^stores +none$[^]*^warning: the cluster has no stores/m })
   t.notMatch(status.out, /GC/)
+  const nodes = await karst(['ctl', 'node', 'list', '--json', '--pd', cluster.pdAddresses.join()])
+  t.match(JSON.parse(nodes.out), { warning: /^the cluster has no stores/ })
 })
 
 t.test('one store is healthy once max-replicas is 1, as the page on restores says', async t => {

@@ -101,8 +101,9 @@ export class Nodes {
     return this.all.filter(node => node.stores.some(store => hostNamesOf(store).includes(host)))
   }
 
-  /** A warning if the cluster has too few nodes to survive the loss of one. */
+  /** A warning if the cluster has no stores, or too few nodes to survive the loss of one. */
   get warning(): string | undefined {
+    if (this.all.length === 0) return 'the cluster has no stores, so it cannot serve data: start a node'
     if (!this.hasIds || this.inService >= safeNodesMin) return undefined
     return `the cluster has ${this.inService} of the ${safeNodesMin} nodes that it needs to survive the loss of one: add a node`
   }
