@@ -1,9 +1,10 @@
 /** The cluster's problems, grouped by cause and ordered worst first. */
+import { plural } from '../common/plural.js'
 import { problemKinds, problemRowOf } from '../meta/problems.js'
 import type { ClusterHealth } from '../wire/messages.js'
 import type { Cause, MemberRow, StoreRow } from './api.js'
 import type { Availability } from './availability.js'
-import { isSilent, plural } from './format.js'
+import { isSilent } from './format.js'
 
 const namesMax = 8
 

@@ -1,5 +1,6 @@
 /** Formats figures and untrusted text, the same way on the page and in a terminal. */
 import { bytesText, rounded, scaled } from '../common/metrics/number-text.js'
+import { plural } from '../common/plural.js'
 import type { KeyLabel, Overview, RangeLabel, SlowRow, StoreRow } from './api.js'
 
 export { bytesText, rounded }
@@ -18,7 +19,6 @@ export function durationText(ms: number | null = null): string {
 }
 
 export const agoText = (ms: number): string => (ms < 1_000 ? 'now' : `${durationText(ms - (ms % 1_000))} ago`)
-export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
 
 /** Escapes control characters, which a terminal would interpret, and format characters, which can reorder or hide text. */
 export const printable = (text: string): string =>

@@ -1,6 +1,7 @@
 /** The repair that `karst ctl status` shows: the replicas that are still on lost stores, and how fast PD rebuilds them elsewhere. */
 import { listText } from '../common/error-text.js'
-import { bytesText, plural, uptimeText } from '../dashboard/format.js'
+import { plural } from '../common/plural.js'
+import { bytesText, uptimeText } from '../dashboard/format.js'
 import type { StoreStatus } from '../wire/schedule-messages.js'
 
 export interface RepairProgress {

@@ -1,5 +1,5 @@
 /** Moves the replicas off the stores that a lower count has given up, and finds out when PD has released them. */
-import { plural } from '../dashboard/format.js'
+import { plural } from '../common/plural.js'
 import type { PdClient } from '../pd/api.js'
 import type { StoreMeta } from '../wire/messages.js'
 import type { StoreRecord } from './record.js'

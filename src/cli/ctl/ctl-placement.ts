@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { fromHex } from '../../common/encoding/bytes.js'
 import { storeId } from '../../common/ids.js'
-import { plural } from '../../dashboard/format.js'
+import { plural } from '../../common/plural.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { idOption, onCluster } from './ctl-cluster.js'

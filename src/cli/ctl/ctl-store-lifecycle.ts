@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { storeId } from '../../common/ids.js'
 import { isUnknownAction } from '../../common/old-messages.js'
-import { plural } from '../../dashboard/format.js'
+import { plural } from '../../common/plural.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { storeLimitMax } from '../../pd/core/schedule/config.js'

@@ -1,3 +1,4 @@
+import { plural } from '../../common/plural.js'
 import type { KeyLabel, Overview, RangeLabel, StoreRow } from '../../dashboard/api.js'
 import {
   agoText,
@@ -10,7 +11,6 @@ import {
   leadersOf,
   movingText,
   nodeRows,
-  plural,
   printable,
   rangeText,
   stagesText,

@@ -1,7 +1,8 @@
 /** The page of one host: its stores, disks, version, restarts, CPU, memory and encryption. */
+import { plural } from '../../common/plural.js'
 import { diskLabel } from '../../meta/nodes.js'
 import type { StoreRow } from '../api.js'
-import { bytesText, hostsOf, isSilent, leadersOf, plural, printable, uptimeText } from '../format.js'
+import { bytesText, hostsOf, isSilent, leadersOf, printable, uptimeText } from '../format.js'
 import { History } from './history.js'
 import { Badge, Figure, Link, Panel, Table, usePage } from './parts.js'
 import { DiskUse } from './tables.js'

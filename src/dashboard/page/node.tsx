@@ -1,6 +1,7 @@
 /** The page of one store or PD member. */
+import { plural } from '../../common/plural.js'
 import type { NodeStats, NodeView } from '../api.js'
-import { bytesText, countText, durationText, hostsOf, isSilent, plural, printable, uptimeText } from '../format.js'
+import { bytesText, countText, durationText, hostsOf, isSilent, printable, uptimeText } from '../format.js'
 import { useApi } from './data.js'
 import { History } from './history.js'
 import { Badge, Figure, HostLink, Link, Panel, Table, usePage } from './parts.js'

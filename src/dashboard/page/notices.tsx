@@ -1,6 +1,7 @@
 /** The header's second line: maintenance, the restorable point and change feeds. It is absent if the cluster has none of them. */
+import { plural } from '../../common/plural.js'
 import type { Overview } from '../api.js'
-import { durationText, plural, printable } from '../format.js'
+import { durationText, printable } from '../format.js'
 import type { Route } from './route.js'
 
 const namesMax = 3

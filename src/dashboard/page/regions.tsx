@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks'
+import { plural } from '../../common/plural.js'
 import type { RangeLabel, RegionTile } from '../api.js'
-import { plural } from '../format.js'
 import { useApi } from './data.js'
 import { colourOf, Keys, Link, Panel, usePage } from './parts.js'
 

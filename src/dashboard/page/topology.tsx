@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks'
+import { plural } from '../../common/plural.js'
 import type { Action, Fault, StoreRow } from '../api.js'
-import { hostsOf, isSilent, leadersOf, plainHostOf, plural, printable, uptimeText } from '../format.js'
+import { hostsOf, isSilent, leadersOf, plainHostOf, printable, uptimeText } from '../format.js'
 import { Badge, Bar, colourOf, HostLink, Link, Panel, toneOf, usePage } from './parts.js'
 
 const help =

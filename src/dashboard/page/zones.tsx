@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks'
+import { plural } from '../../common/plural.js'
 import type { Overview, PlaygroundZone } from '../api.js'
-import { bytesText, durationText, isSilent, leadersOf, plural, printable } from '../format.js'
+import { bytesText, durationText, isSilent, leadersOf, printable } from '../format.js'
 import { fetchApi, useApi, useTicks } from './data.js'
 import { Badge, Panel, Table, toneOf, usePage } from './parts.js'
 import { ActionButton } from './topology.js'

@@ -1,6 +1,6 @@
 /** What happens to a cluster by itself: failures, restarts, elections and backups. */
 import type { StoreId } from '../../common/ids.js'
-import { plural } from '../../dashboard/format.js'
+import { plural } from '../../common/plural.js'
 import type { StoreHealth } from '../../wire/messages.js'
 import { conditionWatches } from './condition-watches.js'
 import { error, info, warn } from './draft.js'

@@ -1,5 +1,5 @@
 import { listText } from '../../common/error-text.js'
-import { plural } from '../../dashboard/format.js'
+import { plural } from '../../common/plural.js'
 import { boundedEvent, withEvents } from '../../pd/core/event-history.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
