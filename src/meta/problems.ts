@@ -156,7 +156,7 @@ const rows = {
     impact: 'lasting', alert: 'KarstProblemPersists' },
   'tidb-rules-unprefixed': { meaning: "a TiDB with a keyspace has set placement rules that lack the keyspace's prefix",
     impact: 'lasting', alert: 'KarstProblemPersists' },
-  'too-few-nodes': { meaning: 'a warning only: there are too few nodes to survive the loss of one',
+  'too-few-nodes': { meaning: 'a warning only: there are no stores, or too few nodes to survive the loss of one',
     impact: 'lasting', alert: undefined, isProbed: true },
 } as const satisfies Record<string, ProblemRow>
 
