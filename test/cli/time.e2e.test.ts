@@ -56,6 +56,7 @@ t.test('ctl gc names the lock that holds the resolved timestamp back', async t =
   const named =
     /life time +3600.0 s.*held by the lock on "?slow"? of transaction \d+, which began [\d.]+ s ago \(primary "?slow"?\)/s
   t.ok(await until(async () => named.test((await run('ctl', 'gc')).out)))
+  t.match((await run('ctl', 'gc')).out, /^held by {5}\S/m, 'the label that 0.6.0 printed')
   await txn.rollback()
   t.match(await run('ctl', 'gc', 'drop', 'nobody'), { code: 1, err: /no barrier/ })
 })
