@@ -108,6 +108,13 @@ export class RegionHeartbeats {
     })
   }
 
+  /** PD's next operator step waits for a pending replica. Another may stay pending, such as the dead one that it replaces. */
+  reportIfCaughtUp(peer: Peer): void {
+    const pending = pendingPeersOf(peer)
+    const hasCaughtUp = ({ peerId }: PeerRef): boolean => pending.every(one => one.peerId !== peerId)
+    if (this.#reported.get(peer)?.heartbeat.pendingPeers.some(hasCaughtUp) === true) this.changed(peer)
+  }
+
   /** The periodic report: heartbeats for the regions that changed without calling `changed`, followed by the digest. */
   report(): void {
     this.#measureSome()

@@ -1,7 +1,6 @@
 import { DiskState } from '../../meta/conditions.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
-import { pendingPeersOf } from './followers.js'
 import type { Hibernation } from './hibernation.js'
 import type { StoreLeases } from '../liveness/store-leases.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
@@ -57,8 +56,7 @@ export class PeerTicks {
     if (!skipsTick && elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
     if (peer.isLeader && peer.promises === undefined) hibernation.afterTick(peer, now)
     if (peer.isStuck) quarantine.evictLeader(peer)
-    // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.
-    if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) heartbeats.changed(peer)
+    if (peer.hasPendingReplicas && peer.isLeader) heartbeats.reportIfCaughtUp(peer)
     if (peer.takePoll(now)) this.#pollPeer(peer, now)
     if (peer.hasWork) turn.markDirty(peer)
   }
