@@ -62,6 +62,41 @@ await t.test('a write that is cancelled during its sync leaves the file of that 
   t.same([readdirSync(root), readFileSync(join(root, 'a.sst'), 'utf8')], [['a.sst'], 'newer'])
 })
 
+await t.test('a file that is replaced or deleted just after it was opened is read whole', async t => {
+  const at = treeOf(realpathSync(t.testdir()), ['backups/a.sst', 'backups/new.sst', 'secret.sst'])
+  const storages = storeStorages({ ...settings, allowedLocations: [at('backups')] }, undefined, () => [])
+  const storage = await inDirectory(storages, at('backups'))
+  const realOpen = fs.open
+  const install = (replacement: typeof open): void => {
+    Object.assign(fs, { open: replacement })
+    syncBuiltinESMExports()
+  }
+  t.teardown(() => install(realOpen))
+  const readDuring = async (after: () => void, before = (): void => {}): Promise<string> => {
+    install(async (...args) => {
+      before()
+      const handle = await realOpen(...args)
+      after()
+      return handle
+    })
+    return Buffer.from(await storage.read('a.sst', 100, signal)).toString()
+  }
+  writeFileSync(at('backups/new.sst'), 'newer')
+  t.equal(await readDuring(() => renameSync(at('backups/new.sst'), at('backups/a.sst'))), 'private')
+  t.equal(await readDuring(() => rmSync(at('backups/a.sst'))), 'newer')
+
+  writeFileSync(at('backups/a.sst'), 'rows')
+  const swapInLink = (): void => {
+    rmSync(at('backups/a.sst'))
+    symlinkSync(at('secret.sst'), at('backups/a.sst'))
+  }
+  await t.rejects(
+    readDuring(() => rmSync(at('secret.sst')), swapInLink),
+    { code: 'missing' },
+    'unless a link has led to another file, which can no longer be checked',
+  )
+})
+
 await t.test('a confirmed write takes effect in the directory that was read, or in none', async t => {
   const at = treeOf(realpathSync(t.testdir()), ['backups/own.sst', 'copy/other.sst'])
   const storages = storeStorages(settings, undefined, () => [])

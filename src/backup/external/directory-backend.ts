@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { constants, mkdir, open, realpath, rename, rm } from 'node:fs/promises'
+import { constants, mkdir, open, readlink, realpath, rename, rm } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
@@ -132,8 +132,9 @@ export class DirectoryBackend implements Backend {
     await this.#check(expected, shown)
     const handle = await open(path, flags)
     try {
-      const actual = await realpath(pathOf(handle))
-      if (actual !== expected) await this.#check(actual, shown)
+      // Linux adds the suffix once the file is replaced or deleted. `realpath` would then fail, as if there were no such file.
+      const isExpected = [expected, `${expected} (deleted)`].includes(await readlink(pathOf(handle)))
+      if (!isExpected) await this.#check(await realpath(pathOf(handle)), shown)
       return handle
     } catch (error) {
       await handle.close()
