@@ -92,7 +92,7 @@ await t.test('a file that is replaced or deleted just after it was opened is rea
   }
   await t.rejects(
     readDuring(() => rmSync(at('secret.sst')), swapInLink),
-    { code: 'missing' },
+    { code: 'failed', message: /was moved while it was opened/ },
     'unless a link has led to another file, which can no longer be checked',
   )
 })

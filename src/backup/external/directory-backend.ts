@@ -133,8 +133,11 @@ export class DirectoryBackend implements Backend {
     const handle = await open(path, flags)
     try {
       // Linux adds the suffix once the file is replaced or deleted. `realpath` would then fail, as if there were no such file.
-      const isExpected = [expected, `${expected} (deleted)`].includes(await readlink(pathOf(handle)))
-      if (!isExpected) await this.#check(await realpath(pathOf(handle)), shown)
+      if ([expected, `${expected} (deleted)`].includes(await readlink(pathOf(handle)))) return handle
+      const actual = await realpath(pathOf(handle)).catch(() => {
+        throw new ExternalStorageError('failed', `${shown} was moved while it was opened`)
+      })
+      await this.#check(actual, shown)
       return handle
     } catch (error) {
       await handle.close()
