@@ -92,6 +92,29 @@ t.test('the point is seconds old, and an idle cluster writes only checkpoints', 
   }),
 )
 
+t.test('no checkpoint passes a change that arrived during a slow upload', t =>
+  withLog(t, oneStore, async (c, log) => {
+    await log.start(c)
+    log.bucket.meanDelayMs = 500
+    const put = putter(c.client())
+    const acknowledged = new Map<string, Ts>()
+    const end = c.load(async round => {
+      await put(`k${round}`, 'v')
+      acknowledged.set(`k${round}`, await c.pd.tso(1))
+    }, 200)
+    for (let left = 5; left > 0; left--) {
+      const previousTs = log.checkpoint!.checkpointTs
+      await c.until('the next checkpoint', () => log.checkpoint!.checkpointTs > previousTs)
+      const { checkpointTs } = log.checkpoint!
+      const rows = await log.rows()
+      const missing = [...acknowledged].filter(([key, at]) => at <= checkpointTs && rows[key] !== 'v')
+      t.same(missing, [])
+    }
+    await end()
+    t.ok(Object.keys(await log.rows()).length > 10)
+  }),
+)
+
 t.test('restarts, splits and a new PD leader cost seconds, and old changes are not written again', t =>
   withLog(t, { members: 3 }, async (c, log) => {
     await log.start(c)

@@ -3,28 +3,27 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import t from 'tap'
 import { runLogBackupDrill } from '../../src/sim/log-backup/run.js'
-import type { runSeed } from '../../src/sim/run.js'
 import { isLong, rounds } from '../long.js'
 
 interface Plant {
   readonly name: string
   readonly oracle: string
-  readonly known: { readonly from: number }
+  readonly test?: string
   readonly mistakes: readonly string[]
 }
 interface Tools {
   readonly ownPlants: string
   readPlants(folder: string): Plant[]
-  buildPlanted(plant: Plant, outfile: string): Promise<void>
+  buildPlanted(plant: Plant, outfile: string, sourcemap: boolean, contents: string): Promise<void>
 }
 
 const tools = (await import(new URL('../../../scripts/plants.mjs', import.meta.url).href)) as Tools
 const plants = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('log-backup-'))
-const options = { untilMs: undefined, print: undefined }
+const options = { untilMs: undefined, print: undefined, wallMs: () => 0 }
 
 t.test('restores of a continuous backup equal the history', async t => {
   for (let seed = 3; seed < 8 * rounds(1, 20); seed += 8) {
-    const { failure, operations } = await runLogBackupDrill({ ...options, seed, wallMs: () => 0 })
+    const { failure, operations } = await runLogBackupDrill({ ...options, seed })
     t.equal(failure, undefined, `seed ${seed}`)
     t.ok(operations.ok > 0)
   }
@@ -43,15 +42,14 @@ if (isLong)
     t.teardown(() => {
       rmSync(folder, { recursive: true, force: true })
     })
-    for (const plant of plants) {
+    for (const plant of plants.filter(({ test }) => test === undefined)) {
       const bundle = join(folder, `${plant.name}.js`)
-      await tools.buildPlanted(plant, bundle)
-      const planted = (await import(pathToFileURL(bundle).href)) as { readonly runSeed: typeof runSeed }
-      const { failure } = await planted.runSeed('cluster', {
-        ...options,
-        seed: plant.known.from,
-        hasStoreLeases: false,
-      })
-      t.equal(failure?.rule, plant.oracle, plant.name)
+      await tools.buildPlanted(plant, bundle, false, 'export * from "./src/sim/log-backup/run.ts"')
+      const planted = (await import(pathToFileURL(bundle).href)) as { runLogBackupDrill: typeof runLogBackupDrill }
+      // Any change of timing changes what a seed finds, so several are tried.
+      let rule: string | undefined
+      for (let seed = 3; rule === undefined && seed < 80; seed += 8)
+        rule = (await planted.runLogBackupDrill({ ...options, seed })).failure?.rule
+      t.equal(rule, plant.oracle, plant.name)
     }
   })
