@@ -128,7 +128,6 @@ t.test('each round has every step once, and a seed repeats the plan', async t =>
     t.strictSame(steps.map(({ name }) => name).sort(), [...stepNames].sort())
     t.ok(steps.every(({ host, atMs }) => host > 0 && host < 3 && atMs <= leastMs))
   }
-  for (const { steps } of hour) t.equal(steps.at(-1)!.name, 'rotate-keys')
   t.strictSame(roundsOf(optionsOf(['--seed', '1'], 2)), hour)
   t.notSame(roundsOf(optionsOf([], 2)), hour)
   for (let seed = 0; seed < 20; seed++) t.match(twoPointsOf([...'abcde'], seed).join(''), /^[ab][cde]$/)

@@ -84,10 +84,7 @@ export interface Round {
   readonly steps: readonly Step[]
 }
 
-/**
- * One round for the short form, and otherwise one for each quarter. All have the same steps, so that their peaks are comparable.
- * `rotate-keys` ends each quarter: it rewrites all files, so the peak of disk use depends on the time since it last ran.
- */
+/** One round for the short form, and otherwise one for each quarter. All have the same steps, so that their peaks are comparable. */
 export function roundsOf({ minutes, seed, parts }: Options): Round[] {
   const random = seededRandom(seed)
   const isShort = minutes === undefined
@@ -97,7 +94,7 @@ export function roundsOf({ minutes, seed, parts }: Options): Round[] {
   return Array.from({ length: isShort ? 1 : 4 }, () => ({
     leastMs,
     steps: names
-      .map((name, at) => ({ name, rank: isShort ? at : name === 'rotate-keys' ? 1 : random() }))
+      .map((name, at) => ({ name, rank: isShort ? at : random() }))
       .sort((left, right) => left.rank - right.rank)
       .map(({ name }, at) => ({
         name,
