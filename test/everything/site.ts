@@ -34,6 +34,8 @@ const nodeSettings = {
   'rocksdb.write-buffer-size': '16MiB',
   'raft-engine.cache-size': '8MiB',
   'raft-engine.target-file-size': '4MiB',
+  // `rotate-keys` empties the Raft log, and this load needs more than a quarter to fill the default size again.
+  'raftstore.raft-log-gc-size-limit': '32MiB',
   'import.staged-file-timeout': '1m',
   // Each store keeps a file of this size, which would hide the growth of its data.
   'storage.reserve-space': '4MiB',
