@@ -134,8 +134,9 @@ export class DirectoryBackend implements Backend {
     try {
       // Linux adds the suffix once the file is replaced or deleted. `realpath` would then fail, as if there were no such file.
       if ([expected, `${expected} (deleted)`].includes(await readlink(pathOf(handle)))) return handle
-      const actual = await realpath(pathOf(handle)).catch(() => {
-        throw new ExternalStorageError('failed', `${shown} was moved while it was opened`)
+      const actual = await realpath(pathOf(handle)).catch((error: unknown) => {
+        if (!isCode(error, 'ENOENT')) throw error
+        throw new ExternalStorageError('failed', `${shown} was moved while it was opened: try again`)
       })
       await this.#check(actual, shown)
       return handle
