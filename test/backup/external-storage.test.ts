@@ -44,6 +44,11 @@ function treeOf(root: string, files: readonly string[]): (path: string) => strin
   return path => join(root, path)
 }
 
+function patchFs(replacements: object): void {
+  Object.assign(fs, replacements)
+  syncBuiltinESMExports()
+}
+
 const inDirectory = (storages: ExternalStorages, path: string): Promise<ExternalStorage> =>
   storages.open({ kind: 'directory', path })
 
@@ -67,17 +72,15 @@ await t.test('a file that is replaced or deleted just after it was opened is rea
   const storages = storeStorages({ ...settings, allowedLocations: [at('backups')] }, undefined, () => [])
   const storage = await inDirectory(storages, at('backups'))
   const realOpen = fs.open
-  const install = (replacement: typeof open): void => {
-    Object.assign(fs, { open: replacement })
-    syncBuiltinESMExports()
-  }
-  t.teardown(() => install(realOpen))
+  t.teardown(() => patchFs({ open: realOpen }))
   const readDuring = async (after: () => void, before = (): void => {}): Promise<string> => {
-    install(async (...args) => {
-      before()
-      const handle = await realOpen(...args)
-      after()
-      return handle
+    patchFs({
+      open: async (...args: Parameters<typeof open>) => {
+        before()
+        const handle = await realOpen(...args)
+        after()
+        return handle
+      },
     })
     return Buffer.from(await storage.read('a.sst', 100, signal)).toString()
   }
@@ -288,12 +291,8 @@ await t.test('an open location goes on while the mount of the keys hangs, or the
   let hung = 0
   const hangingStat = (...args: Parameters<typeof stat>): Promise<unknown> =>
     ownFiles.includes(args[0] as string) ? new Promise(() => hung++) : stat(...args)
-  const install = (replacement: unknown): void => {
-    Object.assign(fs, { stat: replacement })
-    syncBuiltinESMExports()
-  }
-  install(hangingStat)
-  t.teardown(() => install(stat))
+  patchFs({ stat: hangingStat })
+  t.teardown(() => patchFs({ stat }))
   while (hung === 0) await use()
   for (let round = 0; round < 5; round++) await use()
   t.equal(hung, 1, 'one thread waits')
