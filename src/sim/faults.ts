@@ -179,6 +179,7 @@ export class Nemesis {
         disk.stalledUntil = 0
         disk.quality = { ...disk.quality, syncMeanMs: 0.5, flushMeanMs: 4, stallChance: 0, slowReadChance: 0 }
       }
+      node.thaw()
       node.resume()
       if (!node.isAlive) this.targets.restart(node)
     }

@@ -27,8 +27,11 @@ export interface SimWorld {
 /** The part of a slow iteration in which new events still run. As in Node, it covers the first deferred calls. */
 const burstMs = 0.15
 
+/** What happens to the packets for a frozen machine. TCP retransmits those that are lost, some time after the thaw. */
+export type FrozenPackets = 'wait' | 'lost'
+
 /**
- * A simulated machine. Its process can be killed, restarted (`boot`), paused and resumed. Its clocks survive restarts.
+ * A simulated machine. Its process can be killed, restarted (`boot`), paused and frozen. Its clocks survive restarts.
  * Callbacks that an earlier process scheduled never run.
  */
 export class SimNode {
@@ -38,6 +41,7 @@ export class SimNode {
   #boots = 0
   #eventsRun = 0
   #paused: (() => void)[] | undefined
+  #frozen: { readonly packets: FrozenPackets; readonly onThaw: (() => void)[] } | undefined
   /** If above 0, each iteration of the event loop takes this long: events wait, and then run in one burst. */
   iterationMs = 0
   #waiting: (() => void)[] = []
@@ -58,7 +62,13 @@ export class SimNode {
     return this.#env !== undefined
   }
   get isPaused(): boolean {
-    return this.#paused !== undefined
+    return this.#paused !== undefined || this.isFrozen
+  }
+  get isFrozen(): boolean {
+    return this.#frozen !== undefined
+  }
+  get dropsPackets(): boolean {
+    return this.#frozen?.packets === 'lost'
   }
   get boots(): number {
     return this.#boots
@@ -91,7 +101,8 @@ export class SimNode {
     if (env === undefined) return
     this.note('kill', reason)
     this.#env = undefined
-    this.#paused = undefined
+    this.#paused = this.#frozen = undefined
+    this.clock.start()
     this.#waiting = []
     this.endedAt = this.world.scheduler.now
     env.end()
@@ -112,7 +123,33 @@ export class SimNode {
     for (const run of held) run()
   }
 
-  /** Runs code of the node's current process, or holds it while the node is paused. */
+  /**
+   * Pauses the process together with its clocks, as a hypervisor pauses a guest. After `thaw` the process sees no gap in either
+   * clock, and its timers are late by the length of the pause.
+   */
+  freeze(packets: FrozenPackets): void {
+    if (this.#env === undefined || this.isFrozen) return
+    this.note('freeze', `packets: ${packets}`)
+    this.#frozen = { packets, onThaw: [] }
+    this.clock.stop()
+  }
+
+  thaw(): void {
+    const frozen = this.#frozen
+    if (frozen === undefined) return
+    this.note('thaw', `${this.#waiting.length} events held`)
+    this.#frozen = undefined
+    this.clock.start()
+    for (const run of frozen.onThaw) this.world.scheduler.after(0, run)
+  }
+
+  /** Calls `run` now, or after the thaw if the node is frozen. */
+  whenThawed(run: () => void): void {
+    if (this.#frozen === undefined) run()
+    else this.#frozen.onThaw.push(() => this.whenThawed(run))
+  }
+
+  /** Runs code of the node's current process, or holds it while the node is paused or frozen. */
   enter(env: SimEnv, run: () => void): void {
     if (env !== this.#env) return
     if (this.#paused !== undefined) {
@@ -121,7 +158,7 @@ export class SimNode {
     }
     const { now } = this.world.scheduler
     const isBusy = now < this.clock.busyUntil || (this.iterationMs > 0 && now >= this.#burstEndsAt)
-    if (isBusy || this.#waiting.length > 0) this.#wait(env, run)
+    if (isBusy || this.isFrozen || this.#waiting.length > 0) this.#wait(env, run)
     else this.#run(run)
   }
 
@@ -137,6 +174,7 @@ export class SimNode {
     // Each event is one of the scheduler, so that its promises settle before the next.
     const next = (): void => {
       if (env !== this.#env) return
+      if (this.isFrozen) return this.whenThawed(next)
       if (scheduler.now < this.clock.busyUntil) return void scheduler.at(this.clock.busyUntil, next)
       const first = this.#waiting.shift()!
       if (this.#waiting.length > 0) scheduler.after(0.0001, next)
@@ -168,7 +206,7 @@ export class SimNode {
   }
 }
 
-/** A machine's two clocks. The monotonic one runs a little fast or slow; the wall clock may also jump. */
+/** A machine's two clocks. The monotonic one runs a little fast or slow; the wall clock may also jump. Both may stand still. */
 export class SimClock implements Clock {
   competesForCores: Clock['competesForCores']
   /** The simulated time until which the machine runs code. That code sees this time, which is ahead of the scheduler's. */
@@ -177,6 +215,8 @@ export class SimClock implements Clock {
   #monotonicBase: number
   #wallOffset: number
   #since: number
+  /** The simulated times between which the clocks stood still. The last stop ends at Infinity while it lasts. */
+  readonly #stops: { readonly from: number; until: number }[] = []
   readonly #scheduler: Scheduler
 
   constructor(scheduler: Scheduler, random: SimRandom) {
@@ -190,8 +230,40 @@ export class SimClock implements Clock {
     return this.#rate
   }
 
-  get #now(): number {
+  get #trueNow(): number {
     return Math.max(this.#scheduler.now, this.busyUntil)
+  }
+
+  /** The simulated time for which the clocks have run. */
+  get #now(): number {
+    if (this.#stops.length === 0) return this.#trueNow
+    let [now, stoppedMs] = [this.#trueNow, 0]
+    for (const { from, until } of this.#stops) {
+      if (until === Infinity) now = from
+      else stoppedMs += until - from
+    }
+    return now - stoppedMs
+  }
+
+  stop(): void {
+    this.#stops.push({ from: this.#trueNow, until: Infinity })
+  }
+
+  start(): void {
+    const last = this.#stops.at(-1)
+    if (last?.until === Infinity) last.until = this.#trueNow
+  }
+
+  /** For how much of the simulated time since `atMs` the clocks stood still. */
+  stoppedMsSince(atMs: number): number {
+    let ms = 0
+    for (const { from, until } of this.#stops) ms += Math.max(0, Math.min(until, this.#trueNow) - Math.max(from, atMs))
+    return ms
+  }
+
+  /** How far the monotonic clock has advanced since it last stood still; Infinity if it never did. */
+  get msSinceStop(): number {
+    return Math.max(0, this.#trueNow - (this.#stops.at(-1)?.until ?? -Infinity)) * this.#rate
   }
 
   monotonicMs(): number {
@@ -272,9 +344,17 @@ export class SimEnv implements Env {
       state.run = undefined
       due?.()
     }
-    const event = this.node.world.scheduler.after(delay, () => {
-      if (!this.#isDead && state.run !== undefined) this.node.enter(this, fire)
-    })
+    const { node } = this
+    const { scheduler } = node.world
+    const setAt = scheduler.now
+    const onDue = (): void => {
+      if (this.#isDead || state.run === undefined) return
+      if (node.isFrozen) return node.whenThawed(onDue)
+      const dueAt = setAt + delay + node.clock.stoppedMsSince(setAt)
+      if (dueAt > scheduler.now) event = scheduler.at(dueAt, onDue)
+      else node.enter(this, fire)
+    }
+    let event = scheduler.after(delay, onDue)
     return {
       cancel: () => {
         state.run = undefined

@@ -15,6 +15,8 @@ const giveUpMs = 15_000
 const dialMs = 3_000
 /** The delay that a lost segment adds. */
 const retransmitMs = 200
+/** The retransmission timeout doubles up to this limit while a frozen machine drops packets. */
+const retransmitMsMax = 3_200
 /** How often a blocked stream checks whether its link is open again. */
 const blockedCheckMs = 40
 /** Overwrites a borrowed message after delivery, to expose handlers that keep it. */
@@ -113,7 +115,7 @@ export class SimNetwork {
       if (stream.isBroken || this.links.isCut(env.node.name, host)) return
       const target = this.#names.get(host)
       // A machine that is off does not respond. One without a listener refuses the connection.
-      if (target === undefined || (!target.isAlive && !target.isMachineUp)) return
+      if (target === undefined || target.dropsPackets || (!target.isAlive && !target.isMachineUp)) return
       const listening = this.#listeners.get(address)
       if (listening === undefined || !target.isAlive) {
         this.#back(host, env, () => {
@@ -133,7 +135,7 @@ export class SimNetwork {
 
   #back(from: string, env: SimEnv, run: () => void): void {
     env.node.world.scheduler.after(this.#packetMs(from, env.node.name), () => {
-      if (!this.links.isCut(from, env.node.name)) run()
+      if (!this.links.isCut(from, env.node.name) && !env.node.dropsPackets) run()
     })
   }
 
@@ -328,14 +330,16 @@ class Stream {
     const check = (): void => {
       from.isPumping = false
       if (this.isBroken || from.queue[0] !== next) return
-      if (this.network.links.isCut(from.env.node.name, this.#nameOf(to))) {
+      const isDropped = to?.env.node.dropsPackets === true
+      if (isDropped || this.network.links.isCut(from.env.node.name, this.#nameOf(to))) {
         from.blockedSince ??= scheduler.now
-        if (scheduler.now - from.blockedSince > giveUpMs) {
+        const blockedMs = scheduler.now - from.blockedSince
+        if (blockedMs > giveUpMs) {
           this.#lose(from, 'timed out')
           return
         }
         from.isPumping = true
-        scheduler.after(blockedCheckMs, check)
+        scheduler.after(isDropped ? Math.min(retransmitMs + blockedMs, retransmitMsMax) : blockedCheckMs, check)
         return
       }
       from.blockedSince = undefined
@@ -404,7 +408,7 @@ class Stream {
       if (this.isBroken) return
       const from = end.env.node.name
       const isBehindData = end.pipe !== undefined && (end.hasUnsent || (end.isPumping && end.queue.length > 0))
-      if (isBehindData || this.network.links.isCut(from, other.env.node.name)) {
+      if (isBehindData || other.env.node.dropsPackets || this.network.links.isCut(from, other.env.node.name)) {
         scheduler.after(blockedCheckMs * 5, check)
         return
       }

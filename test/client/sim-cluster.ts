@@ -14,7 +14,7 @@ import type { Geography, GeoPlan, PathQuality } from '../../src/sim/geography.js
 import { toSettings } from '../../src/sim/program/options.js'
 import { drawProgramPlan } from '../../src/sim/program/plan.js'
 import { SimRandom } from '../../src/sim/random.js'
-import type { SimEnv } from '../../src/sim/sim-env.js'
+import type { FrozenPackets, SimEnv, SimNode } from '../../src/sim/sim-env.js'
 import { Trace } from '../../src/sim/trace.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import type { RpcChannel } from '../../src/transport/api.js'
@@ -228,6 +228,19 @@ export class SimCluster {
   startPd(index: number): void {
     this.#world.pdHosts[index]!.boot()
   }
+
+  /**
+   * Pauses processes together with their clocks, as a hypervisor pauses a host. Pass `world.storeHosts[0]`, `world.pdHosts[0]`, a
+   * client's `machine()`, or several that share the host.
+   * @returns a function that lets them continue. They see no gap in time, and their timers are late by the pause.
+   */
+  freeze(processes: readonly { readonly node: SimNode }[], packets: FrozenPackets = 'wait'): () => void {
+    for (const { node } of processes) node.freeze(packets)
+    return () => {
+      for (const { node } of processes) node.thaw()
+    }
+  }
+
   jumpPdClocks(byMs: number): void {
     for (const { node } of this.#world.pdHosts) node.clock.jumpWall(byMs)
   }

@@ -23,11 +23,14 @@ interface Sample {
  * It is cheap enough to run after every event. Time alone only ends leases, so it samples just the stores that have run code, and
  * compares ranges only when one of them has gained a lease.
  */
-export class LeaseOverlapWatch {
-  readonly #samples = new Map<LeaseHolder, Sample>()
+export class LeaseOverlapWatch<Holder extends LeaseHolder = LeaseHolder> {
+  readonly #samples = new Map<Holder, Sample>()
 
-  afterEvent(holders: readonly LeaseHolder[]): void {
-    const gained: { readonly holder: LeaseHolder; readonly region: Region }[] = []
+  /** @param isExempt  true while a holder may have a lease from before its clock stood still */
+  constructor(readonly isExempt: (holder: Holder) => boolean = () => false) {}
+
+  afterEvent(holders: readonly Holder[]): void {
+    const gained: { readonly holder: Holder; readonly region: Region }[] = []
     for (const holder of holders) {
       const before = this.#samples.get(holder)
       if (before?.eventsRun === holder.node.eventsRun) continue
@@ -39,15 +42,15 @@ export class LeaseOverlapWatch {
     for (const { holder, region } of gained) for (const other of holders) this.#compare(holder, region, other)
   }
 
-  #sample(holder: LeaseHolder): readonly Region[] {
+  #sample(holder: Holder): readonly Region[] {
     const { node, store } = holder
-    const regions = node.isAlive && store !== undefined ? store.leasedRegions() : []
+    const regions = node.isAlive && store !== undefined && !this.isExempt(holder) ? store.leasedRegions() : []
     this.#samples.set(holder, { eventsRun: node.eventsRun, regions })
     return regions
   }
 
   /** Samples `other` again, because its leases may have expired. If it renews one of those later, that counts as a gain. */
-  #compare(holder: LeaseHolder, region: Region, other: LeaseHolder): void {
+  #compare(holder: Holder, region: Region, other: Holder): void {
     const overlapping = this.#sample(other).find(
       one => (other !== holder || one.regionId !== region.regionId) && regionsOverlap(one, region),
     )

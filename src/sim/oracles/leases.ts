@@ -2,6 +2,7 @@ import { isTransferCampaign } from '../../raft/message.js'
 import type { Message } from '../../raft/types.js'
 import { MessageType } from '../../raft/types.js'
 import { OracleFailure } from '../failure.js'
+import type { SimClock } from '../sim-env.js'
 
 const file = 'sim/oracles/leases.ts'
 /** The slowest monotonic clock that leases have to tolerate. */
@@ -83,9 +84,18 @@ export class LeaseWatch {
   /**
    * Checks a leader that would serve a read from its lease now.
    * @param supportedAtMs  when the stores of a quorum last responded to lease heartbeats of the leader's store
+   * @param clock  the leader's. A lease does not age while it stands still.
    */
-  checkExpiry(node: string, regionId: number, leader: number, nowMs: number, supportedAtMs = -Infinity): void {
-    const ageMs = nowMs - Math.max(supportedAtMs, this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)
+  checkExpiry(
+    node: string,
+    regionId: number,
+    leader: number,
+    nowMs: number,
+    supportedAtMs = -Infinity,
+    clock?: Pick<SimClock, 'stoppedMsSince'>,
+  ): void {
+    const grantedAtMs = Math.max(supportedAtMs, this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)
+    const ageMs = nowMs - grantedAtMs - (clock?.stoppedMsSince(grantedAtMs) ?? 0)
     if (ageMs * clockRateMin < this.leaseMsOf(node)) return
     throw new OracleFailure(
       'a lease expires on time',

@@ -94,7 +94,7 @@ export class ClusterOracles {
   readonly audit = new RegionAudit()
   /** False in a run whose disasters break Raft's rules on purpose. */
   isOn = true
-  readonly #leaseOverlap = new LeaseOverlapWatch()
+  readonly #leaseOverlap = new LeaseOverlapWatch<StoreMachine>(host => this.#mayHaveFrozenLease(host))
   readonly #promises = new PromiseWatch()
   readonly #removals = new RemovalWatch()
   readonly #changes = new ChangeWatch()
@@ -247,8 +247,14 @@ export class ClusterOracles {
   }
 
   #checkLeases(regionId: RegionId): void {
-    const claims = this.view.infosOf(regionId).map(claimOf)
-    this.leases.checkClaims(regionId, this.safety.leaderTerm(regionId), claims)
+    const peers = this.view.infosOf(regionId).filter(({ host }) => !this.#mayHaveFrozenLease(host))
+    this.leases.checkClaims(regionId, this.safety.leaderTerm(regionId), peers.map(claimOf))
+  }
+
+  /** A store cannot know that its clock stood still, so it keeps its leases for what was left of them. */
+  #mayHaveFrozenLease({ node }: StoreMachine): boolean {
+    const { msSinceStop } = node.clock
+    return msSinceStop < Infinity && msSinceStop < this.view.leaseMsOf(node.name)
   }
 
   /** Runs periodically: checks what a store reports about its peers against its log and its engine. */
@@ -327,7 +333,8 @@ export class ClusterOracles {
     const nowMs = this.view.nowMs()
     if (!isSteady || info.region.peers.length - votersOf(info, 'learner').length === 1)
       this.leases.onGrant(regionId, info.peerId, nowMs)
-    if (info.leaseValid) this.leases.checkExpiry(node.name, regionId, info.peerId, nowMs, this.#lastSupportMs(info))
+    if (info.leaseValid)
+      this.leases.checkExpiry(node.name, regionId, info.peerId, nowMs, this.#lastSupportMs(info), node.clock)
     if (!isLeader || !isSteady || committed === before.committed) return
     const entryTerm = disk.log.term(regionId, committed as never)
     if (entryTerm === undefined) return
