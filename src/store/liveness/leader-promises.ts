@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import { haveMajority, isJoint } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { logIndex } from '../../common/ids.js'
@@ -38,6 +39,7 @@ export class LeaderPromises {
   /** The ticks since the leader's last turn, while it is awake. */
   #waitedTicks = 0
   #reviews = 0
+  #isReleased = false
 
   constructor(leader: Leader) {
     this.regionId = leader.regionId
@@ -78,6 +80,10 @@ export class LeaderPromises {
   /** Call it before each tick. It requests the missing promises. @returns whether the leader skips the tick */
   review(members: readonly PeerRef[], supportOf: (id: StoreId) => SupportReceived, ration: TickRation): boolean {
     const { node } = this.#leader
+    assert(
+      this.isCurrent && !this.#isReleased,
+      'only the leader of their term requests promises, until it releases them',
+    )
     if (members !== this.#members) this.#follow(members, supportOf)
     const asksAll = this.#reviews++ % requestTicks === 0
     for (const promise of this.#promises)
@@ -188,6 +194,7 @@ export class LeaderPromises {
     if (!this.isCurrent) return undefined
     const { node, state } = this.#leader
     const commit = logIndex(Math.min(node.matchOf(follower), state?.visibleIndex ?? 0))
+    assert(commit <= node.committed, 'a notice commits only what its leader has committed')
     return { regionId: this.regionId, leader: node.id, follower, term: this.#term, commit }
   }
 
@@ -196,5 +203,6 @@ export class LeaderPromises {
     this.wake({ isUrgent: true })
     for (const promise of this.#promises) promise.support.release(promise)
     this.#promises = []
+    this.#isReleased = true
   }
 }

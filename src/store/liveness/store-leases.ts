@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { hasFeature } from '../../wire/features.js'
 import { decodeLease, encodeLease } from '../../wire/lease-heartbeat.js'
@@ -49,6 +50,7 @@ export class StoreLeases {
 
   /** Call it before a replica's tick. @returns whether the replica skips the tick, as a quiet leader does */
   review(peer: Peer): boolean {
+    assert(!peer.isPromised || this.#given.has(peer.promisedStore!), 'a promise lasts no longer than its epoch')
     if (peer.needsHeartbeats) this.#given.get(peer.promisedStore!)?.requestHeartbeats(peer.regionId)
     const members = this.#isOn && peer.isLeader ? peer.region?.peers : undefined
     if (members !== undefined && !members.some(({ storeId }) => this.#older.has(storeId)))

@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { lateMessageTicks } from '../../raft/driver.js'
 import { noticesMax } from '../../wire/lease-heartbeat.js'
@@ -27,6 +28,7 @@ export class SupportGiven {
   #theirElectionMs = 0
   #contactTick: number
   #linkDownTick = -Infinity
+  #isWithdrawn = false
 
   constructor(ports: Ports, storeId: StoreId, { session }: LeaseHeartbeat) {
     this.session = session
@@ -59,6 +61,8 @@ export class SupportGiven {
 
   /** @returns undefined for a heartbeat that is repeated, or that a later one has overtaken */
   onHeartbeat({ session, sequence, sentMs, epoch, electionMs, notices }: LeaseHeartbeat): LeaseResponse | undefined {
+    assert(!this.#isWithdrawn && session === this.session, 'an epoch serves one session, until it is withdrawn')
+    assert(this.#ports.shared.voteGuard.isDurable, 'a store gives support only once its vote guard is durable')
     if (sequence <= this.#sequence) return undefined
     this.#sequence = sequence
     this.#contactTick = this.#ports.ticks.now
@@ -106,12 +110,15 @@ export class SupportGiven {
   withdraw({ isRenewed }: { readonly isRenewed: boolean }): number {
     const { peers, env, timetable } = this.#ports.shared
     const contactTick = isRenewed && !this.#seemsDead ? timetable.ticks.now : this.#contactTick
+    const supportTicksLeft = this.#contactTick + this.#ports.timing.leaseTicks - timetable.ticks.now
+    this.#isWithdrawn = true
     let count = 0
     for (const peer of peers.values()) {
       if (!this.#hasPromised(peer)) continue
       count++
       peer.wake()
       peer.endPromise(contactTick)
+      assert(peer.node.guardTicksLeft >= supportTicksLeft, 'a vote guard outlasts the support of a withdrawn epoch')
       if (this.#seemsDead) peer.driver.campaignEarly(env.random.below(3))
       timetable.plan(peer)
     }

@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { PeerId, RegionId } from '../../common/ids.js'
 import { noticesMax, releaseOf } from '../../wire/lease-heartbeat.js'
@@ -27,6 +28,7 @@ export interface FollowerPromise {
 
 interface Batch {
   readonly sequence: number
+  readonly epoch: number
   readonly notices: readonly Notice[]
   readonly requested: readonly FollowerPromise[]
 }
@@ -134,6 +136,7 @@ export class SupportReceived {
   }
 
   #takeNotices(): readonly Notice[] {
+    assert(this.isInContact, 'notices are sent only to a store whose epoch is known')
     const notices: Notice[] = []
     const requested: FollowerPromise[] = []
     for (const id of this.#due) {
@@ -143,7 +146,7 @@ export class SupportReceived {
       if (promise !== undefined && notice !== undefined) requested.push(promise)
       if (notices.push(notice ?? releaseOf(id)) === noticesMax) break
     }
-    this.#inFlight.push({ sequence: this.#sequence, notices, requested })
+    this.#inFlight.push({ sequence: this.#sequence, epoch: this.#epoch, notices, requested })
     return notices
   }
 
@@ -158,10 +161,12 @@ export class SupportReceived {
     this.#respondedAtMs = env.clock.monotonicMs()
     this.#leaseMs = Math.min(timing.leaseMs, guardMs)
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
+    assert(this.#untilMs <= this.#respondedAtMs + timing.leaseMs, 'no response gives support for longer than the lease')
     const refusals = new Set(refused)
     for (const batch of this.#inFlight) {
       if (batch.sequence < sequence) this.#resend(batch)
       if (batch.sequence !== sequence) continue
+      assert(batch.epoch === epoch, 'a promise is granted only in the epoch in which it was requested')
       for (const promise of batch.requested) if (!refusals.has(promise.leader.regionId)) promise.status = 'granted'
     }
     this.#inFlight = this.#inFlight.filter(batch => batch.sequence > sequence)
