@@ -1,10 +1,11 @@
 #!/usr/bin/env node
 // Transpiles src/, test/ and bench/ into dist/, one output per source file: Piscina and worker_threads
 // need real paths, and stack traces stay simple. Types are checked by `npm run check`, not here.
-import { build } from 'esbuild'
-import { mkdirSync, readdirSync, rmSync, statSync, existsSync, writeFileSync } from 'node:fs'
+import { build, version } from 'esbuild'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, existsSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { hashOf } from './install/files.mjs'
 import { entryPoints as publicEntries, packageRoot as root } from './install/package-root.mjs'
 
 function sources(folder) {
@@ -56,12 +57,20 @@ function linkEntries() {
   writeFileSync(join(root, 'entry/package.json'), `${JSON.stringify({ type: 'module', imports })}\n`)
 }
 
-export async function buildAll() {
-  await buildPage()
-  const entryPoints = ['src', 'test', 'bench'].filter(folder => existsSync(join(root, folder))).flatMap(sources)
+const outputOf = path => join(root, 'dist', path.replace(/\.ts$/, '.js'))
+/** The hash of what each output was made from, one in a line. */
+const madeFrom = join(root, 'dist/.karst-sources')
+
+/** Transpiles the files that have changed since the last build. Each is transpiled alone, so no other file affects its output. */
+async function transpile(paths) {
+  const tools = hashOf(['scripts/build.mjs', ...['tsconfig.json'].filter(path => existsSync(join(root, path)))], version)
+  const hashes = paths.map(path => hashOf([path], tools))
+  const known = new Set(existsSync(madeFrom) ? readFileSync(madeFrom, 'utf8').split('\n') : [])
+  // An interrupted build may leave outputs of sources that are then changed back.
+  rmSync(madeFrom, { force: true })
   await build({
     absWorkingDir: root,
-    entryPoints,
+    entryPoints: paths.filter((path, at) => !known.has(hashes[at]) || !existsSync(outputOf(path))),
     outdir: 'dist',
     outbase: '.',
     format: 'esm',
@@ -71,7 +80,14 @@ export async function buildAll() {
     sourcesContent: false,
     logLevel: 'warning',
   })
-  const wanted = new Set(entryPoints.map(path => join(root, 'dist', path.replace(/\.ts$/, '.js'))))
+  writeFileSync(madeFrom, hashes.filter((hash, at) => hash === hashOf([paths[at]], tools)).join('\n'))
+}
+
+export async function buildAll() {
+  await buildPage()
+  const entryPoints = ['src', 'test', 'bench'].filter(folder => existsSync(join(root, folder))).flatMap(sources)
+  await transpile(entryPoints)
+  const wanted = new Set(entryPoints.map(outputOf))
   for (const folder of ['src', 'test', 'bench']) sweep(join(root, 'dist', folder), wanted)
   linkEntries()
   return entryPoints.length
