@@ -55,7 +55,15 @@ export const splitCommand = 'region split --key m'
 
 /** Each runs once. The paths are requested between `create` and `remove`. */
 export const keyspaceRequests = {
-  create: ['keyspace create shop', 'keyspace', 'keyspace list', 'keyspace enable shop', 'grant', 'grant list'],
+  create: [
+    'keyspace create shop',
+    'keyspace adopt adopted 77',
+    'keyspace',
+    'keyspace list',
+    'keyspace enable shop',
+    'grant',
+    'grant list',
+  ],
   pd: ['', '/shop', '/id/1', '/shop/config'].map(path => `/pd/api/v2/keyspaces${path}`),
   remove: ['keyspace disable shop', 'keyspace remove shop --confirm shop'],
 } as const
