@@ -103,6 +103,8 @@ export class TestEnv implements Env {
   competesForCores = false
   readonly clockState = { wallOffsetMs: 1_700_000_000_000, rate: 1 }
   readonly knobs: Knobs | undefined
+  #frozen: { readonly atMs: number; readonly held: (() => void)[] } | undefined
+  #missedMs = 0
 
   constructor(
     readonly world = new World(),
@@ -112,8 +114,8 @@ export class TestEnv implements Env {
   }
 
   readonly clock = {
-    monotonicMs: (): number => this.world.nowMs,
-    wallMs: (): number => Math.floor(this.world.nowMs * this.clockState.rate + this.clockState.wallOffsetMs),
+    monotonicMs: (): number => (this.#frozen?.atMs ?? this.world.nowMs) - this.#missedMs,
+    wallMs: (): number => Math.floor(this.clock.monotonicMs() * this.clockState.rate + this.clockState.wallOffsetMs),
     competesForCores: (): boolean => this.competesForCores,
   }
   readonly random = {
@@ -125,9 +127,33 @@ export class TestEnv implements Env {
     throw new Error('no network in this test')
   }
   setTimer(delayMs: number, run: () => void): Timer {
-    return this.world.after(delayMs, () => {
-      if (!this.isDead) run()
-    })
+    const dueMs = this.clock.monotonicMs() + delayMs
+    let missedMs = this.#missedMs
+    let isCancelled = false
+    const fire = (): void => {
+      if (this.isDead || isCancelled) return
+      if (this.#frozen !== undefined) return void this.#frozen.held.push(fire)
+      if (missedMs === this.#missedMs) return run()
+      missedMs = this.#missedMs
+      timer = this.world.at(dueMs + missedMs, fire)
+    }
+    let timer = this.world.after(delayMs, fire)
+    return {
+      cancel: () => {
+        isCancelled = true
+        timer.cancel()
+      },
+    }
+  }
+  /** Stops the clocks and the timers, as a hypervisor does. @returns continues them, without a gap */
+  freeze(): () => void {
+    const held: (() => void)[] = []
+    const { atMs } = (this.#frozen = { atMs: this.world.nowMs, held })
+    return () => {
+      this.#missedMs += this.world.nowMs - atMs
+      this.#frozen = undefined
+      for (const run of held) run()
+    }
   }
   defer(run: () => void): void {
     this.setTimer(0, run)

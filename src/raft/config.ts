@@ -1,6 +1,7 @@
 import { assert } from '../common/assert.js'
 import type { Random } from '../common/env.js'
 import type { LogIndex } from '../common/ids.js'
+import type { HorizonSource } from './horizon.js'
 import { isLocalTarget } from './message.js'
 import type { Ticks } from './ticks.js'
 import type { RaftTrace } from './trace.js'
@@ -53,6 +54,8 @@ export interface RaftConfig {
   readonly guardVotesAtStart?: boolean
   /** With leaseTicks: the guard to report to leaders. If set, the group's members may have different timing settings. */
   readonly voteGuard?: VoteGuard
+  /** Set if the group's leases also end at a timestamp. */
+  readonly horizons?: HorizonSource
   /**
    * Ticks to add to an election timeout of this length, or to a leader's quorum check and transfer. It is called only once the timeout
    * has expired. It never changes the vote guard.

@@ -1,6 +1,8 @@
 import type { Clock, Random } from '../common/env.js'
 import type { Term } from '../common/ids.js'
 import type { RaftConfig } from './config.js'
+import { noHorizons } from './horizon.js'
+import type { HorizonSource } from './horizon.js'
 import type { PromiseRequest } from './raft-promise.js'
 import { RawNode } from './raw-node.js'
 import type { ReadState } from './raw-node.js'
@@ -56,6 +58,7 @@ export class Driver {
   readonly #random: Random
   readonly #timing: RaftTiming
   readonly #locality: Locality
+  readonly #horizons: HorizonSource
   #roundStartedAtMs = -Infinity
   /** Ticks until an early campaign, which does not wait for the election timeout; undefined if none is scheduled. */
   #earlyTicksLeft: number | undefined
@@ -71,6 +74,7 @@ export class Driver {
     this.#timing = config.voteGuard.timing
     const { heartbeatTicks, electionTicks, leaseTicks } = this.#timing
     this.#locality = config.locality ?? nearby
+    this.#horizons = config.horizons ?? noHorizons
     // Not a spread: one that adds fields gives each copy its own hidden class, which costs 600 bytes per group and slows look-ups.
     this.node = new RawNode(
       Object.assign({}, config, rules, {
@@ -182,7 +186,8 @@ export class Driver {
   /** Starts a ReadIndex round for the queued reads. Without any, the round only renews the lease. */
   startReadRound(): void {
     this.#roundStartedAtMs = this.now()
-    this.node.readIndex(this.rounds.begin(this.node.term, this.#roundStartedAtMs))
+    const horizonMs = this.#horizons.offerMs()
+    this.node.readIndex(this.rounds.begin(this.node.term, this.#roundStartedAtMs, horizonMs), horizonMs)
   }
 
   /**
@@ -194,14 +199,17 @@ export class Driver {
     const isFar = this.slackTicks > 0
     const marginMs = this.#timing.tickMs * (2 + lagTicks + (isFar ? this.#roundTripTicks : 0))
     const isRenewing = isFar ? this.now() - this.#roundStartedAtMs < this.leaseMs - marginMs : !this.rounds.isEmpty
-    if (!isRenewing && !this.hasLease(marginMs)) this.startReadRound()
+    if (isRenewing) return
+    // A commit renews the lease, but not its horizon.
+    const isHorizonNear = this.#horizons.offerMs() - this.#lease.horizonMs > Math.max(0, this.leaseMs - marginMs)
+    if (isHorizonNear || !this.hasLease(marginMs)) this.startReadRound()
   }
 
   /** Marks the rounds that a Ready's read states confirm, and renews the lease. */
   confirm(states: readonly ReadState[]): void {
     for (const one of states) {
       const round = this.rounds.confirmed(one)
-      if (round?.term === this.node.term) this.#lease.renew(round.term, round.startedAtMs)
+      if (round?.term === this.node.term) this.#lease.renew(round.term, round.startedAtMs, round.horizonMs)
     }
   }
 
@@ -213,6 +221,12 @@ export class Driver {
     this.#lease.clear()
   }
 
+  /** Call it when the voters change. The next ones may not know the horizon. */
+  forgetHorizon(): void {
+    this.#lease.forgetHorizon()
+    this.rounds.forgetHorizons()
+  }
+
   /** Whether the lease lasts for more than `marginMs`. */
   hasLease(marginMs = 0): boolean {
     return this.#lease.isValid(this.node.term, this.now(), this.leaseMs - marginMs)
@@ -221,9 +235,10 @@ export class Driver {
   /**
    * True if no other leader can have been elected. False once a transfer starts: its target bypasses the vote guard, however late.
    * @param hasQuorum  a quorum is known to refuse votes now: this node is the sole voter, or has enough promises
+   * @param readMs  the time of the read's timestamp, if it has one
    */
-  leadsAlone(hasQuorum: boolean): boolean {
+  leadsAlone(hasQuorum: boolean, readMs = -1): boolean {
     if (this.node.leadTransferee !== 0 || this.node.timeoutNowSent) return false
-    return hasQuorum || this.hasLease()
+    return hasQuorum || (this.hasLease() && readMs < this.#lease.horizonMs)
   }
 }

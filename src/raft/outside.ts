@@ -56,7 +56,7 @@ export function isPlausibleSteady({ id, term, role, lead, log }: Raft, message: 
   return message.type === MessageType.AppendResponse && role === 'leader'
 }
 
-function areNumbers({ from, term, logTerm, index, commit, vote, rejectHint }: Message): boolean {
+function areNumbers({ from, term, logTerm, index, commit, vote, rejectHint, horizonMs }: Message): boolean {
   return (
     isCount(from) &&
     isCount(term) &&
@@ -64,7 +64,8 @@ function areNumbers({ from, term, logTerm, index, commit, vote, rejectHint }: Me
     isCount(index) &&
     isCount(commit) &&
     isCount(vote) &&
-    isCount(rejectHint)
+    isCount(rejectHint) &&
+    (horizonMs === undefined || isCount(horizonMs))
   )
 }
 

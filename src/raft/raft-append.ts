@@ -13,6 +13,7 @@ export function followLeader(raft: Raft, message: Message): void {
   raft.electionSince = raft.ticks.now
   raft.lead = message.from
   if (message.term > raft.promisedTerm) raft.promisedTerm = 0
+  raft.horizon.raise(message.horizonMs)
   raft.timing?.onLeader(message)
   raft.slowVotes?.reset()
   raft.restartGuard()

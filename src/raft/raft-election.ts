@@ -90,6 +90,7 @@ function campaign(raft: Raft, kind: CampaignKind): void {
   const pre = kind === 'preElection'
   if (pre) raft.becomePreCandidate()
   else raft.becomeCandidate()
+  if (kind === 'election') raft.transferFloorMs = undefined
   raft.trace?.({ kind: 'campaign', campaign: kind, term: raft.term })
   // A pre-vote carries the term that a real campaign would use.
   const term = pre ? raft.term + 1 : raft.term
@@ -122,8 +123,10 @@ export function handleVoteRequest(raft: Raft, request: Message): StepResult {
     raft.send({ type, to: request.from, term: raft.term, reject: true, ...commitHint(raft, request) })
     return 'ok'
   }
+  // The target of a transfer has its leader's floor, and need not wait for a lease that was given up.
+  const horizonMs = pre || isTransferCampaign(request) ? 0 : raft.horizon.ms
   // A grant carries the requested term, because a pre-candidate would ignore a response with this node's older term.
-  raft.send({ type, to: request.from, term: request.term })
+  raft.send({ type, to: request.from, term: request.term }, horizonMs)
   if (!pre) {
     raft.electionSince = raft.ticks.now
     raft.castVote(request.from)
@@ -152,6 +155,7 @@ function onVoteResponse(raft: Raft, response: Message): StepResult {
     raft.becomeFollower(raft.term, noNode)
     return 'ok'
   }
+  raft.horizon.raise(response.horizonMs)
   raft.tracker.recordVote(response.from, !response.reject)
   const result = raft.tracker.voteResult()
   if (result === 'lost') {
@@ -169,6 +173,10 @@ function onVoteResponse(raft: Raft, response: Message): StepResult {
 
 export function startLeading(raft: Raft): void {
   raft.becomeLeader()
+  // A sole voter has no floor: the leader that removed the other voters had waited for its own. That spares it the wait after a restart.
+  if (raft.transferFloorMs !== undefined || raft.tracker.isSingleton()) raft.horizon.clear()
+  raft.horizon.raise(raft.transferFloorMs)
+  raft.transferFloorMs = undefined
   // Entries of earlier terms commit only together with an entry of the leader's own term (Ongaro §3.6.2).
   const accepted = appendEntries(raft, [entry({ term: 0, index: 0 }, EntryType.Normal, emptyBytes)])
   assert(accepted, 'the empty entry of a new leader is never refused')

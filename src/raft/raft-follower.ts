@@ -53,7 +53,8 @@ export const followerHandlers: HandlerTable = {
   [MessageType.TransferLeader]: forward,
   [MessageType.ForgetLeader]: onForgetLeader,
   // A leader transfer: skip the pre-vote. The other voters exempt this campaign from their vote guard.
-  [MessageType.TimeoutNow]: raft => {
+  [MessageType.TimeoutNow]: (raft, message) => {
+    raft.transferFloorMs = message.horizonMs ?? 0
     hup(raft, 'transfer')
     return 'ok'
   },

@@ -187,7 +187,7 @@ function onTransferLeader(raft: Raft, _message: Message, to: Progress): void {
 
 function sendTimeoutNow(raft: Raft, to: Progress): void {
   raft.timeoutNowSent = true
-  raft.send({ type: MessageType.TimeoutNow, to: to.id })
+  raft.send({ type: MessageType.TimeoutNow, to: to.id }, raft.horizon.ms)
 }
 
 function releasePendingReads(raft: Raft): void {

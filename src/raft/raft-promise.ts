@@ -14,6 +14,8 @@ export interface PromiseRequest {
 export function promise(raft: Raft, { leader, term, commit }: PromiseRequest): boolean {
   if (term !== raft.term || leader === raft.id || commit > raft.log.lastIndex()) return false
   if (raft.lead !== noNode && raft.lead !== leader) return false
+  // Only a Raft message replaces a promise to an earlier leader, because it has the horizon of that leader's lease.
+  if (raft.promisedTerm !== 0 && raft.promisedTerm !== term) return false
   if (raft.role !== 'follower') raft.becomeFollower(term, leader)
   raft.lead = leader
   raft.promisedTerm = term

@@ -1,6 +1,7 @@
 // The sending side of log replication: appends, snapshots and heartbeats.
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
+import { withHorizon } from './horizon.js'
 import { draft, entry, noEntries, payloadBytes } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import { MessageType } from './types.js'
@@ -32,7 +33,7 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
   append.entries = entries
   append.commit = asIndex(raft.log.committed)
   if (to.match === 0 || to.awaitsTiming) raft.timing?.announce(append, to)
-  raft.post(append)
+  raft.post(withHorizon(append, raft.horizon.ms))
   to.sentEntries(entries.length, payloadBytes(entries))
   to.sentCommit = raft.log.committed
   return true
@@ -50,7 +51,7 @@ export function maybeSendSnapshot(raft: Raft, to: Progress): boolean {
   assert(snapshot.meta.index > 0, 'storage gave an empty snapshot')
   raft.trace?.({ kind: 'snapshotSent', peer: to.id, index: snapshot.meta.index })
   to.becomeSnapshot(snapshot.meta.index)
-  raft.send({ type: MessageType.Snapshot, to: to.id, snapshot })
+  raft.send({ type: MessageType.Snapshot, to: to.id, snapshot }, raft.horizon.ms)
   return true
 }
 
@@ -92,6 +93,7 @@ export function sendWithheld(raft: Raft): void {
 /** Heartbeats carry a context only while reads are waiting for confirmation. */
 export function broadcastHeartbeat(raft: Raft): void {
   const context = raft.readOnly.waiting === 0 ? emptyBytes : raft.readOnly.heartbeatContext()
+  const horizonMs = Math.max(raft.horizon.ms, context.length === 0 ? 0 : raft.offeredHorizonMs)
   for (const progress of raft.tracker.members) {
     if (progress.id === raft.id) continue
     // Never send a commit index above the follower's match index: its log may differ there.
@@ -100,7 +102,7 @@ export function broadcastHeartbeat(raft: Raft): void {
     heartbeat.commit = asIndex(commit)
     heartbeat.context = context
     raft.timing?.announce(heartbeat, progress)
-    raft.post(heartbeat)
+    raft.post(withHorizon(heartbeat, horizonMs))
     progress.sentCommit = commit
   }
 }

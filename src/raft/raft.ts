@@ -5,6 +5,7 @@ import type { RaftConfig } from './config.js'
 import type { Membership } from './confchange/changer.js'
 import { restoreMembership, sameConfState } from './confchange/restore.js'
 import { GroupTiming } from './group-timing.js'
+import { KnownHorizon, noHorizons, withHorizon } from './horizon.js'
 import { draft, noNode, promisesDurability, stamped } from './message.js'
 import type { MessageFields } from './message.js'
 import { asIndex } from './numbers.js'
@@ -57,6 +58,7 @@ export class Raft {
   /** Like `timing`, it is undefined in a group that follows only etcd's rules. */
   readonly slowVotes: SlowVotes | undefined
   readonly maxUncommittedBytes: number
+  readonly horizon: KnownHorizon
 
   term = 0
   vote: NodeId = noNode
@@ -101,6 +103,10 @@ export class Raft {
   leaderContactAt = -1
   /** The term whose leader has this node's promise (raft-promise.ts), or 0. A later term alone does not end it. */
   promisedTerm = 0
+  /** On a leader: the horizon of its latest ReadIndex round, which its heartbeats carry. */
+  offeredHorizonMs = 0
+  /** On the target of a transfer: its leader's floor, which replaces `horizon` if it wins, because that leader has given up its lease. */
+  transferFloorMs: number | undefined
 
   constructor(config: RaftConfig) {
     checkConfig(config)
@@ -113,6 +119,7 @@ export class Raft {
     this.heartbeatSince = this.clockTick
     this.timing = config.voteGuard && new GroupTiming(config.voteGuard)
     this.slowVotes = config.voteGuard && new SlowVotes()
+    this.horizon = new KnownHorizon(config.horizons ?? noHorizons)
     this.heartbeatTicks = config.heartbeatTicks
     this.leaseTicks = config.leaseTicks ?? config.electionTicks
     this.strictGuard = config.leaseTicks !== undefined || config.guardVotesAtStart === true
@@ -203,7 +210,7 @@ export class Raft {
   }
 
   /** Sends a message with this node's id and term. Vote messages specify their own term, and forwarded requests have none. */
-  send(fields: MessageFields): void {
+  send(fields: MessageFields, horizonMs = 0): void {
     const { type } = fields
     let term = fields.term ?? 0
     const isVote =
@@ -213,7 +220,7 @@ export class Raft {
       type === MessageType.PreVoteResponse
     assert(isVote || term === 0, 'only votes bring their own term')
     if (!isVote && type !== MessageType.Propose && type !== MessageType.ReadIndex) term = this.term
-    this.post(stamped(fields, fields.from || this.id, term))
+    this.post(withHorizon(stamped(fields, fields.from || this.id, term), horizonMs))
   }
 
   /** Acknowledges to the leader, which may be this node, that the logs match up to `index`. */
@@ -300,6 +307,7 @@ export class Raft {
     this.randomizedElectionTicks = electionTicks + random.below(electionTicks)
     this.leadTransferee = noNode
     this.timeoutNowSent = false
+    this.offeredHorizonMs = 0
     this.pendingConfIndex = 0
     this.uncommittedBytes = 0
     this.readOnly.reset()

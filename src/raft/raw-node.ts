@@ -244,6 +244,15 @@ export class RawNode {
     endPromise(this.#raft, contactTick)
   }
 
+  /** The highest horizon of another leader's lease, or 0 if PD has passed it (horizon.ts). */
+  get horizonMs(): number {
+    return this.#raft.horizon.ms
+  }
+  /** For a horizon that this node has accepted outside of Raft's messages. */
+  raiseHorizon(ms: number): void {
+    this.#raft.horizon.raise(ms)
+  }
+
   /** The highest value that a quorum of the voters has reached. */
   quorumValue(values: AckedIndexes): number {
     return jointCommittedIndex(this.#raft.tracker.config, values)
@@ -311,8 +320,12 @@ export class RawNode {
     return step(this.#raft, received)
   }
 
-  /** Requests a read index, which arrives as a ReadState with this context. `dropped`: no leader is known, or too many reads wait. */
-  readIndex(context: Uint8Array): StepResult {
+  /**
+   * Requests a read index, which arrives as a ReadState with this context. `dropped`: no leader is known, or too many reads wait.
+   * @param horizonMs  the voters that confirm the request know this horizon
+   */
+  readIndex(context: Uint8Array, horizonMs = 0): StepResult {
+    this.#raft.offeredHorizonMs = Math.max(this.#raft.offeredHorizonMs, horizonMs)
     return step(this.#raft, message({ type: MessageType.ReadIndex, context }))
   }
 

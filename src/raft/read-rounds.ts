@@ -11,6 +11,7 @@ interface Round {
   readonly token: number
   readonly term: Term
   readonly startedAtMs: number
+  horizonMs: number
   index: LogIndex | undefined
   readonly reads: WaitingRead[]
 }
@@ -42,15 +43,20 @@ export class ReadRounds {
   }
 
   /** Starts a round for the queued reads, or only to renew the lease. @returns the context for RawNode.readIndex */
-  begin(term: Term, nowMs: number): Uint8Array {
+  begin(term: Term, nowMs: number, horizonMs = 0): Uint8Array {
     const token = this.#next++
-    this.#rounds.push({ token, term, startedAtMs: nowMs, index: undefined, reads: this.#queued })
+    this.#rounds.push({ token, term, startedAtMs: nowMs, horizonMs, index: undefined, reads: this.#queued })
     this.#queued = []
     return tokenBytes(token)
   }
 
-  /** Marks a round as confirmed. @returns its term and start time, from which the lease counts; undefined for an unknown context */
-  confirmed(state: ReadState): { readonly term: Term; readonly startedAtMs: number } | undefined {
+  /** The rounds in flight still confirm their reads, but extend no horizon. */
+  forgetHorizons(): void {
+    for (const round of this.#rounds) round.horizonMs = 0
+  }
+
+  /** Marks a round as confirmed. @returns what it gives the lease; undefined for an unknown context */
+  confirmed(state: ReadState): Readonly<Pick<Round, 'term' | 'startedAtMs' | 'horizonMs'>> | undefined {
     if (state.context.length !== 8) return undefined
     const token = new DataView(state.context.buffer, state.context.byteOffset, 8).getFloat64(0)
     const round = this.#rounds.find(one => one.token === token)
@@ -93,12 +99,24 @@ export class ReadRounds {
 export class Lease {
   #term: Term | undefined
   #from = -Infinity
+  #horizonMs = 0
 
-  renew(term: Term, sentAtMs: number): void {
+  /** The lease covers only the timestamps below this time. */
+  get horizonMs(): number {
+    return this.#horizonMs
+  }
+
+  renew(term: Term, sentAtMs: number, horizonMs = 0): void {
     if (this.#term !== term) {
       this.#term = term
       this.#from = sentAtMs
+      this.#horizonMs = 0
     } else if (sentAtMs > this.#from) this.#from = sentAtMs
+    if (horizonMs > this.#horizonMs) this.#horizonMs = horizonMs
+  }
+
+  forgetHorizon(): void {
+    this.#horizonMs = 0
   }
 
   clear(): void {

@@ -3,6 +3,8 @@ import type { RequestRange } from '../common/keys/request-range.js'
 import type { Condition } from '../meta/conditions.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
+import { ts } from '../common/ids.js'
+import { tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { IngestHistory } from '../meta/files/ingest-history.js'
 import type { LedSummary } from '../meta/led-regions.js'
@@ -136,8 +138,16 @@ export interface RegionStore {
   /**
    * Gets a linearizable view of one region. With a valid lease, `done` runs before `read` returns; otherwise after a ReadIndex round. The
    * view's reader is valid only during `done`. An asynchronous read that starts there sees the state at that moment.
+   * It may be stale if the machine was paused with its clock (docs/design/pauses.md).
    */
   read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void
+  /** Like `read`, for a transaction. Its timestamps make it safe through any pause. */
+  readAt(
+    context: RequestContext,
+    range: RequestRange,
+    times: ReadTimes,
+    done: (result: Result<RegionView, ServerError>) => void,
+  ): void
   /**
    * Gets a view of the local replica once it has applied `index`. The view is linearizable if the leader supplied `index` after the read
    * began. A replica that is far behind returns an error.
@@ -168,6 +178,39 @@ export interface RegionStore {
   leads(regionId: RegionId): boolean
   /** Registers an observer, and immediately calls its `onLeading` for the regions that this store leads. */
   observe(observer: RegionObserver): void
+  /** Lets the leases end at timestamps. Call it before the store handles any message. */
+  useTime(time: PdTime): void
+}
+
+/** The timestamps of a transactional request. */
+export interface ReadTimes {
+  /** The view must have everything that commits at or below this timestamp. Absent for a read of the latest version. */
+  readonly ts?: Ts | undefined
+  /**
+   * Set if the caller goes on to add or remove versions, which commit above this timestamp. If an earlier leader may still serve reads
+   * there, the read waits until PD has passed them. It fails with `MaxTimestampNotSynced` if that takes too long.
+   */
+  readonly commitsAbove?: Ts | undefined
+}
+
+/** For a result that must be current, although no timestamp says so. It is above every horizon, so it takes a ReadIndex round. */
+export const confirmedRead: ReadTimes = { ts: ts(tsMax - 1n) }
+/** For an ingest or a range delete, which changes what is visible at any timestamp. */
+export const beforeBulkWrite: ReadTimes = { commitsAbove: tsZero }
+
+/**
+ * How far a lease's horizon may be ahead of a timestamp that PD has issued. It is part of the protocol: a restarted store relies on it
+ * for the horizons that it has forgotten.
+ */
+export const horizonLeadMsMax = 1_500
+
+/** A store's knowledge of PD's time, as the physical parts of timestamps. */
+export interface PdTime {
+  /** PD has issued a timestamp at this time, and calculated commit timestamps are above that. 0 if none is known. */
+  readonly issuedMs: number
+  readonly estimateMs: number
+  /** Updates the times with a request that is sent after this call. @param then  gets false if PD does not respond */
+  fetch(then: (isFetched: boolean) => void): void
 }
 
 export interface RowDeletes {

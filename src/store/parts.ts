@@ -155,6 +155,7 @@ export class StoreParts {
       ledger,
       ticks: timetable.ticks,
       voteGuard,
+      horizons: this.shared.horizons,
       busy,
       leaderChoice,
       ttlClock,

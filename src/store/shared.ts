@@ -28,6 +28,7 @@ import { BusyWatch } from './health/busy-watch.js'
 import { ForegroundLoad } from './health/foreground-load.js'
 import { DiskStates } from './health/disk-states.js'
 import { LatencyWatch } from './health/latency-watch.js'
+import { Horizons } from './liveness/horizons.js'
 import { Observers } from './observers.js'
 import { Pins } from './read/pins.js'
 import { ClearedRanges } from './gc/cleared-ranges.js'
@@ -116,6 +117,7 @@ export class StoreShared {
   /** Use it, not `config`, to convert the timetable's ticks. */
   readonly timing: RaftTiming
   readonly voteGuard: VoteGuard
+  readonly horizons: Horizons
   readonly engine: Engine
   readonly log: RaftLog
   /** The store's peers, by region id. Add them with `adopt`. */
@@ -217,7 +219,10 @@ export class StoreShared {
     this.engine = deps.engine
     this.log = deps.raftLog
     this.timing = raftTiming({ ...deps.config, electionTicks: deps.config.electionTicksMin })
-    this.voteGuard = new VoteGuard(deps.env, this.timing, guardRecordIn(this.log))
+    const guardRecord = guardRecordIn(this.log)
+    const isRestart = guardRecord.stored !== undefined
+    this.voteGuard = new VoteGuard(deps.env, this.timing, guardRecord)
+    this.horizons = new Horizons({ env: deps.env, leaseMs: this.timing.leaseMs, isRestart })
     this.checksum = deps.checksum ?? ((bytes, before) => crc32c(bytes, 0, bytes.length, before))
     const { engine, evaluator, diskTimes } = deps
     this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())

@@ -10,7 +10,7 @@ import { knobValue } from '../common/knobs.js'
 import { ownFeatures } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
-import type { RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
+import type { PdTime, ReadTimes, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
 import { validateStoreConfig } from './config.js'
 import { lagSuspects } from './health/lag-suspects.js'
 import { leave } from './leave.js'
@@ -150,6 +150,19 @@ class Store implements StoreApi {
 
   read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void {
     this.#parts.leaderReads.read(context, range, done)
+  }
+
+  readAt(
+    context: RequestContext,
+    range: RequestRange,
+    times: ReadTimes,
+    done: (result: Result<RegionView, ServerError>) => void,
+  ): void {
+    this.#parts.leaderReads.read(context, range, done, times)
+  }
+
+  useTime(time: PdTime): void {
+    this.#shared.horizons.use(time)
   }
 
   readReplica(

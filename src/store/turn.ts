@@ -461,9 +461,10 @@ export class Turn {
 }
 
 /** Whether an outgoing message qualifies for `RaftEnvelope.isSteady`. */
-function isSteadyMessage({ node }: Peer, { type, to, term, logTerm, index, reject, rejectHint }: Message): boolean {
-  // A steady frame has no space for the timing that a message may carry (raft/group-timing.ts).
-  if (rejectHint !== 0) return false
+function isSteadyMessage({ node }: Peer, message: Message): boolean {
+  const { type, to, term, logTerm, index, reject, rejectHint, horizonMs } = message
+  // A steady frame has no space for the timing or the horizon that a message may carry (raft/group-timing.ts, raft/horizon.ts).
+  if (rejectHint !== 0 || horizonMs !== undefined) return false
   if (type === MessageType.Append) return logTerm === term && node.matchOf(to) > 0
   return type === MessageType.AppendResponse && !reject && index > 0
 }

@@ -26,13 +26,13 @@ import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../mvcc/packed-read.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import { oldShortValueBytesMax, shortValueBytesMax } from '../mvcc/write.js'
-import { readFailure } from '../store/api.js'
+import { beforeBulkWrite, readFailure } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
 import { acquirePessimisticLock } from './actions/acquire-pessimistic-lock.js'
 import type { Modify } from './actions/changes.js'
-import { decide, readLock } from './actions/decide.js'
+import { decide, latestTsOf, readLock } from './actions/decide.js'
 import type { Action, Decision, Outcome } from './actions/decide.js'
 import { pessimisticRollback } from './actions/pessimistic-rollback.js'
 import { Latches } from './latches.js'
@@ -231,10 +231,13 @@ export class Scheduler {
   ): void {
     if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, held, err(late))
     const { store, locks, concurrency } = this.#ports
-    store.read(command.context, held.range, viewed => {
+    const commitsAbove = command.action.beganAt?.(command.request)
+    // A repeated prewrite writes nothing, but its response lets the client commit, so it waits for the floor too.
+    const times = { ts: latestTsOf(command.action, command.request), commitsAbove }
+    store.readAt(command.context, held.range, times, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
-      if (deletes === undefined || this.#deletes.isFenced(command.action.beganAt?.(command.request), reads))
+      if (deletes === undefined || this.#deletes.isFenced(commitsAbove, reads))
         return this.#end(command, held, emptied)
       const adapted = command.adapt?.(command.request, viewed.value) ?? ok(command.request)
       if (!adapted.ok) return this.#end(command, held, adapted)
@@ -242,7 +245,7 @@ export class Scheduler {
         if (!fetched.ok) return this.#end(command, held, fetched)
         assert(!held.isDecided, 'a command decides once, while it holds its latches')
         const { safePoint: safeTs } = store
-        const beganAt = command.action.beganAt?.(command.request) ?? safeTs
+        const beganAt = commitsAbove ?? safeTs
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
         const shortValueBytes = store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax
@@ -381,7 +384,7 @@ export class Scheduler {
    */
   deleteRange({ context, start, end }: Requests['KvDeleteRange'], done: WriteEnds['done'], inTerm?: Term): void {
     const { store, locks } = this.#ports
-    store.read(context, singleKey(start), viewed => {
+    store.readAt(context, singleKey(start), beforeBulkWrite, viewed => {
       if (!viewed.ok) return done(viewed)
       const { region, term } = viewed.value
       if (inTerm !== undefined && term !== inTerm) return done(err({ kind: 'StaleCommand' }))

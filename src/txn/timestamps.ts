@@ -8,7 +8,8 @@ import type { Result } from '../common/result.js'
 import { RoundTrip } from '../common/cluster/round-trip.js'
 import { laterTs, tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
-import type { RegionObserver } from '../store/api.js'
+import { horizonLeadMsMax } from '../store/api.js'
+import type { PdTime, RegionObserver } from '../store/api.js'
 
 /** Requests a fresh timestamp from PD. The result is undefined if PD is unreachable. */
 export type RequestTimestamp = (done: (ts: Ts | undefined) => void) => void
@@ -19,7 +20,8 @@ const roundingMs = 1
 const sampleKeptMs = 1_000
 /** A timestamp that is at most this far ahead is also accepted when the estimate reaches it, in case PD does not respond. */
 const driftMsMax = 2_000
-const refreshMs = 10_000
+/** The age at which a sample is refreshed. Under requests it must be young, because it limits the horizons of the leases. */
+const refreshMs = { idle: 10_000, busy: horizonLeadMsMax / 3 }
 const moveAgainMs = 1_000
 /** A request that has waited this long, plus four round trips to PD, shows that a write takes much longer than a timestamp. */
 const slowWriteMs = 500
@@ -35,7 +37,7 @@ interface Leadership {
 type Waiter = (isKnown: boolean) => void
 
 /**
- * The store's view of PD's time. It decides three things:
+ * The store's view of PD's time. It limits the horizons of the store's leases, and decides three things:
  *
  * - Whether a request's timestamp can be one that PD has issued. A later one would push max_ts, and with it calculated commit timestamps,
  *   into the future, where no reader sees them. The limit is PD's last timestamp plus the time since it arrived. A client's timestamp
@@ -44,7 +46,7 @@ type Waiter = (isKnown: boolean) => void
  *   requested after their leases ended is above all of it. The same holds for the children of a split.
  * - Whether PD has reached a calculated commit timestamp, so that every timestamp that it issues from now on is above it.
  */
-export class Timestamps implements RegionObserver {
+export class Timestamps implements PdTime, RegionObserver {
   readonly #env: Env
   readonly #requestTimestamp: RequestTimestamp
   readonly #concurrency: ConcurrencyManager
@@ -59,18 +61,21 @@ export class Timestamps implements RegionObserver {
   #known: { readonly ts: Ts; readonly atMs: number } | undefined
   /** The latest timestamp that was accepted. The limit never drops below it, because its request is checked again after its reads. */
   #accepted = tsZero
-  /** The latest timestamp that PD has issued to this store. */
+  /** The latest timestamp that PD is known to have issued. max_ts is never below it. */
   #issued = tsZero
+  #issuedMs = 0
   #movedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(env: Env, requestTimestamp: RequestTimestamp, concurrency: ConcurrencyManager) {
     this.#env = env
     this.#requestTimestamp = done => {
-      const sentAtMs = env.clock.monotonicMs()
+      const sentAtMs = (this.#requestedAtMs = env.clock.monotonicMs())
       requestTimestamp(now => {
         if (now === undefined) this.#roundTrip.reset()
-        else this.#roundTrip.observe(sentAtMs, env.clock.monotonicMs())
-        this.#issued = laterTs(this.#issued, now ?? tsZero)
+        else {
+          this.#roundTrip.observe(sentAtMs, env.clock.monotonicMs())
+          this.#learn(now)
+        }
         done(now)
       })
     }
@@ -93,6 +98,13 @@ export class Timestamps implements RegionObserver {
     return known && ts(known.ts + (BigInt(Math.floor(this.#env.clock.monotonicMs() - known.atMs)) << physicalBits))
   }
 
+  get estimateMs(): number {
+    return this.ageMs(tsZero)
+  }
+  get issuedMs(): number {
+    return this.#issuedMs
+  }
+
   onLeading({ regionId }: Region, term: Term): void {
     this.isInStep(regionId, term)
   }
@@ -106,17 +118,12 @@ export class Timestamps implements RegionObserver {
     if (known?.term === term) return known.isInStep
     const begun = { regionId, term, isInStep: false }
     this.#led.set(regionId, begun)
-    this.#learnAnew(isKnown => {
+    this.fetch(isKnown => {
       if (isKnown) begun.isInStep = true
       // PD did not respond. Forget the attempt, so that the next call retries.
       else if (this.#led.get(regionId) === begun) this.#led.delete(regionId)
     })
     return false
-  }
-
-  /** Calls back when the leaderships that have begun so far are in step, or with false if PD does not respond. */
-  whenInStep(then: Waiter): void {
-    this.#learnAnew(then)
   }
 
   /** Whether a prewrite that finds max_ts unsynced is done sooner by a retry than by the further writes of two-phase commit. */
@@ -137,7 +144,7 @@ export class Timestamps implements RegionObserver {
    * within the limit; otherwise after PD has responded, because PD's clock may have jumped. The caller still has to compare.
    */
   confirm(latest: Ts, then: Waiter): void {
-    this.#keepUp()
+    this.#keepUp(refreshMs.busy)
     if (latest === tsMax || this.#accepts(latest)) return then(true)
     let isDone = false
     const finish = (isKnown: boolean): void => {
@@ -153,7 +160,7 @@ export class Timestamps implements RegionObserver {
         : this.#env.setTimer(Math.max(0, aheadMs), () => {
             if (this.#accepts(latest)) finish(true)
           })
-    this.#learnAnew(finish)
+    this.fetch(finish)
   }
 
   /**
@@ -162,7 +169,7 @@ export class Timestamps implements RegionObserver {
    */
   whenReached(awaited: Ts, untilMs: number, then: (isReached: boolean) => void): void {
     if (awaited <= this.#issued) return then(true)
-    this.#learnAnew(isKnown => {
+    this.fetch(isKnown => {
       if (awaited <= this.#issued) return then(true)
       const pauseMs = Math.max(1, physicalOf(awaited) - physicalOf(this.#issued))
       if (!isKnown || this.#env.clock.monotonicMs() + pauseMs > untilMs) return then(false)
@@ -181,10 +188,14 @@ export class Timestamps implements RegionObserver {
     return true
   }
 
-  /** Seeds the estimate of PD's time with a timestamp from another store, so that a store without leaders serves reads if PD fails. */
+  /**
+   * Takes a timestamp that PD has issued to another store. A store that cannot reach PD then has an estimate for its reads, and sees
+   * PD pass the leases of earlier leaders.
+   */
   observe(issued: Ts): void {
     if (this.#known === undefined && issued !== tsZero) this.#learn(issued)
-    this.#keepUp()
+    else if (this.#accepts(issued)) this.#onIssued(issued)
+    this.#keepUp(refreshMs.idle)
   }
 
   /** The approximate time since PD issued `ts`. */
@@ -197,41 +208,38 @@ export class Timestamps implements RegionObserver {
 
   /** Requests a new timestamp from PD and raises max_ts to it, so all later calculated commit timestamps are above it. */
   fresh(done: (now: Ts | undefined) => void): void {
-    this.#requestTimestamp(now => {
-      if (now !== undefined) this.#learn(now)
-      done(now)
-    })
+    this.#requestTimestamp(done)
   }
 
-  /** Waits for a new timestamp. Waiters share one request, because a store gains thousands of leaders at startup or failover. */
-  #learnAnew(then: Waiter): void {
+  /**
+   * Waits for a new timestamp, after which the leaderships that have begun so far are in step. Waiters share one request, because a store
+   * gains thousands of leaders at startup or failover.
+   */
+  fetch(then: Waiter): void {
     this.#due.push(then)
-    this.#fetch()
+    this.#serveDue()
   }
 
-  #fetch(): void {
+  #serveDue(): void {
     if (this.#isFetching || this.#due.length === 0) return
     this.#isFetching = true
     const due = this.#due
     this.#due = []
     this.#requestTimestamp(now => {
       this.#isFetching = false
-      if (now !== undefined) this.#learn(now)
       for (const then of due) then(now !== undefined)
-      this.#fetch()
+      this.#serveDue()
     })
   }
 
   /** Advances the limit with time, and refreshes the sample now and then. */
-  #keepUp(): void {
+  #keepUp(sampleAgeMsMax: number): void {
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs - this.#movedAtMs >= moveAgainMs) this.#move(nowMs)
-    if (this.#isRequesting || nowMs - this.#requestedAtMs < refreshMs) return
+    if (this.#isRequesting || nowMs - this.#requestedAtMs < sampleAgeMsMax) return
     this.#isRequesting = true
-    this.#requestedAtMs = nowMs
-    this.#requestTimestamp(now => {
+    this.#requestTimestamp(() => {
       this.#isRequesting = false
-      if (now !== undefined) this.#learn(now)
     })
   }
 
@@ -243,7 +251,13 @@ export class Timestamps implements RegionObserver {
     if (isBetter) this.#known = { ts: now, atMs: nowMs }
     this.#accepted = laterTs(this.#accepted, now)
     this.#move(nowMs)
-    this.#concurrency.raiseMaxTs(now)
+    this.#onIssued(now)
+  }
+
+  #onIssued(issued: Ts): void {
+    if (issued <= this.#issued || !this.#concurrency.raiseMaxTs(issued)) return
+    this.#issued = issued
+    this.#issuedMs = physicalOf(issued)
   }
 
   #move(nowMs: number): void {

@@ -102,6 +102,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const waits = new LockWaits(env)
   const memoryLocks = new LeaderLocks(env.clock, leaderLocks ?? defaultLeaderLockLimits)
   const timestamps = new Timestamps(env, requestTimestamp, concurrency)
+  store.useTime(timestamps)
   const detector = new DeadlockDetector(env.clock, ports.isGranted)
   const locks = new LockRequests(env, waits, new WaitReports(env, detector, findDetector))
   const reads = new TxnReads(store, concurrency, env.knobs, env.clock)

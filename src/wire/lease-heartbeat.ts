@@ -3,7 +3,7 @@
  *
  * They travel as Raft envelopes of region 0, so they share the connection and the priority of Raft's heartbeats. The envelope has the
  * tombstone flag, so an older release drops one that was queued before its handshake, or rejects the frame if it is large.
- * The context holds the fields, as little-endian u64.
+ * The context holds the fields, as little-endian u64. The horizon is the message's own field, which 0.7.0 ignores.
  */
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { logIndex, peerId, regionId, term } from '../common/ids.js'
@@ -27,6 +27,8 @@ interface Exchange {
   readonly sentMs: number
   /** The epoch of the support. A heartbeat has the last one that its sender has received, or 0. */
   readonly epoch: number
+  /** The horizon that the heartbeat offers, at least 1. The response repeats it. A store of 0.7.0 sends 0 in both. */
+  readonly horizonMs: number
 }
 
 export interface LeaseHeartbeat extends Exchange {
@@ -85,6 +87,7 @@ export function encodeLease(
       context: encodeFields(fields),
       snapshot: undefined,
       responses: [],
+      horizonMs: body.horizonMs,
     },
     startKey: emptyBytes,
     endKey: emptyBytes,
@@ -98,8 +101,9 @@ export function decodeLease({ message }: RaftEnvelope): LeaseHeartbeat | LeaseRe
   const fields = decodeFields(message.context)
   if (fields === undefined || fields.length < headerFields) return undefined
   const [session = 0, sequence = 0, sentMs = 0, epoch = 0, durationMs = 0] = fields.splice(0, headerFields)
+  const { horizonMs = 0 } = message
   if (message.type === MessageType.HeartbeatResponse && epoch !== 0)
-    return { session, sequence, sentMs, epoch, guardMs: durationMs, refused: fields.map(id => regionId(id)) }
+    return { session, sequence, sentMs, epoch, horizonMs, guardMs: durationMs, refused: fields.map(id => regionId(id)) }
   if (message.type !== MessageType.Heartbeat || fields.length % noticeFields !== 0) return undefined
   const notices: Notice[] = []
   for (let at = 0; at < fields.length; at += noticeFields) {
@@ -111,7 +115,7 @@ export function decodeLease({ message }: RaftEnvelope): LeaseHeartbeat | LeaseRe
       commit: logIndex(fields[at + 4]!),
     })
   }
-  return { session, sequence, sentMs, epoch, electionMs: durationMs, notices }
+  return { session, sequence, sentMs, epoch, horizonMs, electionMs: durationMs, notices }
 }
 
 function encodeFields(fields: readonly number[]): Uint8Array {

@@ -100,8 +100,8 @@ function appendEnvelope(w: FrameWriter, envelope: RaftEnvelope): void {
   w.setU64(at + 120, message.commit)
   w.setU64(at + 128, message.vote)
   w.setU64(at + 136, message.rejectHint)
+  w.setU64(at + 144, message.horizonMs ?? 0)
   // Reserved.
-  w.setU64(at + 144, 0)
   w.setU64(at + 152, 0)
   w.append(envelope.startKey)
   w.append(envelope.endKey)
@@ -164,7 +164,7 @@ function messageAt(r: BodyReader, at: number, place: number, end: number): Messa
   for (let i = 0; i < count; i++) next = entryAt(r, next, end, i, entries as Entry[])
   const snapshot = (flags & flagSnapshot) === 0 ? undefined : snapshotAt(r, next, end)
   checkEnd(snapshot === undefined ? next : next + snapshotBytes(snapshot), end, 'envelope')
-  return {
+  const message: Message = {
     type: type as Message['type'],
     to: r.u64(at + 88) as PeerId,
     from: r.u64(at + 80) as PeerId,
@@ -180,6 +180,8 @@ function messageAt(r: BodyReader, at: number, place: number, end: number): Messa
     snapshot,
     responses: noResponses,
   }
+  const horizonMs = r.u64(at + 144)
+  return horizonMs === 0 ? message : Object.assign({}, message, { horizonMs })
 }
 
 function entryAt(r: BodyReader, at: number, end: number, i: number, entries: Entry[]): number {

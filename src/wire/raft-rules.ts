@@ -84,6 +84,7 @@ function checkMessage(message: Message): void {
   must(message.from > 0 && message.from <= peerIdMax && message.to > 0 && message.to <= peerIdMax, 'message.from')
   must(term <= numberMax && logTerm <= numberMax && message.vote <= peerIdMax, 'message.term')
   must(index <= numberMax && commit <= numberMax && rejectHint <= numberMax, 'message.index')
+  must((message.horizonMs ?? 0) <= numberMax, 'message.horizon')
   must((snapshot !== undefined) === (type === types.Snapshot), 'message.snapshot')
   // Only a forwarded proposal has no term.
   must((term === 0) === (type === types.Propose), 'message.term')

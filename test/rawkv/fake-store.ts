@@ -210,6 +210,16 @@ export class FakeStore implements RegionStore {
     )
   }
 
+  readAt(
+    context: RequestContext,
+    range: RequestRange,
+    _times: unknown,
+    done: (result: Result<RegionView, ServerError>) => void,
+  ): void {
+    this.read(context, range, done)
+  }
+  useTime(): void {}
+
   readReplica(
     context: RequestContext,
     range: RequestRange,

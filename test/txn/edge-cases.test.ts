@@ -189,8 +189,8 @@ t.test("leadership that was lost and won between a decision's read and its write
   let held: (() => void) | undefined
   const slowly = (store: RegionStore): RegionStore =>
     around(store, {
-      read: (context, range, done) => {
-        store.read(context, range, viewed => {
+      readAt: (context, range, times, done) => {
+        store.readAt(context, range, times, viewed => {
           held = () => {
             done(viewed)
           }

@@ -34,7 +34,7 @@ t.test('other keys of the request are read, and none counts as absent', t => {
   const view = { reader: engine, countRead: () => {} } as unknown as RegionView
   const reads = new TxnReads(
     {
-      read: (_context, _range, done) => {
+      readAt: (_context, _range, _times, done) => {
         done(ok(view))
       },
     } as Partial<RegionStore> as RegionStore,

@@ -127,8 +127,8 @@ t.test('a command that has read, and decides when the safe point has passed it, 
   let isSlow = false
   const slowly = (store: RegionStore): RegionStore =>
     around(store, {
-      read: (context, range, done) => {
-        store.read(context, range, viewed => {
+      readAt: (context, range, times, done) => {
+        store.readAt(context, range, times, viewed => {
           if (isSlow)
             held = () => {
               done(viewed)

@@ -137,8 +137,8 @@ class SlowDisk {
 
   readonly between = (store: RegionStore): RegionStore =>
     around(store, {
-      read: (context, range, done) => {
-        store.read(context, range, viewed => {
+      readAt: (context, range, times, done) => {
+        store.readAt(context, range, times, viewed => {
           done(viewed.ok && this.#held !== undefined ? ok(this.#cold(viewed.value)) : viewed)
         })
       },

@@ -83,6 +83,8 @@ export class TxnStores {
 
   /** The clock of PD's leader runs before that of the one before it. */
   pdAheadMs = 0
+  /** The stores that cannot reach PD. */
+  readonly withoutPd = new Set<number>()
 
   /** As PD tells it. */
   now(): Ts {
@@ -103,6 +105,7 @@ export class TxnStores {
       storeId: machine.id,
       requestTimestamp: done => {
         env.setTimer(this.timestampMs, () => {
+          if (this.withoutPd.has(machine.id)) return done(undefined)
           const now = this.now()
           if (this.timestampWayMs === 0) done(now)
           else

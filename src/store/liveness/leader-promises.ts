@@ -40,6 +40,8 @@ export class LeaderPromises {
   #waitedTicks = 0
   #reviews = 0
   #isReleased = false
+  /** The argument of `untilMs`, for `ackedIndex`. */
+  #readMs = -1
 
   constructor(leader: Leader) {
     this.regionId = leader.regionId
@@ -59,21 +61,25 @@ export class LeaderPromises {
     return !this.isQuiet || this.#leader.node.lastIndex !== this.#quietIndex || this.#leader.hasOwnWork
   }
 
-  /** The end of the lease; -Infinity without a quorum of promises. It is not cached, so it always follows the applied configuration. */
+  /**
+   * The end of the lease; -Infinity without a quorum of promises. It is not cached, so it always follows the applied configuration.
+   * @param readMs  the time of a read's timestamp. Only the stores that know a horizon above it count.
+   */
   // Hot path: measure changes with bench regions spread.
-  get untilMs(): number {
+  untilMs(readMs = -1): number {
+    this.#readMs = readMs
     return this.isCurrent ? this.#leader.node.quorumValue(this) : -Infinity
   }
 
   get hasQuorum(): boolean {
-    return this.untilMs > -Infinity
+    return this.untilMs() > -Infinity
   }
 
   /** For `quorumValue`: the time until which a voter elects no other leader. */
   ackedIndex(id: number): number {
     if (id === this.#leader.node.id) return Infinity
     for (const { follower, status, support } of this.#promises)
-      if (follower === id && status === 'granted') return support.untilMs
+      if (follower === id && status === 'granted' && this.#readMs < support.horizonMs) return support.untilMs
     return -Infinity
   }
 

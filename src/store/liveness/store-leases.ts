@@ -15,7 +15,17 @@ import { WakeQueue } from './wake-queue.js'
 
 type Shared = Pick<
   StoreShared,
-  'config' | 'counters' | 'deps' | 'disks' | 'env' | 'neighbours' | 'peers' | 'timetable' | 'timing' | 'voteGuard'
+  | 'config'
+  | 'counters'
+  | 'deps'
+  | 'disks'
+  | 'env'
+  | 'horizons'
+  | 'neighbours'
+  | 'peers'
+  | 'timetable'
+  | 'timing'
+  | 'voteGuard'
 >
 
 /**
@@ -83,7 +93,8 @@ export class StoreLeases {
     if (support === undefined) {
       const recheck = (id: RegionId): void => this.#wakes.add(id)
       const checkQuorum = (id: RegionId): void => this.#checkQuorum(id)
-      support = new SupportReceived({ ...this.#timingOf(storeId), env: this.#shared.env, recheck, checkQuorum })
+      const { env, horizons } = this.#shared
+      support = new SupportReceived({ ...this.#timingOf(storeId), env, horizons, recheck, checkQuorum })
       this.#received.set(storeId, support)
     }
     return support

@@ -26,6 +26,8 @@ export class SupportGiven {
   readonly #needy = new Set<RegionId>()
   #sequence = 0
   #theirElectionMs = 0
+  /** The highest horizon that this epoch has accepted. */
+  #horizonMs = 0
   #contactTick: number
   #linkDownTick = -Infinity
   #isWithdrawn = false
@@ -60,13 +62,15 @@ export class SupportGiven {
   }
 
   /** @returns undefined for a heartbeat that is repeated, or that a later one has overtaken */
-  onHeartbeat({ session, sequence, sentMs, epoch, electionMs, notices }: LeaseHeartbeat): LeaseResponse | undefined {
+  onHeartbeat(heartbeat: LeaseHeartbeat): LeaseResponse | undefined {
+    const { session, sequence, sentMs, epoch, horizonMs, electionMs, notices } = heartbeat
     assert(!this.#isWithdrawn && session === this.session, 'an epoch serves one session, until it is withdrawn')
     assert(this.#ports.shared.voteGuard.isDurable, 'a store gives support only once its vote guard is durable')
     if (sequence <= this.#sequence) return undefined
     this.#sequence = sequence
     this.#contactTick = this.#ports.ticks.now
     this.#theirElectionMs = electionMs
+    this.#horizonMs = Math.max(this.#horizonMs, horizonMs)
     const refused: RegionId[] = []
     for (const id of this.#needy) {
       this.#needy.delete(id)
@@ -74,7 +78,8 @@ export class SupportGiven {
     }
     // Notices for another epoch may be of any age. Their sender repeats those that still hold.
     if (epoch === this.#epoch) for (const notice of notices) if (!this.#accept(notice)) refused.push(notice.regionId)
-    return { session, sequence, sentMs, epoch: this.#epoch, guardMs: this.#ports.shared.voteGuard.reportedMs, refused }
+    const guardMs = this.#ports.shared.voteGuard.reportedMs
+    return { session, sequence, sentMs, epoch: this.#epoch, horizonMs, guardMs, refused }
   }
 
   #accept(notice: Notice): boolean {
@@ -103,7 +108,8 @@ export class SupportGiven {
   }
 
   /**
-   * Turns the promises into vote guards, which outlast all support that was given. The caller must discard this object.
+   * Turns the promises into vote guards, which outlast all support that was given, and gives the followers its horizon.
+   * The caller must discard this object.
    * @param isRenewed  the store has started a new session. Its leaders get a full election timeout to request promises again.
    * @returns the number of promises
    */
@@ -119,6 +125,7 @@ export class SupportGiven {
       peer.wake()
       peer.endPromise(contactTick)
       assert(peer.node.guardTicksLeft >= supportTicksLeft, 'a vote guard outlasts the support of a withdrawn epoch')
+      peer.node.raiseHorizon(this.#horizonMs)
       if (this.#seemsDead) peer.driver.campaignEarly(env.random.below(3))
       timetable.plan(peer)
     }

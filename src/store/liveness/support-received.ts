@@ -1,6 +1,7 @@
 import { assert } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { PeerId, RegionId } from '../../common/ids.js'
+import type { HorizonSource } from '../../raft/horizon.js'
 import { noticesMax, releaseOf } from '../../wire/lease-heartbeat.js'
 import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../wire/lease-heartbeat.js'
 import { drawId, intervalTicks, silentTicks, timeoutTicks } from './lease-timing.js'
@@ -35,6 +36,7 @@ interface Batch {
 
 interface Ports extends PairTiming {
   readonly env: Pick<Env, 'clock' | 'random'>
+  readonly horizons: Pick<HorizonSource, 'offerMs'>
   /** The leader of this region must check whether it may stay quiet. */
   readonly recheck: (id: RegionId) => void
   /** The leader of this region has no quorum of promises any more. */
@@ -65,6 +67,7 @@ export class SupportReceived {
   /** `ticks.missed` at the last response. */
   #respondedMissed = 0
   #untilMs = -Infinity
+  #horizonMs = 0
 
   constructor(ports: Ports) {
     this.#ports = ports
@@ -82,6 +85,10 @@ export class SupportReceived {
   /** The time until which the store's followers keep their granted promises. */
   get untilMs(): number {
     return this.#untilMs
+  }
+  /** The horizon that the store has accepted in this epoch. */
+  get horizonMs(): number {
+    return this.#horizonMs
   }
   get isUnused(): boolean {
     return this.#promises.size === 0 && this.#due.size === 0 && this.#inFlight.length === 0
@@ -113,7 +120,7 @@ export class SupportReceived {
 
   /** @returns the heartbeat to send in this tick, if one is due or there are notices */
   tick(): LeaseHeartbeat | undefined {
-    const { ticks, timing, env } = this.#ports
+    const { ticks, timing, env, horizons } = this.#ports
     if (
       this.isInContact &&
       silentTicks(this.#ports, this.#respondedTick) >= contactTimeouts * timeoutTicks(this.#ports)
@@ -130,6 +137,7 @@ export class SupportReceived {
       sequence: this.#sequence,
       sentMs: Math.floor(env.clock.monotonicMs() - this.#sessionStartMs),
       epoch: this.#epoch,
+      horizonMs: Math.max(1, horizons.offerMs()),
       electionMs: Math.floor(timing.electionTicks * timing.tickMs),
       notices: hasNotices ? this.#takeNotices() : [],
     }
@@ -151,7 +159,7 @@ export class SupportReceived {
   }
 
   /** @returns false if the response is out of date, and has no effect */
-  onResponse({ session, sequence, sentMs, epoch, guardMs, refused }: LeaseResponse): boolean {
+  onResponse({ session, sequence, sentMs, epoch, horizonMs, guardMs, refused }: LeaseResponse): boolean {
     const { env, ticks, timing, recheck } = this.#ports
     if (session !== this.#session || sequence <= this.#respondedSequence || sequence > this.#sequence) return false
     if (epoch !== this.#epoch) this.#enterEpoch(epoch)
@@ -162,6 +170,8 @@ export class SupportReceived {
     this.#leaseMs = Math.min(timing.leaseMs, guardMs)
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
     assert(this.#untilMs <= this.#respondedAtMs + timing.leaseMs, 'no response gives support for longer than the lease')
+    // A leader on a store of 0.7.0 would ignore any horizon, so the lease has only its clock until that store is upgraded.
+    this.#horizonMs = horizonMs === 0 ? Infinity : horizonMs
     const refusals = new Set(refused)
     for (const batch of this.#inFlight) {
       if (batch.sequence < sequence) this.#resend(batch)

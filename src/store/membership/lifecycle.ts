@@ -306,12 +306,14 @@ export class Lifecycle {
   #createRegion(parent: Peer, region: Region, self: PeerRef, ingests: IngestHistory): void {
     const { log, table } = this.#shared
     const { regionId } = region
-    const isGuarded = this.#replaceUninitialized(regionId)
+    const replaced = this.#replaceUninitialized(regionId)?.node
     const batch = log.batch()
     const hardState = initialHardState(log, batch, region, self.peerId)
     const register = this.#turn.createRegion(batch)
     const state = this.#shared.applier.createRegion(region, parent.state!.merge, ingests)
-    const peer = new Peer(this.#context, { regionId, self, state, hardState, guardVotes: isGuarded })
+    const guardVotes = replaced !== undefined && replaced.guardTicksLeft > 0
+    const peer = new Peer(this.#context, { regionId, self, state, hardState, guardVotes })
+    peer.node.raiseHorizon(replaced?.horizonMs ?? 0)
     register(peer)
     table.set(region)
     this.#shared.adopt(peer)
@@ -326,12 +328,11 @@ export class Lifecycle {
 
   /**
    * Removes an uninitialized peer that a message created before the split was applied. Its vote is in the log. Its vote guard
-   * passes to the new peer, because a leader's lease may rely on it.
-   * @returns whether its vote guard is active
+   * and its horizon must pass to the new peer, because a leader's lease may rely on them.
    */
-  #replaceUninitialized(id: RegionId): boolean {
+  #replaceUninitialized(id: RegionId): Peer | undefined {
     const uninitialized = this.#shared.peers.get(id)
-    if (uninitialized === undefined) return false
+    if (uninitialized === undefined) return undefined
     assert(
       uninitialized.state === undefined && !uninitialized.isInstalling,
       () => `region ${id} exists before its split`,
@@ -339,7 +340,7 @@ export class Lifecycle {
     uninitialized.markRemoved()
     this.#shared.peers.delete(id)
     this.abandon(uninitialized, 'replaced')
-    return uninitialized.node.guardTicksLeft > 0
+    return uninitialized
   }
 
   // --- merge --------------------------------------------------------------------------------------------------------

@@ -117,6 +117,7 @@ export class Merges {
     if (source.isMerging || target.isMerging) return 'one of the two regions is already being merged'
     if (this.isAwaited(source)) return 'the region is the target of another merge'
     if (source.isDamaged || target.isDamaged || source.damagedMembers.size > 0) return 'rows of a replica are damaged'
+    if (source.floorMs !== 0) return "PD's time has not passed the previous leader's lease"
     if (source.isChanging) return 'a split, merge or membership change is in progress'
     return unequalText(source.region!, target.region)
   }

@@ -4,11 +4,12 @@ import type { Env } from '../../common/env.js'
 import type { RegionError, ServerError } from '../../common/errors.js'
 import { logIndex, term } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../../common/ids.js'
-import { votes } from '../../common/cluster/region.js'
+import { keepsVote, votes } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { RaftLog } from '../../engine/api.js'
 import { Driver } from '../../raft/driver.js'
 import type { Locality } from '../../raft/driver.js'
+import type { HorizonSource } from '../../raft/horizon.js'
 import type { RawNode } from '../../raft/raw-node.js'
 import { MessageType } from '../../raft/types.js'
 import type { Entry, HardState, Message, NodeId, RaftSnapshot } from '../../raft/types.js'
@@ -62,6 +63,7 @@ export interface PeerContext extends PaceContext {
   readonly entryLimits: EntryLimits
   readonly ttlClock: TtlClock
   readonly leaderChoice: LeaderChoice
+  readonly horizons: HorizonSource
   /** Called when enough was written to the region that its size should be checked. */
   readonly onGrown: (peer: Peer) => void
   readonly makeSnapshot: (peer: Peer, requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable'
@@ -169,6 +171,7 @@ export class Peer extends PeerStatus implements Locality {
       ticks: context.ticks,
       forwardProposals: false,
       voteGuard: context.voteGuard,
+      horizons: context.horizons,
       guardVotesAtStart: start.guardVotes,
       locality: this,
     })
@@ -342,8 +345,8 @@ export class Peer extends PeerStatus implements Locality {
 
   // --- leases between stores ----------------------------------------------------------------------------------------
 
-  get #hasStoreLease(): boolean {
-    return this.promises !== undefined && this.driver.now() < this.promises.untilMs
+  #hasStoreLease(readMs?: number): boolean {
+    return this.promises !== undefined && this.driver.now() < this.promises.untilMs(readMs)
   }
 
   get isPromised(): boolean {
@@ -471,7 +474,7 @@ export class Peer extends PeerStatus implements Locality {
 
   tick(now: number): void {
     this.wake()
-    this.#pace.tick(now, this.#hasStoreLease ? -Infinity : this.#lastReadMs)
+    this.#pace.tick(now, this.#hasStoreLease() ? -Infinity : this.#lastReadMs)
     this.driver.tick(this.isDamaged)
   }
 
@@ -531,9 +534,9 @@ export class Peer extends PeerStatus implements Locality {
     return this.#shapeIndex
   }
 
-  /** Proposes an admin entry that takes away part or all of the range: a split or a PrepareMerge. */
+  /** Proposes an admin entry that moves part or all of the range to another region, which would not know the floor. */
   proposeShape(data: Uint8Array, done: AdminDone): boolean {
-    if (!this.proposeAdmin(data, done)) return false
+    if (this.floorMs !== 0 || !this.proposeAdmin(data, done)) return false
     this.#shapeIndex = this.node.lastIndex
     return true
   }
@@ -542,6 +545,9 @@ export class Peer extends PeerStatus implements Locality {
   proposeMembers(changes: readonly MemberChange[]): boolean {
     const { region } = this
     if (region === undefined || !this.isLeader || this.isMerging) return false
+    // A sole voter forgets its floor.
+    const staying = region.peers.filter(one => keepsVote(one) && !changes.some(to => to.peer.peerId === one.peerId))
+    if (staying.length < 2 && this.floorMs !== 0) return false
     const change = membersEntry(changes, region.epoch.confVer)
     if (this.node.confChangeRefusal(change) !== undefined) return false
     return this.#propose(() => this.node.proposeConfChange(change), [], undefined)
@@ -601,12 +607,20 @@ export class Peer extends PeerStatus implements Locality {
     this.#grownIndex = index
   }
 
-  /** Whether this leader may serve a linearizable read from its engine without a ReadIndex round. */
-  canReadLocally(): boolean {
+  /** The time below which an earlier leader may still serve reads; 0 once PD has passed it, or if this peer does not lead. */
+  get floorMs(): number {
+    return this.isLeader ? this.node.horizonMs : 0
+  }
+
+  /**
+   * Whether this leader may serve a linearizable read from its engine without a ReadIndex round.
+   * @param readMs  the time of the read's timestamp, if it has one
+   */
+  canReadLocally(readMs?: number): boolean {
     if (!this.isLeader || this.#state === undefined || this.isMerging) return false
     if (this.#state.visibleTerm !== this.node.term) return false
     if (this.#state.visibleIndex < Math.max(this.#shapeIndex, this.#grownIndex)) return false
-    return this.driver.leadsAlone(this.#hasStoreLease || this.isSoleVoter)
+    return this.driver.leadsAlone(this.#hasStoreLease(readMs) || this.isSoleVoter, readMs)
   }
 
   /**
@@ -699,6 +713,7 @@ export class Peer extends PeerStatus implements Locality {
 
   /** Drops the state kept for former members after a membership change. */
   onMembers(): void {
+    this.driver.forgetHorizon()
     const isMember = (id: PeerId): boolean => this.region?.peers.some(peer => peer.peerId === id) === true
     for (const id of this.#lastContactMs.keys()) if (!isMember(id)) this.#lastContactMs.delete(id)
     for (const id of this.damagedMembers) if (!isMember(id)) this.#damagedMembers?.delete(id)

@@ -1,11 +1,12 @@
 import { contain, failed } from '../../common/containment.js'
 import type { ServerError } from '../../common/errors.js'
+import { physicalOf } from '../../common/ids.js'
 import type { RequestRange } from '../../common/keys/request-range.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { RegionView } from '../api.js'
+import type { ReadTimes, RegionView } from '../api.js'
 import type { Peer } from '../peer/peer.js'
 import { leaderFor, staleReadRefusal, stoppedError, stuckError } from '../requests.js'
 import type { PeerLookup } from '../requests.js'
@@ -13,7 +14,7 @@ import type { StoreShared } from '../shared.js'
 import type { LoadSplits } from '../split/load-splits.js'
 import type { Turn } from '../turn.js'
 
-type Shared = PeerLookup & Pick<StoreShared, 'counters' | 'env' | 'isStopped'>
+type Shared = PeerLookup & Pick<StoreShared, 'counters' | 'env' | 'horizons' | 'isStopped'>
 type Done = (result: Result<RegionView, ServerError>) => void
 type ViewOf = (peer: Peer, context: RequestContext) => RegionView
 
@@ -31,7 +32,7 @@ export class LeaderReads {
     this.#viewOf = viewOf
   }
 
-  read(context: RequestContext, range: RequestRange, callback: Done): void {
+  read(context: RequestContext, range: RequestRange, callback: Done, times?: ReadTimes): void {
     const shared = this.#shared
     const done = contain(shared.env, callback, failed)
     const refusal = staleReadRefusal(context)
@@ -42,11 +43,18 @@ export class LeaderReads {
       return done(found)
     }
     const peer = found.value
+    if (times?.commitsAbove !== undefined && peer.floorMs !== 0 && physicalOf(times.commitsAbove) < peer.floorMs) {
+      context.trace?.enter(Stage.confirm)
+      return shared.horizons.whenPassed(peer, context.timeoutMs || Infinity, isPassed => {
+        if (isPassed) this.read(context, range, callback, times)
+        else done(err({ kind: 'MaxTimestampNotSynced' }))
+      })
+    }
     const now = shared.env.clock.monotonicMs()
     context.trace?.enter(Stage.confirm, now)
     peer.noteRead(now)
     this.#loads.countRead(peer, range)
-    if (peer.canReadLocally()) {
+    if (peer.canReadLocally(times?.ts === undefined ? undefined : physicalOf(times.ts))) {
       shared.counters.leaseReads++
       context.trace?.continueAs(Stage.read)
       done(ok(this.#viewOf(peer, context)))

@@ -14,7 +14,10 @@ import { epochNotMatch, leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
-type Shared = Pick<StoreShared, 'deps' | 'elections' | 'env' | 'guarded' | 'log' | 'observers' | 'peers' | 'table'>
+type Shared = Pick<
+  StoreShared,
+  'deps' | 'elections' | 'env' | 'guarded' | 'horizons' | 'log' | 'observers' | 'peers' | 'table'
+>
 
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
 
@@ -26,6 +29,11 @@ export const noIds: ServerError = {
 const usedId = {
   kind: 'InvalidArgument',
   reason: 'PD allocated a region id that is in use, so its data is an old copy; see `karst ctl recover-pd --help`',
+} as const
+const belowFloor = {
+  kind: 'ServerIsBusy',
+  reason: "PD's time has not passed the previous leader's lease",
+  backoffMs: 100,
 } as const
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
@@ -59,10 +67,16 @@ export class Splits {
       this.#shared.guarded(() => {
         if (ids?.length !== keys.length) done(err(noIds))
         else if (ids.some(({ regionId }) => this.#isUsed(regionId))) done(err(usedId))
-        else
-          this.#shared.observers.before('split', peer, () => {
-            this.#proposeSplit(peer, region, keys, ids, report)
-          })
+        else this.#whenReady(peer, context, done, () => this.#proposeSplit(peer, region, keys, ids, report))
+      })
+    })
+  }
+
+  #whenReady(peer: Peer, { timeoutMs }: RequestContext, fail: SplitDone, then: () => void): void {
+    this.#shared.horizons.whenPassed(peer, timeoutMs || Infinity, isPassed => {
+      this.#shared.guarded(() => {
+        if (isPassed) this.#shared.observers.before('split', peer, then)
+        else fail(err(belowFloor))
       })
     })
   }

@@ -35,6 +35,10 @@ export interface Action<Request, Value> {
   ) => Outcome<Value>
 }
 
+/** The highest timestamp of a request. */
+export const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
+  laterTs(latestTs(request), readTs?.(request) ?? tsZero)
+
 /** A command's result. If there are several errors, all are of kind Locked. */
 export type Outcome<Value> = Result<Value, readonly KeyError[]>
 

@@ -18,7 +18,7 @@ import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { Change } from '../../mvcc/changes.js'
-import { ApplyOp } from '../../store/api.js'
+import { ApplyOp, beforeBulkWrite } from '../../store/api.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
@@ -208,7 +208,7 @@ export class IngestRecorder implements RegionObserver {
     const { context, range, write, refuse } = ingest
     if (!store.supports('ingestHistory')) {
       if (historySinceMs() === undefined) return refuse({ ok: false, error: busy('the store has only just started') })
-      return store.read(context, range, viewed => {
+      return store.readAt(context, range, beforeBulkWrite, viewed => {
         if (!viewed.ok) return refuse(viewed)
         write(viewed.value.term, respond => {
           if (ingest.destroyedEnd === undefined) this.#unrecordedTs = timestamps.estimate ?? this.#unrecordedTs
@@ -266,7 +266,7 @@ export class IngestRecorder implements RegionObserver {
         refuse({ ok: false, error: error.kind === 'Undetermined' ? busy(error.reason) : error })
       })
     }
-    store.read(context, range, viewed => {
+    store.readAt(context, range, beforeBulkWrite, viewed => {
       if (!viewed.ok) return fail(viewed.error)
       const { term, region } = viewed.value
       const { start, last = start } = range

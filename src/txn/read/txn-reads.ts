@@ -12,7 +12,7 @@ import type { RequestRange } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { PackedRows } from '../../common/encoding/rows.js'
-import { tsMax } from '../../common/keys/ts-codec.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { Knobs, KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
@@ -26,7 +26,8 @@ import { packedRows } from '../../mvcc/packed-read.js'
 import { getRead } from '../../mvcc/read.js'
 import type { ReadAt, ScanRead } from '../../mvcc/read.js'
 import { Reader } from '../../mvcc/visibility.js'
-import type { RegionStore, RegionView } from '../../store/api.js'
+import { confirmedRead } from '../../store/api.js'
+import type { ReadTimes, RegionStore, RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import { isAhead } from '../actions/key-errors.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
@@ -64,7 +65,7 @@ export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & {
 
 /**
  * Serves transactional reads on the leader. Each raises max_ts, checks the memory locks and then reads the engine;
- * ConcurrencyManager explains the order.
+ * ConcurrencyManager explains the order. Locks and undecoded records belong to no snapshot, so their reads confirm the leadership.
  */
 export class TxnReads {
   readonly #store: RegionStore
@@ -86,7 +87,7 @@ export class TxnReads {
   get({ context, at, keys: requested }: Requests['KvGet'], respond: Respond<'KvGet'>): void {
     const refusal = checkKeys(requested)
     if (refusal !== undefined) return respond(err(refusal))
-    this.#store.read(context, engineRangeOf(requested), viewed => {
+    this.#store.readAt(context, engineRangeOf(requested), timesOf(at), viewed => {
       if (!viewed.ok) return respond(viewed)
       const tooOld = this.tooOld(at)
       if (tooOld !== undefined) return respond(tooOld)
@@ -124,7 +125,7 @@ export class TxnReads {
     const { context, at, start, isReverse } = request
     const refusal = checkBounds(start, request.end) ?? checkRows(request.rowsMax)
     if (refusal !== undefined) return respond(err(refusal))
-    this.#store.read(context, singleKey(start), viewed => {
+    this.#store.readAt(context, singleKey(start), timesOf(at), viewed => {
       if (!viewed.ok) return respond(viewed)
       const tooOld = this.tooOld(at)
       if (tooOld !== undefined) return respond(tooOld)
@@ -138,7 +139,7 @@ export class TxnReads {
 
   /** Admits a read that the caller carries out itself. */
   openRanges({ context, at, ranges }: RangeRead, { refused, blocked, seen }: RangeReadOutcomes): void {
-    this.#store.read(context, wholeRegion, viewed => {
+    this.#store.readAt(context, wholeRegion, timesOf(at), viewed => {
       if (!viewed.ok) return refused(viewed)
       const tooOld = this.tooOld(at)
       if (tooOld !== undefined) return refused(tooOld)
@@ -169,7 +170,8 @@ export class TxnReads {
 
   /** Serves KvReadIndex: returns the index that a follower must apply before it serves these reads. */
   readIndex({ context, reads }: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
-    this.#store.read(context, wholeRegion, viewed => {
+    const ts = reads.reduce((latest, { at }) => laterTs(latest, timesOf(at).ts ?? tsZero), tsZero)
+    this.#store.readAt(context, wholeRegion, ts === tsZero ? {} : { ts }, viewed => {
       if (!viewed.ok) return respond(viewed)
       const blocked = reads
         .map((read, at) => ({ at, errors: this.#blockedFor(read, viewed.value.region) }))
@@ -227,7 +229,7 @@ export class TxnReads {
   /** Reads one page of a region's locks. @param scan  without `start`, it begins at the region's start */
   locks(context: RequestContext, scan: RegionLockScan, done: (page: Result<LockPage, ServerError>) => void): void {
     const { start, end = emptyBytes } = scan
-    this.#store.read(context, start === undefined ? wholeRegion : singleKey(start), viewed => {
+    this.#store.readAt(context, start === undefined ? wholeRegion : singleKey(start), confirmedRead, viewed => {
       if (!viewed.ok) return done(viewed)
       const { region } = viewed.value
       const locksMax = Math.min(scan.locksMax, this.pageLimits.locksMax)
@@ -245,7 +247,7 @@ export class TxnReads {
   bufferGet({ context, keys, startTs }: Requests['KvBufferGet'], respond: Respond<'KvBufferGet'>): void {
     const refusal = checkKeys(keys)
     if (refusal !== undefined) return respond(err(refusal))
-    this.#store.read(context, engineRangeOf(keys), viewed => {
+    this.#store.readAt(context, engineRangeOf(keys), confirmedRead, viewed => {
       if (!viewed.ok) return respond(viewed)
       readRecords(
         viewed.value,
@@ -271,7 +273,7 @@ export class TxnReads {
       rowsMax,
       bytesMax: versionsBytesMax,
     }
-    this.#store.read(context, singleKey(engineKey), viewed => {
+    this.#store.readAt(context, singleKey(engineKey), confirmedRead, viewed => {
       if (!viewed.ok) return respond(viewed)
       const { start, end } = { start: engineKey, end: afterVersions(engineKey) }
       const anyLock = { start, end, maxTs: tsMax, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
@@ -294,7 +296,7 @@ export class TxnReads {
     span: NonNullable<Requests['KvInspect']['span']>,
     respond: Respond<'KvInspect'>,
   ): void {
-    this.#store.read(context, wholeRegion, viewed => {
+    this.#store.readAt(context, wholeRegion, confirmedRead, viewed => {
       if (!viewed.ok) return respond(viewed)
       readRecords(
         viewed.value,
@@ -313,6 +315,9 @@ export class TxnReads {
     })
   }
 }
+
+/** A read of the latest version has no timestamp, and relies on the lease's clock. */
+const timesOf = ({ ts }: ReadAt): ReadTimes => (ts === tsMax ? {} : { ts })
 
 /** The engine key range that covers the keys. Encoding preserves order, so only the smallest and the largest key are encoded. */
 function engineRangeOf(keys: readonly Uint8Array[]): RequestRange {

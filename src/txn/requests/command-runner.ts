@@ -1,11 +1,11 @@
 import type { RequestError, ServerError } from '../../common/errors.js'
-import type { Ts } from '../../common/ids.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { RegionView } from '../../store/api.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
+import { latestTsOf } from '../actions/decide.js'
 import type { Action } from '../actions/decide.js'
 import { checkKeys } from '../limits.js'
 import type { LatchOrder, Scheduler } from '../scheduler.js'
@@ -80,6 +80,3 @@ export class CommandRunner {
     this.run(action, request, keys, rpc, replyErrors(respond), mayUseReserve)
   }
 }
-
-const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
-  laterTs(latestTs(request), readTs?.(request) ?? tsZero)

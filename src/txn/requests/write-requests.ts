@@ -203,7 +203,7 @@ export class WriteRequests {
     const attempt = (): void => {
       const retry: Done<Value> = result => {
         if (result.ok || result.error !== notInStep) return done(result)
-        this.#timestamps.whenInStep(isKnown => (isKnown ? attempt() : done(result)))
+        this.#timestamps.fetch(isKnown => (isKnown ? attempt() : done(result)))
       }
       this.#run(action, { ...request, isGuarded: true, isFromTenant }, rpc, retry, inStep)
     }

@@ -175,7 +175,7 @@ export class FollowedRegions implements RegionObserver {
       for (const [reader, generation] of waiting) {
         const { led } = reader
         if (!resolved.isLed(led) || reader.generation !== generation) continue
-        store.read(contextOf(led), wholeRegion, viewed => {
+        store.readAt(contextOf(led), wholeRegion, { ts: now }, viewed => {
           if (!resolved.isLed(led)) return
           if (viewed.ok && reader.generation === generation) reader.onRound(now, resolved.upToForWatches(led, now))
           // An open transaction holds the region back. Check again when it ends, and periodically.

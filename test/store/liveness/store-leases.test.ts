@@ -155,7 +155,7 @@ t.test('a follower that restarts keeps its promise as a guard, and its new epoch
 t.test('a heartbeat of another session withdraws the epoch, but not the support that was given', async t => {
   const stores = new LeasedStores()
   stores.isolate(1)
-  const heartbeat = { session: 7, sequence: 1, sentMs: 0, epoch: 0, electionMs: 1_000, notices: [] }
+  const heartbeat = { session: 7, sequence: 1, sentMs: 0, epoch: 0, horizonMs: 1, electionMs: 1_000, notices: [] }
   stores.deliver([encodeLease({ from: storeId(1), to: storeId(2) }, heartbeat)])
   t.strictSame([stores.figure('store_lease_withdrawals_total'), grantsVote(stores), stores.holders()], [1, false, [1]])
 })
@@ -488,7 +488,7 @@ t.test('a heartbeat has the capacity for its notices, and a malformed one is cou
     const notices = Array.from({ length: count }, () => releaseOf(regionId(2 ** 40)))
     return encodeLease(
       { from: storeId(1), to: storeId(2) },
-      { session: 7, sequence: 1, sentMs: 0, epoch: 0, electionMs: 0, notices },
+      { session: 7, sequence: 1, sentMs: 0, epoch: 0, horizonMs: 1, electionMs: 0, notices },
     )
   }
   const full = heartbeatWith(noticesMax)

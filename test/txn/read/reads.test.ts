@@ -24,10 +24,10 @@ const region = {
 }
 /** Whoever asks for the records fails: nothing may be read past the lock. */
 const store = {
-  read: (_context, _range, done) => {
+  readAt: (_context, _range, _times, done) => {
     done(ok({ region } as unknown as RegionView))
   },
-} as Pick<RegionStore, 'read'> as RegionStore
+} as Pick<RegionStore, 'readAt'> as RegionStore
 const lock: Lock = {
   type: LockType.Put,
   primary: key('b'),
