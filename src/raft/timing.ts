@@ -39,7 +39,8 @@ export function raftTiming(settings: TimingSettings): RaftTiming {
     heartbeatTicks: parts * heartbeatTicks,
     electionTicks: parts * electionTicks,
     leaseTicks: parts * leaseTicks,
-    leaseMs: Math.min(leaseMs, leaseMsMax),
+    // The shortest setting turns the lease off. On a fast network some of it would remain, and a pause could stretch that.
+    leaseMs: leaseMs <= 1 ? 0 : Math.min(leaseMs, leaseMsMax),
     ticksPerConfigured: parts,
     idleHeartbeatTicks: parts * Math.max(heartbeatTicks, leaseTicks - 2),
     guardMs: (parts * leaseTicks - 1) * tickMs,

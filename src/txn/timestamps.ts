@@ -61,8 +61,9 @@ export class Timestamps implements PdTime, RegionObserver {
   #known: { readonly ts: Ts; readonly atMs: number } | undefined
   /** The latest timestamp that was accepted. The limit never drops below it, because its request is checked again after its reads. */
   #accepted = tsZero
-  /** The latest timestamp that PD is known to have issued. max_ts is never below it. */
+  /** The latest timestamp that PD has issued to this store. */
   #issued = tsZero
+  /** The time of the latest one that it has issued to any store, as far as this store knows. max_ts is never below it. */
   #issuedMs = 0
   #movedAtMs = Number.NEGATIVE_INFINITY
 
@@ -74,6 +75,7 @@ export class Timestamps implements PdTime, RegionObserver {
         if (now === undefined) this.#roundTrip.reset()
         else {
           this.#roundTrip.observe(sentAtMs, env.clock.monotonicMs())
+          this.#issued = laterTs(this.#issued, now)
           this.#learn(now)
         }
         done(now)
@@ -255,9 +257,7 @@ export class Timestamps implements PdTime, RegionObserver {
   }
 
   #onIssued(issued: Ts): void {
-    if (issued <= this.#issued || !this.#concurrency.raiseMaxTs(issued)) return
-    this.#issued = issued
-    this.#issuedMs = physicalOf(issued)
+    if (this.#concurrency.raiseMaxTs(issued)) this.#issuedMs = Math.max(this.#issuedMs, physicalOf(issued))
   }
 
   #move(nowMs: number): void {

@@ -111,3 +111,7 @@ export function changeText({ changes }: ConfChangeV2, peers: readonly PeerRef[])
   if (changes.length === 0) return 'settled'
   return changes.map(({ type }, at) => `${words[type]} ${peers[at]?.peerId} on store ${peers[at]?.storeId}`).join(', ')
 }
+
+/** The number of voters that a change leaves as they are. */
+export const votersKept = ({ peers }: Region, changes: readonly MemberChange[]): number =>
+  peers.filter(one => keepsVote(one) && !changes.some(({ peer }) => peer.peerId === one.peerId)).length

@@ -4,7 +4,7 @@ import type { Env } from '../../common/env.js'
 import type { RegionError, ServerError } from '../../common/errors.js'
 import { logIndex, term } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../../common/ids.js'
-import { keepsVote, votes } from '../../common/cluster/region.js'
+import { votes } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { RaftLog } from '../../engine/api.js'
 import { Driver } from '../../raft/driver.js'
@@ -20,13 +20,14 @@ import { ApplyDeferral } from '../apply/apply-deferral.js'
 import { AwaitingReads } from '../read/awaiting-reads.js'
 import { storeLimits } from '../config.js'
 import { endsEpoch } from '../apply/entry.js'
-import { confStateOf, membersEntry } from '../membership/members.js'
+import { confStateOf, membersEntry, votersKept } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
 import { damagedRowsIn, withDamagedRows, withSleepIndex } from './heartbeat-signals.js'
 import type { LeaderChoice } from './leader-choice.js'
 import { LeaderPace, type PaceContext } from './leader-pace.js'
 import { LogProgress } from './log-progress.js'
+import { rememberNonMember } from './non-members.js'
 import { PeerStatus } from './peer-status.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
@@ -546,8 +547,7 @@ export class Peer extends PeerStatus implements Locality {
     const { region } = this
     if (region === undefined || !this.isLeader || this.isMerging) return false
     // A sole voter forgets its floor.
-    const staying = region.peers.filter(one => keepsVote(one) && !changes.some(to => to.peer.peerId === one.peerId))
-    if (staying.length < 2 && this.floorMs !== 0) return false
+    if (this.floorMs !== 0 && votersKept(region, changes) < 2) return false
     const change = membersEntry(changes, region.epoch.confVer)
     if (this.node.confChangeRefusal(change) !== undefined) return false
     return this.#propose(() => this.node.proposeConfChange(change), [], undefined)
@@ -678,7 +678,7 @@ export class Peer extends PeerStatus implements Locality {
     const isDamaged = damagedRowsIn(message)
     if (isDamaged !== undefined) this.#onHealth(from.peerId, isDamaged)
     if (this.#member(from.peerId) !== undefined) this.#lastContactMs.set(from.peerId, now)
-    else this.#rememberNonMember(from)
+    else rememberNonMember(this.#nonMembers, from, this.node.lead)
     if (message.type === MessageType.Append || message.type === MessageType.Heartbeat)
       this.#leaderContactTick = this.#context.ticks.now
     return undefined
@@ -698,17 +698,6 @@ export class Peer extends PeerStatus implements Locality {
   #onHealth(id: PeerId, isDamaged: boolean): void {
     if (isDamaged) (this.#damagedMembers ??= new Set()).add(id)
     else this.#damagedMembers?.delete(id)
-  }
-
-  /** Remembers a non-member's store, for responses. Only the last few are kept; an evicted sender will retry. */
-  #rememberNonMember(from: PeerRef): void {
-    this.#nonMembers.delete(from.peerId)
-    this.#nonMembers.set(from.peerId, from)
-    if (this.#nonMembers.size <= storeLimits.nonMembersMax) return
-    for (const id of this.#nonMembers.keys()) {
-      if (id !== this.node.lead) this.#nonMembers.delete(id)
-      if (this.#nonMembers.size <= storeLimits.nonMembersMax) return
-    }
   }
 
   /** Drops the state kept for former members after a membership change. */
