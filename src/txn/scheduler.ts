@@ -237,8 +237,7 @@ export class Scheduler {
     store.readAt(command.context, held.range, times, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
-      if (deletes === undefined || this.#deletes.isFenced(commitsAbove, reads))
-        return this.#end(command, held, emptied)
+      if (deletes === undefined || this.#deletes.isFenced(commitsAbove, reads)) return this.#end(command, held, emptied)
       const adapted = command.adapt?.(command.request, viewed.value) ?? ok(command.request)
       if (!adapted.ok) return this.#end(command, held, adapted)
       readPacked(viewed.value, packedPrefetch(reads), fetched => {

@@ -24,7 +24,9 @@ for (const { packets, options } of cases) {
       const [first, second] = [cluster.connection().client, cluster.connection().client]
       await second.snapshot().get('counter')
       await cluster.pause(2_000)
-      const leader = cluster.world.storeHosts.find(({ store }) => store!.leasedRegions().some(({ endKey }) => endKey.length === 0))!
+      const leader = cluster.world.storeHosts.find(({ store }) =>
+        store!.leasedRegions().some(({ endKey }) => endKey.length === 0),
+      )!
       await second.snapshot().get('counter')
       const resume = cluster.freeze([leader], packets)
       await cluster.pause(3_000)
