@@ -3,7 +3,6 @@ import type { RequestRange } from '../common/keys/request-range.js'
 import type { Condition } from '../meta/conditions.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
-import { ts } from '../common/ids.js'
 import { tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { IngestHistory } from '../meta/files/ingest-history.js'
@@ -194,7 +193,7 @@ export interface ReadTimes {
 }
 
 /** For a result that must be current, although no timestamp says so. It is above every horizon, so it takes a ReadIndex round. */
-export const confirmedRead: ReadTimes = { ts: ts(tsMax - 1n) }
+export const confirmedRead: ReadTimes = { ts: tsMax }
 /** For an ingest or a range delete, which changes what is visible at any timestamp. */
 export const beforeBulkWrite: ReadTimes = { commitsAbove: tsZero }
 
@@ -322,6 +321,8 @@ export interface RegionView {
   readonly visibleIndex: LogIndex
   /** The leader's term. Pass it as `WriteOptions.term` with a write that depends on this read. */
   readonly term: Term
+  /** The time below which an earlier leader may still serve reads, so that nothing may commit there; 0 once PD has passed it. */
+  readonly floorMs: number
   /** The trace of the request. */
   readonly trace?: RequestTrace | undefined
   /** `TtlClock.nowMs`, by which this read treats rows as expired. */

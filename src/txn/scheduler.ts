@@ -11,7 +11,7 @@ import { rangeOfKeys, singleKey } from '../common/keys/request-range.js'
 import type { RequestRange } from '../common/keys/request-range.js'
 import type { Priority } from '../common/flow/priority.js'
 import { keyspaceShareOf } from '../common/keys/keyspace-share.js'
-import { peerId } from '../common/ids.js'
+import { peerId, physicalOf } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
 import { endWithin } from '../common/cluster/region.js'
 import { usualWeight, waitingShareOf } from '../common/flow/claim.js'
@@ -26,7 +26,7 @@ import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../mvcc/packed-read.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import { oldShortValueBytesMax, shortValueBytesMax } from '../mvcc/write.js'
-import { beforeBulkWrite, readFailure } from '../store/api.js'
+import { beforeBulkWrite, confirmedRead, readFailure } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
@@ -91,6 +91,8 @@ interface Held {
   /** The range of the latched keys. */
   readonly range: RequestRange
   memoryLocks: Decision<unknown>['memoryLocks']
+  /** The command's views confirm the leadership. */
+  isConfirmed: boolean
   /** The command has ended, or its write will end it. */
   isDecided: boolean
 }
@@ -110,6 +112,16 @@ const late: ServerError = { kind: 'DeadlineExceeded' }
 const commandsMax = 65_536
 /** How long a command waits for capacity before it fails. Failing at once would make TiKV's clients back off for seconds. */
 const waitMsMax = 1_000
+
+/**
+ * Whether a lock request or a prewrite has found no conflict, and no write through Raft will check that. A paused leader may lack
+ * the versions above the request's timestamps, so only a confirmed one may respond.
+ */
+const isUnchecked = <Request, Value>(
+  { action, request }: Command<Request, Value>,
+  { outcome, modifies }: Decision<Value>,
+): boolean =>
+  outcome.ok && action.beganAt !== undefined && (modifies.length === 0 || action.isCheck?.(request) === true)
 
 /**
  * Runs transactional commands: it takes latches on their keys, prefetches records, runs the action and proposes the changes.
@@ -212,7 +224,7 @@ export class Scheduler {
       this.#begin(
         command,
         first,
-        { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false },
+        { latch, range: rangeOfKeys(keys), memoryLocks: [], isConfirmed: false, isDecided: false },
         expectsLock ? reads : undefined,
       )
     }
@@ -232,10 +244,13 @@ export class Scheduler {
     if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, held, err(late))
     const { store, locks, concurrency } = this.#ports
     const commitsAbove = command.action.beganAt?.(command.request)
-    // A repeated prewrite writes nothing, but its response lets the client commit, so it waits for the floor too.
-    const times = { ts: latestTsOf(command.action, command.request), commitsAbove }
+    const times = held.isConfirmed ? confirmedRead : { ts: latestTsOf(command.action, command.request) }
     store.readAt(command.context, held.range, times, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
+      const { floorMs } = viewed.value
+      // A repeated prewrite writes nothing, but its response lets the client commit, so it waits too.
+      if (floorMs > 0 && commitsAbove !== undefined && physicalOf(commitsAbove) < floorMs)
+        return this.#awaitFloor(command, held, commitsAbove)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
       if (deletes === undefined || this.#deletes.isFenced(commitsAbove, reads)) return this.#end(command, held, emptied)
       const adapted = command.adapt?.(command.request, viewed.value) ?? ok(command.request)
@@ -256,6 +271,11 @@ export class Scheduler {
         }
         // The view is out of date by now, so the command takes a new one.
         if (decision.kind === 'unread') return this.#begin(command, fullReads ?? decision.reads, held)
+        if (!held.isConfirmed && isUnchecked(command, decision)) {
+          for (const lock of decision.memoryLocks) concurrency.unlock(lock)
+          held.isConfirmed = true
+          return this.#begin(command, reads, held)
+        }
         held.memoryLocks = decision.memoryLocks
         if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
         else if (
@@ -267,6 +287,17 @@ export class Scheduler {
           this.#saveSoon()
         } else this.#carryOut(command, decision, held, viewed.value, deletes)
       })
+    })
+  }
+
+  /** Waits until PD has passed the leases of earlier leaders. Meanwhile the latches are free for commits and rollbacks. */
+  #awaitFloor<Request, Value>(command: Command<Request, Value>, held: Held, commitsAbove: Ts): void {
+    held.isDecided = true
+    this.#latches.release(held.latch)
+    this.#ports.store.readAt(command.context, held.range, { commitsAbove }, viewed => {
+      this.#running--
+      if (viewed.ok) this.run(command)
+      else command.done(viewed)
     })
   }
 

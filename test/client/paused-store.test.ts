@@ -1,11 +1,11 @@
 /** The client beside a store that is paused together with its clock (docs/design/pauses.md). */
 import t from 'tap'
-import type { Client } from '../../src/client/client.js'
+import type { KarstClient } from '../../src/client/client.js'
 import type { TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { SimCluster } from './sim-cluster.js'
 
-const increment = (client: Client, options: TxnOptions): Promise<unknown> =>
+const increment = (client: KarstClient, options: TxnOptions): Promise<unknown> =>
   client.transact(async txn => {
     const value = await txn.get('counter')
     txn.put('counter', String(Number(value === undefined ? 0 : fromUtf8(value)) + 1))

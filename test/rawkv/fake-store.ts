@@ -201,6 +201,7 @@ export class FakeStore implements RegionStore {
         ended: () => this.ended,
         region: region.value,
         term: term(1),
+        floorMs: 0,
         visibleIndex: logIndex(1),
         indexForReplica: () => logIndex(1),
         nowMs,

@@ -96,6 +96,14 @@ export class PausedStores extends TxnStores {
     this.#thaw()
   }
 
+  /** Store 2 takes over during a pause of store 1, and writes `new`. */
+  replaceLeader(): void {
+    this.pause()
+    this.elect(2)
+    this.write('new')
+    this.resume()
+  }
+
   restart(store: number): void {
     this.cluster.kill(this.on(store))
     this.cluster.start(this.on(store))

@@ -1,12 +1,17 @@
 /** Transactions beside a leader whose clock stood still (docs/design/pauses.md). */
 import t from 'tap'
+import type { PeerRef } from '../../src/common/cluster/region.js'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
+import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
-import { tsMax } from '../../src/common/keys/ts-codec.js'
+import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
+import { message } from '../../src/raft/message.js'
+import type { MessageFields } from '../../src/raft/message.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { RaftEnvelope } from '../../src/wire/messages.js'
+import { StoreCluster } from '../store/kit.js'
 import { PausedStores, readOf } from './paused-stores.js'
 import { key, put } from './stores.js'
 import type { Asked } from './stores.js'
@@ -41,10 +46,7 @@ for (const config of bothLeases) {
   t.test(`the old leader serves no timestamp after a commit of the new one: ${JSON.stringify(config)}`, async t => {
     const stores = new PausedStores(3, config)
     const before = stores.now()
-    stores.pause()
-    stores.elect(2)
-    stores.write('new')
-    stores.resume()
+    stores.replaceLeader()
     t.strictSame(
       [before, tsMax, stores.now()].map(ts => stores.readAtOldLeader(ts)),
       ['old', 'old', 'waits'],
@@ -70,13 +72,10 @@ for (const config of bothLeases) {
     const held: RaftEnvelope[] = []
     const { keeps } = stores.cluster
     stores.cluster.keeps = envelope => envelope.to.storeId === 1 && held.push(envelope) > 0
-    stores.ask('KvScanLock', { start: emptyBytes, end: emptyBytes, maxTs: stores.now(), locksMax: 1 })
+    stores.ask('KvBufferGet', { keys: [row], startTs: stores.now() })
     stores.run(220)
     stores.cluster.keeps = keeps
-    stores.pause()
-    stores.elect(2)
-    stores.write('new')
-    stores.resume()
+    stores.replaceLeader()
     const read = stores.ask('KvGet', readOf(stores.now()), stores.on(1))
     stores.run(10)
     for (const envelope of held) stores.on(1).store!.onRaft(envelope)
@@ -103,7 +102,7 @@ const atOldLeader: Record<string, Request> = {
     return stores.ask('KvScan', scan, stores.on(1))
   },
   'read that obtains its timestamp': stores =>
-    stores.ask('KvGet', { ...readOf(0n as Ts), obtainsTs: true }, stores.on(1)),
+    stores.ask('KvGet', { ...readOf(tsZero), obtainsTs: true }, stores.on(1)),
   'query of a follower': (stores, ts) => {
     const reads = [tsMax, ts].map(one => ({ at: readOf(one).at, keys: [encodeBytes(row)], isRange: false }))
     return stores.ask('KvReadIndex', { reads }, stores.on(1))
@@ -111,19 +110,48 @@ const atOldLeader: Record<string, Request> = {
   'pessimistic lock': (stores, ts) =>
     stores.ask('KvPessimisticLock', stores.lockOf(ts, 'row', 0, { returnValues: true }), stores.on(1)),
   commit: (stores, ts) => stores.ask('KvCommit', { keys: [row], startTs: ts, commitTs: stores.now() }, stores.on(1)),
-  'scan of locks': stores =>
-    stores.ask('KvScanLock', { start: emptyBytes, end: emptyBytes, maxTs: 1n as Ts, locksMax: 9 }, stores.on(1)),
-  'read of flushed writes': stores => stores.ask('KvBufferGet', { keys: [row], startTs: 1n as Ts }, stores.on(1)),
+  'scan of locks': (stores, maxTs) =>
+    stores.ask('KvScanLock', { start: emptyBytes, end: emptyBytes, maxTs, locksMax: 9 }, stores.on(1)),
+}
+
+/** Requests at a timestamp from before the pause, whose results depend on what has happened since. */
+const aboutNewer: Record<string, Request> = {
+  'read of flushed writes': (stores, startTs) => stores.ask('KvBufferGet', { keys: [row], startTs }, stores.on(1)),
+  'resolution of all locks': (stores, startTs) =>
+    stores.ask('KvResolveLock', { keys: [], fates: [{ startTs, commitTs: tsZero }] }, stores.on(1)),
+  'read that checks its timestamp': (stores, ts) =>
+    stores.ask('KvGet', { keys: [row], at: { ...readOf(ts).at, isolation: 'RcCheckTs' } }, stores.on(1)),
+  'check of a lock that it holds': (stores, ts) =>
+    stores.ask('KvPessimisticLock', stores.lockOf(ts, 'held', 9), stores.on(1)),
+  'check of a lock that it lacks': (stores, ts) =>
+    stores.ask('KvPessimisticLock', stores.lockOf(ts, 'other'), stores.on(1)),
+  'lock only if the key exists': (stores, ts) =>
+    stores.ask(
+      'KvPessimisticLock',
+      stores.lockOf(ts, 'absent', 9, { returnValues: true, lockOnlyIfExists: true }),
+      stores.on(1),
+    ),
+  'check of absence': (stores, ts) =>
+    stores.ask('KvPrewrite', stores.prewriteOf(ts, [put('gone', '', { op: 'CheckNotExists' })]), stores.on(1)),
 }
 
 t.test('the old leader responds to no other request from its old state', async t => {
+  for (const [name, request] of Object.entries({ ...atOldLeader, ...aboutNewer })) {
+    const stores = new PausedStores()
+    const before = stores.now()
+    stores.must('KvPessimisticLock', stores.lockOf(before, 'held', 9))
+    stores.replaceLeader()
+    t.equal(stores.outcome(request(stores, name in aboutNewer ? before : stores.now()), 20), 'waits', name)
+  }
+})
+
+t.test('the old leader admits no push-down, and resolves no timestamp for a watch', async t => {
   const stores = new PausedStores()
-  stores.pause()
-  stores.elect(2)
-  stores.write('new')
-  stores.resume()
-  for (const [name, request] of Object.entries(atOldLeader))
-    t.equal(stores.outcome(request(stores, stores.now()), 20), 'waits', name)
+  const after = stores.now()
+  stores.replaceLeader()
+  const span = { start: encodeBytes(key('a')), end: encodeBytes(key('z')), afterKey: emptyBytes }
+  const watch = stores.ask('KvWatch', { ...span, after, wanted: stores.now(), waitMs: 1_000 }, stores.on(1))
+  t.equal(stores.outcome(watch), 'waits')
   const seen: string[] = []
   const see = (what: string) => (): void => void seen.push(what)
   const context = stores.cluster.context(stores.cluster.region())
@@ -179,6 +207,67 @@ t.test("the wait is limited, and only writes of transactions depend on PD's time
   t.equal(stores.outcome(stores.ask('KvGet', readOf(stores.now()))), 'ok')
   stores.cluster.mustPut('raw', 'value')
   t.equal(stores.cluster.mustGet('raw'), 'value')
+})
+
+t.test('prewrites that wait for the floor hold up no commit', async t => {
+  const stores = new PausedStores()
+  const startTs = stores.now()
+  stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'new')]))
+  stores.stopPdTime()
+  stores.pause()
+  stores.elect(2)
+  const waiting = [1, 2].map(() => stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put('row', 'newer')])))
+  t.equal(stores.outcome(stores.ask('KvCommit', { keys: [row], startTs, commitTs: stores.now() })), 'ok')
+  stores.run(4_500)
+  t.strictSame(
+    waiting.map(one => stores.outcome(one, 0)),
+    ['MaxTimestampNotSynced', 'MaxTimestampNotSynced'],
+  )
+})
+
+t.test("the horizon of a round ends with its voters, because commits renew only the lease's time", async t => {
+  const stores = new PausedStores(4, { storeLeases: false })
+  const ts = stores.now()
+  stores.cluster.keeps = ({ message }) => message.type === MessageType.Heartbeat
+  t.equal(stores.readAtOldLeader(ts), 'old')
+  t.ok(stores.remove(4, 100))
+  t.strictSame(
+    [tsMax, ts].map(one => stores.readAtOldLeader(one)),
+    ['old', 'waits'],
+  )
+})
+
+t.test('a replica that a split replaces keeps its horizon', async t => {
+  const cluster = new StoreCluster(3)
+  cluster.bootstrap(3, { startKey: utf8('a'), endKey: utf8('z') })
+  const store = cluster.machines.find(machine => machine !== cluster.elect())!.store!
+  store.useTime({ issuedMs: 1, estimateMs: 1, fetch: () => {} })
+  const own = cluster.machines.findIndex(machine => machine.store === store)
+  // The split will create region 1000, with the peers 1001 to 1003.
+  const [to, from] = [own, (own + 1) % 3].map(
+    (at): PeerRef => ({ peerId: peerId(1_001 + at), storeId: storeId(at + 1), role: 'voter' }),
+  ) as [PeerRef, PeerRef]
+  const region = {
+    regionId: regionId(1_000),
+    epoch: { confVer: 1, version: 2 },
+    startKey: utf8('0'),
+    endKey: utf8('1'),
+  }
+  const deliver = (fields: MessageFields, horizon = {}): void => {
+    const sent = { ...message({ ...fields, from: from.peerId, to: to.peerId }), ...horizon }
+    store.onRaft({ ...region, from, to, message: sent, isTombstone: false })
+  }
+  deliver({ type: MessageType.Heartbeat, term: 9 }, { horizonMs: 5_000 })
+  const horizons: (number | undefined)[] = []
+  cluster.keeps = ({ regionId, message }) => {
+    if (message.type === MessageType.VoteResponse && message.term === 99) horizons.push(message.horizonMs)
+    return regionId === region.regionId
+  }
+  cluster.mustSplit('m')
+  cluster.world.runFor(900)
+  deliver({ type: MessageType.Vote, term: 99, index: 99, logTerm: 9 })
+  cluster.world.runFor(50)
+  t.strictSame([store.peers(region.regionId)[0]!.region.peers.length, horizons], [3, [5_000]])
 })
 
 t.test('a transfer passes the floor on', async t => {
@@ -307,10 +396,7 @@ for (const config of bothLeases) {
     // The pause may begin after any event.
     const untilMs = cluster.world.nowMs + 500
     while (!hasLease() && cluster.world.step(untilMs)) continue
-    stores.pause()
-    stores.elect(2)
-    stores.write('new')
-    stores.resume()
+    stores.replaceLeader()
     const raw = cluster.get(stores.on(1), 'raw')
     t.strictSame([stores.readAtOldLeader(tsMax), raw], ['waits', {}])
   })

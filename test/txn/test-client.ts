@@ -10,7 +10,7 @@ import type { RegionRoute, RequestContext, Requests, Responses, RpcName } from '
 import type { TxnRequests } from '../../src/wire/txn-messages.js'
 import type { SimCluster } from '../client/sim-cluster.js'
 
-export type Name = Exclude<keyof TxnRequests, 'ReportWaits' | 'ListLockWaits'>
+export type Name = Exclude<keyof TxnRequests, 'ReportWaits' | 'ListLockWaits'> | 'KvIngest'
 const timeoutMs = 20_000
 
 export const key = (name: string): Uint8Array => utf8(`x\0\0\0${name}`)

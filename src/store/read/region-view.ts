@@ -44,6 +44,9 @@ export class PeerView implements RegionView {
   get reader(): EngineReader {
     return this.#source.reader
   }
+  get floorMs(): number {
+    return this.#peer.floorMs
+  }
   get visibleIndex(): LogIndex {
     return this.#peer.state!.visibleIndex
   }

@@ -29,6 +29,8 @@ export const acquirePessimisticLock: Action<AcquirePessimisticLockRequest, reado
       value: returnValues || allowLockWithConflict ? 'newest' : 'none',
     })),
   beganAt: ({ startTs }) => startTs,
+  // This is how karst's client checks the locks of a transaction that writes nothing, at its commit.
+  isCheck: ({ waitMs, returnValues }) => waitMs === 0 && !returnValues,
   latestTs: ({ startTs, forUpdateTs, minCommitTs }) => laterTs(startTs, laterTs(forUpdateTs, minCommitTs)),
   readTs: request => (readsKeys(request) ? request.forUpdateTs : tsZero),
   run(request, views, changes) {

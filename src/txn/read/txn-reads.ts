@@ -65,7 +65,7 @@ export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & {
 
 /**
  * Serves transactional reads on the leader. Each raises max_ts, checks the memory locks and then reads the engine;
- * ConcurrencyManager explains the order. Locks and undecoded records belong to no snapshot, so their reads confirm the leadership.
+ * ConcurrencyManager explains the order. Reads that belong to no snapshot confirm the leadership.
  */
 export class TxnReads {
   readonly #store: RegionStore
@@ -229,7 +229,7 @@ export class TxnReads {
   /** Reads one page of a region's locks. @param scan  without `start`, it begins at the region's start */
   locks(context: RequestContext, scan: RegionLockScan, done: (page: Result<LockPage, ServerError>) => void): void {
     const { start, end = emptyBytes } = scan
-    this.#store.readAt(context, start === undefined ? wholeRegion : singleKey(start), confirmedRead, viewed => {
+    this.#store.readAt(context, start === undefined ? wholeRegion : singleKey(start), { ts: scan.maxTs }, viewed => {
       if (!viewed.ok) return done(viewed)
       const { region } = viewed.value
       const locksMax = Math.min(scan.locksMax, this.pageLimits.locksMax)
@@ -316,8 +316,9 @@ export class TxnReads {
   }
 }
 
-/** A read of the latest version has no timestamp, and relies on the lease's clock. */
-const timesOf = ({ ts }: ReadAt): ReadTimes => (ts === tsMax ? {} : { ts })
+/** A read of the latest version relies on the lease's clock. RcCheckTs reports the versions above its timestamp, so it needs them all. */
+const timesOf = ({ ts, isolation }: ReadAt): ReadTimes =>
+  ts === tsMax ? {} : isolation === 'RcCheckTs' ? confirmedRead : { ts }
 
 /** The engine key range that covers the keys. Encoding preserves order, so only the smallest and the largest key are encoded. */
 function engineRangeOf(keys: readonly Uint8Array[]): RequestRange {
