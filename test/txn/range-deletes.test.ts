@@ -150,6 +150,7 @@ class SlowDisk {
       indexForReplica: () => view.indexForReplica(),
       region: view.region,
       term: view.term,
+      floorMs: 0,
       visibleIndex: view.visibleIndex,
       nowMs: view.nowMs,
       reader,

@@ -48,6 +48,7 @@ function viewOf(
       reader: engine,
       region,
       term: term(1),
+      floorMs: 0,
       visibleIndex: logIndex(9),
       nowMs: 0,
       pin: pinRequest => pins.take(region, logIndex(9), pinRequest),
