@@ -42,6 +42,8 @@ export interface RaftConfig {
   readonly ticks?: Ticks
   /** Whether a follower forwards proposals to its leader. Default true, as in etcd. The store does its own routing and disables it. */
   readonly forwardProposals?: boolean
+  /** For a caller with many ReadIndex rounds in a tick: only a follower's first heartbeat response of a tick makes the leader resend. */
+  readonly resendsOncePerTick?: boolean
   /**
    * Length of the strict vote guard, at most electionTicks. For this many ticks after a message from a leader, the node refuses
    * (pre-)votes, whatever it did in between. It does not campaign either, because its own vote would also break the leader's

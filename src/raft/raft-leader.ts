@@ -149,13 +149,18 @@ function onAppendRejected(raft: Raft, response: Message, from: Progress): void {
 
 function onHeartbeatResponse(raft: Raft, response: Message, from: Progress): void {
   from.recentActive = true
-  from.flowPaused = false
   recordGuard(raft, response, from)
+  if (raft.config.resendsOncePerTick !== true || from.resumedTick !== raft.ticks.now) resumeStream(raft, from)
+  if (response.context.length > 0) serveConfirmedReads(raft, response)
+}
+
+function resumeStream(raft: Raft, from: Progress): void {
+  from.resumedTick = raft.ticks.now
+  from.flowPaused = false
   // This append also detects lost appends, and returns a probed follower that has caught up to the replicate state.
   if (from.match < raft.log.lastIndex() || from.state === 'probe') sendAppend(raft, from)
   // Writes wait during a transfer. The target may have missed TimeoutNow, or ignored it until it had applied a configuration change.
   else if (from.id === raft.leadTransferee) sendTimeoutNow(raft, from)
-  if (response.context.length > 0) serveConfirmedReads(raft, response)
 }
 
 function onSnapshotStatus(_raft: Raft, response: Message, from: Progress): void {

@@ -38,6 +38,11 @@ export class ReadRounds {
     return this.#queued.length > 0
   }
 
+  /** The number of the latest round. Rounds are numbered from 1, across terms. */
+  get latest(): number {
+    return this.#next - 1
+  }
+
   add(read: WaitingRead): void {
     this.#queued.push(read)
   }
@@ -55,8 +60,8 @@ export class ReadRounds {
     for (const round of this.#rounds) round.horizonMs = 0
   }
 
-  /** Marks a round as confirmed. @returns what it gives the lease; undefined for an unknown context */
-  confirmed(state: ReadState): Readonly<Pick<Round, 'term' | 'startedAtMs' | 'horizonMs'>> | undefined {
+  /** Marks a round as confirmed. @returns its number and what it gives the lease; undefined for an unknown context */
+  confirmed(state: ReadState): Readonly<Pick<Round, 'token' | 'term' | 'startedAtMs' | 'horizonMs'>> | undefined {
     if (state.context.length !== 8) return undefined
     const token = new DataView(state.context.buffer, state.context.byteOffset, 8).getFloat64(0)
     const round = this.#rounds.find(one => one.token === token)

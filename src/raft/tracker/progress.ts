@@ -41,6 +41,8 @@ export class Progress {
   guardMs = 0
   /** Whether the follower waits for the leader to confirm its report. */
   awaitsTiming = false
+  /** With `resendsOncePerTick`: the tick in which a heartbeat response last resumed the stream. */
+  resumedTick = -1
   inflights: Inflights
 
   constructor(id: NodeId, next: number, limits: ProgressLimits) {
