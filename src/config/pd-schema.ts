@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { defaultPdConfig, parseInitialCluster } from '../pd/config.js'
 import type { PdConfig, PdMember } from '../pd/config.js'
+import { confirmByChoices } from '../pd/core/leader-proof.js'
 import { saveIntervalMsMax } from '../pd/core/tso.js'
 import type { ListenerLimits } from '../transport/incoming/admission.js'
 import type { ServerBudgets } from '../transport/limits.js'
@@ -133,8 +134,18 @@ const stateFields: readonly Field[] = [
     min: 10,
     max: minute,
     doc:
-      'Leader lease: how long the leader serves requests without confirming its leadership with a quorum. A number without a unit ' +
+      'Leader lease: how long the leader serves without a quorum round, as far as leadership.confirm-by allows. A number without a unit ' +
       "is PD's key of the same name, and is not used.",
+  },
+  {
+    key: 'leadership.confirm-by',
+    kind: 'choice',
+    choices: confirmByChoices,
+    default: initial.confirmBy,
+    doc:
+      'How the leader confirms that it still leads before it serves timestamps and linearizable reads. quorum costs a round trip to a ' +
+      "majority of the members. lease does not, but can lose updates if the leader's machine is paused and its clock stands still. " +
+      'auto is quorum in a new or rebuilt cluster, and lease in one that was created by 0.7.0 or earlier.',
   },
   {
     key: 'tso-save-interval',
@@ -500,6 +511,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
       tickMs,
       electionTicks: Math.round(values.number('election-interval') / tickMs),
       leaseMs: values.number('lease'),
+      confirmBy: values.text('leadership.confirm-by') as PdConfig['confirmBy'],
       saveIntervalMs: values.number('tso-save-interval'),
       maxStoreDownMs: values.number('schedule.max-store-down-time'),
       replicaScheduleLimit: values.number('schedule.replica-schedule-limit'),

@@ -31,6 +31,7 @@ const properties = {
   'replication.copyset-width': 'copysetWidth',
   'gc.life-time': 'gcLifeTimeMs',
   'resource-control.enforce': 'resourceControl',
+  'leadership.confirm-by': 'confirmBy',
   'log.level': 'logLevel',
 } as const satisfies Record<string, keyof PdConfig>
 

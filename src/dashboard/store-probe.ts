@@ -1,9 +1,12 @@
 import type { Clock } from '../common/env.js'
-import { composeTs, physicalOf } from '../common/ids.js'
+import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { afterKey } from '../common/keys/key-range.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
+import type { Result } from '../common/result.js'
 import type { Leadership } from '../pd/leadership.js'
+import { ownTimestamp } from '../pd/member-node.js'
+import type { MemberNode } from '../pd/member-node.js'
 import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.js'
@@ -118,7 +121,7 @@ export class StoreProbe {
     if (this.#last !== undefined) this.#last.idleAtMs = this.#clock.monotonicMs()
   }
 
-  async pollLockWaits(leadership: Leadership): Promise<LockWaitRow[]> {
+  async pollLockWaits(leadership: Leadership, pd: Pick<MemberNode, 'confirmLeadership'>): Promise<LockWaitRow[]> {
     const { queues = [] } = (await this.#call('ListLockWaits', { queuesMax: rowsMax, waitersMax: rowsMax })) ?? {}
     return await Promise.all(
       queues.slice(0, rowsMax).map(async ({ key, waiting, waiters }) => ({
@@ -126,20 +129,16 @@ export class StoreProbe {
         key: keyLabel(key),
         waiting,
         waitedMs: Math.round(waiters.reduce((most, { waitedMs }) => Math.max(most, waitedMs), 0)),
-        holder: await this.#fetchHolder(leadership, key),
+        holder: await this.#fetchHolder(leadership, key, await ownTimestamp(pd, 'dashboard')),
       })),
     )
   }
 
-  async #fetchHolder(leadership: Leadership, key: Uint8Array): Promise<TxnAge | null> {
+  async #fetchHolder(leadership: Leadership, key: Uint8Array, now: Result<Ts, unknown>): Promise<TxnAge | null> {
     const [start, end] = [encodeBytes(key), encodeBytes(afterKey(key))]
     const region = leadership.tree.byKey(start)
-    const maxTs = await new Promise<Ts | undefined>(resolve => {
-      leadership.timestamps.request(1, { remote: 'dashboard', role: 'pd' }, now => {
-        resolve(now.ok ? composeTs(now.value.physicalMs, now.value.logical) : undefined)
-      })
-    })
-    if (region === undefined || maxTs === undefined || this.#channel === undefined) return null
+    if (region === undefined || !now.ok || this.#channel === undefined) return null
+    const maxTs = now.value
     const context = {
       regionId: region.regionId,
       epoch: region.region().epoch,

@@ -2,8 +2,8 @@ import type { Env } from '../common/env.js'
 import { bucketsSince, mergeBuckets } from '../common/metrics/histogram.js'
 import type { StoreId } from '../common/ids.js'
 import { zoneNameOf } from '../meta/nodes.js'
-import type { ClusterState } from '../pd/core/cluster-state.js'
 import type { Leadership } from '../pd/leadership.js'
+import type { MemberNode } from '../pd/member-node.js'
 import type { EventList, EventQuery } from '../wire/event-messages.js'
 import { quantile, sum } from './activity.js'
 import type { MemberSample } from './activity.js'
@@ -18,7 +18,7 @@ import type { ZonedStore } from './zone-traffic.js'
 /** What the dashboard needs from a PD member. */
 export interface DashboardPort {
   readonly env: Pick<Env, 'clock' | 'setTimer' | 'log'>
-  readonly pd: { readonly leadership: Leadership | undefined; readonly state: ClusterState }
+  readonly pd: Pick<MemberNode, 'leadership' | 'state' | 'confirmLeadership'>
   readonly members: () => readonly MemberRow[]
   /** Latency buckets of all timestamp requests that this member has served. */
   readonly tsoBuckets: () => readonly number[]
@@ -68,7 +68,10 @@ export class Survey {
         if (at > 0 && at % turnStoresMax === 0) turn = turn.then(this.#port.nextTurn)
         await turn
         if (this.#isClosed) return undefined
-        return await Promise.all([probe.pollLatencies(), purpose === 'viewer' ? probe.pollLockWaits(leadership) : []])
+        return await Promise.all([
+          probe.pollLatencies(),
+          purpose === 'viewer' ? probe.pollLockWaits(leadership, this.#port.pd) : [],
+        ])
       }),
     )
     const served = polls.map(poll => poll?.[0])

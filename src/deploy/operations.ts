@@ -10,13 +10,14 @@ import type { Health } from './live-cluster.js'
 import { configureStep, planDeployment, stateFor, tlsProblem } from './plan-deploy.js'
 import { planReload, planStart, planStop } from './plan-lifecycle.js'
 import { planRenewal, planRestart } from './plan-rolling.js'
+import { pdLeaseNotes } from './pd-lease-note.js'
 import { planUpgrade } from './plan-upgrade.js'
 import { stateOf } from './probe.js'
 import { hostFiles } from './render.js'
 import type { DebianPackage } from './scripts.js'
 import { carryOut, checkSkipped, liveView, messageOf, probe, refused, rollingInput, survey } from './session.js'
 import type { Session } from './session.js'
-import { mustState } from './state.js'
+import { addressesOf, mustState } from './state.js'
 import { serviceNames } from './steps.js'
 import { hasAccessList } from './trust.js'
 
@@ -84,10 +85,13 @@ export async function upgrade(
 ): Promise<boolean> {
   checkSkipped(session.folder, skipped)
   const input = await rollingInput(session, skipped)
-  return await carryOut(session, planUpgrade(input, release), input.survey, {
+  const isApplied = await carryOut(session, planUpgrade(input, release), input.survey, {
     request: { command: 'upgrade', release },
     awaitsHealth: skipped.length === 0,
   })
+  const members = addressesOf(input.state, 'pd').filter(address => !skipped.includes(address))
+  if (isApplied) for (const note of await pdLeaseNotes(session.world.cluster, members)) session.onNote?.(note)
+  return isApplied
 }
 
 /** The deployed hosts that a command leaves alone. @param addresses  empty: all but the skipped ones */

@@ -26,6 +26,8 @@ export interface Session {
   readonly approve: (lines: readonly string[], warnings: readonly string[]) => Promise<boolean>
   /** Receives the problems that the cluster still has after a plan, none of which held it up. */
   readonly onDone?: (problems: readonly string[]) => void
+  /** Receives advice after a plan. It does not make the cluster unhealthy. */
+  readonly onNote?: (note: string) => void
 }
 
 export const refused = (problems: readonly string[]): CommandError =>

@@ -85,12 +85,14 @@ export function pdMetrics(node: PdNode): Record<string, number> {
     pd_raft_log_entries: raft.last - raft.first + 1,
     ...node.preference.metrics(),
     pd_raft_lease_waits_total: node.leaseWaits,
+    pd_raft_rounds_total: node.group.confirmedRound,
     pd_raft_election_slack_seconds: node.group.slackMs / 1_000,
     pd_disk_stalled_seconds: node.group.stalledMs / 1_000,
     pd_region_sync_regions: node.regions.size,
     pd_region_sync_lag_seconds: node.regions.lagMs / 1_000,
     // Only the leader reports cluster-wide metrics, so that sums over all members are correct.
     ...(leadership && {
+      pd_confirms_by_quorum: Number(leadership.confirmBy === 'quorum'),
       pd_stores: node.state.stores.size,
       pd_ids_given: node.state.idBound,
       ...memberMetrics(node, leadership),

@@ -2,6 +2,7 @@ import type { LogLevel } from '../common/env.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { GcConfig } from './core/gc-state.js'
+import type { ConfirmBy } from './core/leader-proof.js'
 import type { MergeConfig } from './core/merge-checker.js'
 import type { PdMember } from './core/records.js'
 import type { LivenessConfig } from './core/stores/store-liveness.js'
@@ -36,6 +37,8 @@ export interface PdConfig
   readonly leaseTicks: number
   /** `lease`: how long a leader may serve requests on its own, counted from when it sent the round that a quorum confirmed. */
   readonly leaseMs: number
+  /** `leadership.confirm-by`. `auto` is `quorum` in a new or rebuilt cluster, and `lease` in an upgraded one. */
+  readonly confirmBy: ConfirmBy
   /** Leadership returns to a preferred member once it has responded without a gap for this long. */
   readonly stableMs: number
   /** The number of entries after which the state is saved and the log is truncated. */
@@ -69,6 +72,7 @@ export const defaultPdConfig: PdConfig = {
   electionTicks: 15,
   leaseTicks: 7,
   leaseMs: 500,
+  confirmBy: 'auto',
   stableMs: 10_000,
   compactEntries: 2_000,
   compactKeepEntries: 200,

@@ -20,6 +20,7 @@ import type { Finding } from './core/findings.js'
 import { Flows } from './core/flows.js'
 import type { HeatHistory } from './core/heat/heat-history.js'
 import { HeatRecorder } from './core/heat/heat-recorder.js'
+import { isNewCluster, markQuorumDefault, resolveConfirmBy } from './core/leader-proof.js'
 import { Lockout } from './core/lockout.js'
 import type { Nodes } from './core/stores/nodes.js'
 import type { Operators } from './core/operators/operators.js'
@@ -251,6 +252,10 @@ export class Leadership {
   get nodes(): Nodes {
     return this.#port.state().nodes
   }
+  /** The value of `leadership.confirm-by` that is in effect. */
+  get confirmBy(): 'quorum' | 'lease' {
+    return resolveConfirmBy(this.config.confirmBy, this.#port.state())
+  }
   get tso(): TsoOracle {
     return this.timestamps.oracle
   }
@@ -324,10 +329,11 @@ export class Leadership {
     if (features === 0n) return done?.()
     env.log('info', 'pd.features-on', { features: describeFeatures(features) })
     // A cluster that already has features was started by an earlier release, which did not record its ingests. A rebuilt one may have been.
-    const isNew = state().features === 0n && state().generation === 0
+    const isNew = isNewCluster(state())
     const isLate = hasFeature(features, 'ingestHistory') && !isNew
-    // The mark precedes the features in the log. If it is lost, they are too, and the next leader proposes both.
-    if (isNew && hasFeature(features, 'tuning')) propose(markNewCluster, () => {})
+    // The marks precede the features in the log. If one is lost, they are too, and the next leader proposes them all.
+    if (isNew && hasFeature(features, 'tuning'))
+      for (const mark of [markNewCluster, markQuorumDefault]) propose(mark, () => {})
     const since = isLate && { historySinceMs: Math.floor(this.timestamps.clockMs) }
     propose({ kind: 'enableFeatures', features, ...since }, result => {
       if (result?.ok !== true) this.features.failed(features)

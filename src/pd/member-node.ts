@@ -1,6 +1,9 @@
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import type { Client } from '../common/flow/quota.js'
+import { composeTs } from '../common/ids.js'
+import type { Ts } from '../common/ids.js'
+import { ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { Member } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
@@ -15,6 +18,9 @@ import { diskStalls } from './group/leader-preference.js'
 import type { LeaderPreference } from './group/leader-preference.js'
 import type { MemberDirectory } from './group/member-directory.js'
 import type { RaftGroup } from './group/raft-group.js'
+
+/** What shows that a member still leads. `lease` falls back on a quorum round, and proves nothing if the member's clock has stood still. */
+export type LeaderProof = 'quorum' | 'lease'
 
 /** The view that PD's services have of the member they run on. PdNode documents the fields. */
 export interface MemberNode {
@@ -42,6 +48,7 @@ export interface MemberNode {
     | 'leaderId'
     | 'leaderSilenceMs'
     | 'transferee'
+    | 'confirmedRound'
   >
   readonly preference: LeaderPreference
   readonly directory: MemberDirectory
@@ -50,10 +57,25 @@ export interface MemberNode {
   featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]
   notLeader(): ServerError
-  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void, client?: Client): void
+  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void, client?: Client, proof?: LeaderProof): void
   propose(command: PdCommand, done: (result: Proposed) => void): void
   isOutdated(storeId: number, missing: string): void
 }
+
+/** A timestamp for PD's own use, confirmed like those of clients. @param user  names the holder of the quota */
+export const ownTimestamp = (
+  node: Pick<MemberNode, 'confirmLeadership'>,
+  user: string,
+): Promise<Result<Ts, ServerError>> =>
+  new Promise(resolve => {
+    const client: Client = { remote: user, role: 'pd' }
+    node.confirmLeadership(leading => {
+      if (!leading.ok) return resolve(leading)
+      leading.value.timestamps.request(1, client, issued => {
+        resolve(issued.ok ? ok(composeTs(issued.value.physicalMs, issued.value.logical)) : issued)
+      })
+    }, client)
+  })
 
 /** PD's voters as its leader sees them. Learners have no vote, and a member that is being removed is about to lose its own. */
 export const votersOf = ({ group, directory, state, preference }: MemberNode): readonly PdVoter[] =>

@@ -26,7 +26,7 @@ import { Leadership } from './leadership.js'
 import type { Proposed } from './leadership.js'
 import { MemberDirectory } from './group/member-directory.js'
 import { memberFindingsOf } from './member-node.js'
-import type { MemberNode } from './member-node.js'
+import type { LeaderProof, MemberNode } from './member-node.js'
 import { recordChanges } from './member-settings.js'
 import { PdServer } from './pd-server.js'
 import type { PdOrigin } from './pd-server.js'
@@ -140,6 +140,9 @@ export class PdNode implements MemberNode, RegistrySource {
       memberId: deps.memberId,
       state: () => this.#state,
       group: () => this.#group,
+      confirmLeadership: done => {
+        this.confirmLeadership(done)
+      },
       append: command => this.#append(command),
       isReplicating: () => deps.peerLinks.isReplicating?.() === true,
     })
@@ -230,7 +233,7 @@ export class PdNode implements MemberNode, RegistrySource {
     return this.#group.hasLease
   }
   get leaseWaits(): number {
-    return this.#confirmations.waits
+    return this.#confirmations.leaseWaits
   }
   describe(): ReturnType<RaftGroup['describe']> {
     return this.#group.describe()
@@ -257,12 +260,18 @@ export class PdNode implements MemberNode, RegistrySource {
 
   /**
    * Calls `done` with the leader's state once it is certain that no other member led at the time of this call. That is at once
-   * under the lease, and otherwise after a round trip to a quorum.
+   * on a sole member or under a lease that counts as proof, and otherwise after a round trip to a quorum.
+   * @param proof  default: the setting `leadership.confirm-by`
    */
-  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void, client = localClient): void {
+  // Hot path: measure changes with bench txn.
+  confirmLeadership(
+    done: (result: Result<Leadership, ServerError>) => void,
+    client = localClient,
+    proof?: LeaderProof,
+  ): void {
     const leadership = this.#leadership
     if (leadership === undefined) return done(err(this.notLeader()))
-    if (this.hasLease) return done(ok(leadership))
+    if (this.#group.needsNoRound((proof ?? leadership.confirmBy) === 'lease')) return done(ok(leadership))
     this.#confirmations.add(client, outcome => {
       if (outcome === 'confirmed' && leadership === this.#leadership) done(ok(leadership))
       else done(err(outcome === 'overloaded' ? tooManyWaiting : this.notLeader()))

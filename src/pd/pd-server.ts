@@ -19,7 +19,7 @@ import type { Leadership } from './leadership.js'
 import type { MemberChanges } from './group/member-changes.js'
 import { Membership } from './group/membership.js'
 import { votersOf } from './member-node.js'
-import type { MemberNode } from './member-node.js'
+import type { LeaderProof, MemberNode } from './member-node.js'
 import { inTurns } from './regions/heartbeat-queue.js'
 import { scheduleHandlers } from './scheduling/schedule-handlers.js'
 
@@ -71,7 +71,7 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
 
 /**
  * PD's RPC handlers. Every member serves GetMembers, JoinMember, GreetMember and Ping. All other requests are served by the
- * leader, under its lease or after a quorum round. Other members return NotLeader, with region 1 standing for PD's own group.
+ * leader, after a quorum round or under its lease. Other members return NotLeader, with region 1 standing for PD's own group.
  */
 export class PdServer {
   readonly #node: MemberNode
@@ -101,22 +101,31 @@ export class PdServer {
   }
 
   /** Wraps a handler that only the leader may run. */
-  #asLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
+  #asLeader<N extends RpcName>(handle: LeaderHandler<N>, proof?: LeaderProof): RpcHandler<N> {
     return (request, respond, context) => {
       const node = this.#node
       // Nothing is served before the cluster has an id, because a caller could not tell which cluster had responded.
       if (node.clusterId === 0n) return respond(err(node.notLeader()))
       if (context.role === 'store')
         node.leadership?.lockout.onContact(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
-      node.confirmLeadership(result => {
-        if (result.ok) handle(result.value, request, respond, context)
-        else respond(result)
-      }, context)
+      node.confirmLeadership(
+        result => {
+          if (result.ok) handle(result.value, request, respond, context)
+          else respond(result)
+        },
+        context,
+        proof,
+      )
     }
   }
 
+  /** Wraps a handler of routes or reports on regions. These may be out of date in any case, and stores check them by the epoch. */
+  #underLease<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
+    return this.#asLeader(handle, 'lease')
+  }
+
   /** Wraps a handler that hands out ids, timestamps or operators. It runs only once the stores have confirmed that PD is no old copy. */
-  #asVerifiedLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
+  #asVerifiedLeader<N extends RpcName>(handle: LeaderHandler<N>, proof?: LeaderProof): RpcHandler<N> {
     return this.#asLeader<N>((leadership, request, respond, context) => {
       const { guard } = leadership
       const store = context.role === 'store' && context.nodeId !== 0 ? (context.nodeId as StoreId) : undefined
@@ -125,7 +134,7 @@ export class PdServer {
       if (guard.isOpen) handle(leadership, request, respond, context)
       // NotLeader makes a store look for the leader and send it a heartbeat.
       else respond(err(store === undefined || guard.isConfirmedBy(store) ? unverified : this.#node.notLeader()))
-    })
+    }, proof)
   }
 
   /** Checks PD's state against what a store has seen, and stops this member if it is an old copy. Otherwise calls `next`. */
@@ -145,7 +154,14 @@ export class PdServer {
         aheadMs > 0 ? `timestamps ${aheadMs} ms above all that PD knows` : seen.position && state.missing(seen.position)
       if (missing !== undefined) {
         fail(this.#node.notLeader())
-        return this.#node.isOutdated(store, missing)
+        // A leader that was paused and replaced also lacks what the store has seen. Only a quorum can tell that from an old copy.
+        return this.#node.confirmLeadership(
+          ({ ok: isLeader }) => {
+            if (isLeader) this.#node.isOutdated(store, missing)
+          },
+          { remote: 'guard', role: 'pd' },
+          'quorum',
+        )
       }
       guard.confirm(store)
       // Wait until the guard opens, because another store may still show that this PD is an old copy. A store that had registered with
@@ -199,10 +215,10 @@ export class PdServer {
         changes.setPriority(request, respond)
       }),
       GreetMember: greetings.handler,
-      SyncHeat: this.#asLeader<'SyncHeat'>(({ heat }, { untilMs }, respond) => {
+      SyncHeat: this.#underLease<'SyncHeat'>(({ heat }, { untilMs }, respond) => {
         respond(ok({ column: heat.history.after(untilMs)?.encode() }))
       }),
-      SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, request, respond) => {
+      SyncRegions: this.#underLease<'SyncRegions'>(({ routes }, request, respond) => {
         respond(ok(routes.feed.read(routes.tree, request)))
       }),
     })
@@ -348,7 +364,7 @@ export class PdServer {
           const response = leadership.regionHeartbeat(request)
           const isInherited = request.led !== undefined && leadership.routes.onDigest(request.led, response.knowsAll)
           respond(ok({ operators: response.operators, knowsAll: response.knowsAll || isInherited }))
-        }),
+        }, 'lease'),
       ),
       AskSplit: this.#asVerifiedLeader<'AskSplit'>((leadership, { region, count }, respond) => {
         const refusal =
@@ -360,20 +376,20 @@ export class PdServer {
             respond(result.ok ? ok({ ids: result.value }) : result)
           })
       }),
-      ReportSplit: this.#asLeader<'ReportSplit'>((leadership, { regions, isAutomatic }, respond) => {
+      ReportSplit: this.#underLease<'ReportSplit'>((leadership, { regions, isAutomatic }, respond) => {
         leadership.reportSplit(regions, isAutomatic)
         respond(ok(empty))
       }),
-      GetRegion: this.#asLeader<'GetRegion'>((leadership, { key }, respond) => {
+      GetRegion: this.#underLease<'GetRegion'>((leadership, { key }, respond) => {
         respond(ok(routeOf(leadership, leadership.routes.tree.byKey(key), this.#nowMs)))
       }),
-      GetPreviousRegion: this.#asLeader<'GetPreviousRegion'>((leadership, { key }, respond) => {
+      GetPreviousRegion: this.#underLease<'GetPreviousRegion'>((leadership, { key }, respond) => {
         respond(ok(routeOf(leadership, leadership.routes.tree.previous(key), this.#nowMs)))
       }),
-      GetRegionById: this.#asLeader<'GetRegionById'>((leadership, { regionId }, respond) => {
+      GetRegionById: this.#underLease<'GetRegionById'>((leadership, { regionId }, respond) => {
         respond(ok(routeOf(leadership, leadership.routes.tree.byId(regionId), this.#nowMs)))
       }),
-      ScanRegions: this.#asLeader<'ScanRegions'>((leadership, { start, end, limit }, respond) => {
+      ScanRegions: this.#underLease<'ScanRegions'>((leadership, { start, end, limit }, respond) => {
         const wanted = limit > 0 ? Math.min(limit, config.scanRegionsMax) : config.scanRegionsMax
         const routes: RegionRoute[] = []
         const heardStoreIds: StoreId[] = []

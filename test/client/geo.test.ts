@@ -270,7 +270,7 @@ t.test('one cluster, from healthy zones to cut and one-way links', async t => {
         3,
         'two to the leader through c, and one for its quorum',
       )
-      t.equal(await geo.trips(() => client.pd.tso(1)), 2)
+      t.equal(await geo.trips(() => client.pd.tso(1)), 3, 'and so for a timestamp')
     }
     t.match(client.metrics(), {
       'client_forwarded_requests_total{to="pd"}': Number,

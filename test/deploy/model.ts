@@ -233,6 +233,8 @@ export class Model {
 
   /** The names of the keyspaces, by number. */
   readonly keyspaces = ['DEFAULT']
+  /** Further lines of each PD member's metrics. */
+  pdMetrics = ''
   readonly grants = new Map<string, LiveGrant>()
 
   readonly #cluster: LiveCluster = {
@@ -304,7 +306,8 @@ export class Model {
       const { files, running } = this.host(address)
       if (!hasAccessList(running.get(service)?.version ?? '')) return 'karst_tls_reload_failing 0'
       const certificates = certificatesIn(`${files.get(hostPaths.ca)}${files.get(hostPaths.cert)}`)
-      return `karst_tls_files_checksum ${tlsFilesChecksum(certificates, files.get(hostPaths.access) ?? '')}`
+      const checksum = tlsFilesChecksum(certificates, files.get(hostPaths.access) ?? '')
+      return `karst_tls_files_checksum ${checksum}\n${service === 'pd' ? this.pdMetrics : ''}`
     },
     grants: async () => {
       if (!this.#hasMajority('pd')) throw new CommandError('CtlFailed', 'PD is unavailable')

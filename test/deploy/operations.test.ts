@@ -33,6 +33,20 @@ const dropFirst = (model: Model): void => model.edit(text => text.replace(/\[\[h
 const configOf = (model: Model, at: number, service: 'pd' | 'node'): string =>
   model.host(at).files.get(configPathOf(`10.0.0.${at}`, service))!
 
+t.test('an upgrade says that PD has kept its lease, unless it confirms by quorum or cannot', async t => {
+  const model = await deployed()
+  const notesWith = async (metrics: string): Promise<string[]> => {
+    const notes: string[] = []
+    model.pdMetrics = metrics
+    await upgrade({ ...model.session, onNote: note => notes.push(note) }, next)
+    return notes
+  }
+  const metrics = 'karst_pd_raft_rounds_total{node="a"} 9\nkarst_pd_confirms_by_quorum{node="a"} '
+  t.match(await notesWith(`${metrics}0`), [/under its lease.*leadership\.confirm-by=quorum/])
+  t.same(await notesWith(`${metrics}1`), [])
+  t.same(await notesWith(''), [], 'after a rollback')
+})
+
 t.test("deploy makes the topology's grants, and keeps those of other names", async t => {
   const model = await deployed(3, true)
   const grants = (): string[] => [...model.grants].map(([key, { access }]) => `${key} ${access}`).sort()

@@ -1,4 +1,4 @@
-// Elections, leases and slow-store scores with default settings, at 300 ms round trips with 1 % loss.
+// Elections, leases and slow-store scores at 300 ms round trips with 1 % loss, with the setting for PD members that are far apart.
 import t from 'tap'
 import type { Leadership } from '../../src/pd/leadership.js'
 import { rounds } from '../long.js'
@@ -6,7 +6,7 @@ import { threeZones } from '../client/sim-cluster.js'
 import { Zones } from './zones-kit.js'
 
 const path = { rttMs: 300, loss: 0.01 }
-const zones = await Zones.start({ geo: threeZones(path, path) }, 'a')
+const zones = await Zones.start({ geo: threeZones(path, path), pd: { confirmBy: 'lease' } }, 'a')
 const { cluster, leaders, pdLeader } = zones
 const { world } = cluster
 

@@ -1,3 +1,4 @@
+import type { Timer } from '../../src/common/env.js'
 import type { RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import type { RaftLinks, RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
@@ -9,6 +10,56 @@ import type { PdNode } from '../../src/pd/pd-node.js'
 import { TestEnv, World } from '../world.js'
 
 export { TestEnv, World }
+
+/** The `Env` of a process that a hypervisor can pause: its clocks stand still, and then continue without a gap. */
+export class PausableEnv extends TestEnv {
+  #pausedAtMs: number | undefined
+  #lostMs = 0
+  readonly #held: (() => void)[] = []
+
+  override readonly clock = {
+    monotonicMs: (): number => (this.#pausedAtMs ?? this.world.nowMs) - this.#lostMs,
+    wallMs: (): number => Math.floor(this.clock.monotonicMs() * this.clockState.rate + this.clockState.wallOffsetMs),
+    competesForCores: (): boolean => this.competesForCores,
+  }
+
+  pause(): void {
+    this.#pausedAtMs = this.world.nowMs
+  }
+
+  /** @param first  runs before the input that waited, like a request on a socket that is read first */
+  resume(first?: () => void): void {
+    this.#lostMs += this.world.nowMs - this.#pausedAtMs!
+    this.#pausedAtMs = undefined
+    first?.()
+    for (const run of this.#held.splice(0)) run()
+  }
+
+  /** Runs `run` now, or once the process resumes. */
+  whenRunning(run: () => void): void {
+    if (this.#pausedAtMs === undefined) run()
+    else this.#held.push(run)
+  }
+
+  override setTimer(delayMs: number, run: () => void): Timer {
+    const dueMs = this.clock.monotonicMs() + delayMs
+    let [lostMs, isCancelled] = [this.#lostMs, false]
+    const fire = (): void =>
+      this.whenRunning(() => {
+        if (isCancelled) return
+        if (lostMs === this.#lostMs) return run()
+        lostMs = this.#lostMs
+        timer = super.setTimer(dueMs - this.clock.monotonicMs(), fire)
+      })
+    let timer = super.setTimer(delayMs, fire)
+    return {
+      cancel: () => {
+        isCancelled = true
+        timer.cancel()
+      },
+    }
+  }
+}
 
 /** A disk that survives its process. What is not synced is lost by a crash, from some point on. */
 export class TestDisk {
@@ -35,7 +86,7 @@ export class TestDisk {
 export interface Member {
   readonly memberId: number
   readonly disk: TestDisk
-  env: TestEnv
+  env: PausableEnv
   node: PdNode | undefined
   wallOffsetMs: number
   /** Of the program that runs there. Absent: today's. */
@@ -50,6 +101,9 @@ export class Group {
   loss = 0
   /** Messages of these types are lost. */
   readonly lostTypes = new Set<number>()
+  /** Added to the delay of the messages to and from these members. */
+  readonly extraDelaysMs = new Map<number, number>()
+  onSend: ((envelope: RaftEnvelope) => void) | undefined
 
   constructor(
     readonly world: World,
@@ -59,14 +113,14 @@ export class Group {
     this.members = Array.from({ length: count }, (_, i) => ({
       memberId: i + 1,
       disk: new TestDisk(),
-      env: new TestEnv(world, `pd-${i + 1}`),
+      env: new PausableEnv(world, `pd-${i + 1}`),
       node: undefined,
       wallOffsetMs: 1.7e12,
     }))
   }
 
   start(member: Member): PdNode {
-    const env = new TestEnv(this.world, `pd-${member.memberId}`)
+    const env = new PausableEnv(this.world, `pd-${member.memberId}`)
     env.clockState.wallOffsetMs = member.wallOffsetMs
     member.env = env
     const node = createPdNode({
@@ -111,6 +165,7 @@ export class Group {
   #links(from: Member): RaftLinks {
     return {
       send: (to, envelope) => {
+        this.onSend?.(envelope)
         if (this.lostTypes.has(envelope.message.type)) return true
         if (this.cut.has(`${from.memberId}>${to}`) || this.world.random() < this.loss) return true
         this.#deliver(to, envelope)
@@ -122,8 +177,9 @@ export class Group {
 
   #deliver(to: number, envelope: RaftEnvelope): void {
     const target = this.members[to - 1]!
-    this.world.at(this.world.nowMs + this.delayMs * (0.2 + this.world.random()), () => {
-      target.node?.onRaft(envelope)
+    const extraMs = this.extraDelaysMs.get(to) ?? this.extraDelaysMs.get(envelope.message.from) ?? 0
+    this.world.at(this.world.nowMs + extraMs + this.delayMs * (0.2 + this.world.random()), () => {
+      target.env.whenRunning(() => target.node?.onRaft(envelope))
     })
   }
 

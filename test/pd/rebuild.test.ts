@@ -4,6 +4,7 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.js'
 import { historyBreaksOf } from '../../src/pd/core/history-breaks.js'
 import type { HistoryBreaks } from '../../src/pd/core/history-breaks.js'
+import { resolveConfirmBy } from '../../src/pd/core/leader-proof.js'
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
 import type { StoreSurvey } from '../../src/wire/messages.js'
@@ -135,6 +136,11 @@ t.test('a rebuilt PD knows from when ingests were recorded, or trusts nothing be
     'a store from before the upgrade does not count',
   )
   t.equal(stateOf({}, {}).historySinceMs, 0, 'members of an older release can still read the state')
+})
+
+t.test('a rebuilt PD confirms timestamps by quorum', async t => {
+  const { parts } = rebuild(survey(1, [left, right], { features: features.tuning }))
+  t.equal(resolveConfirmBy('auto', ClusterState.decode(ClusterState.rebuild(parts, new Map(), []).encode())), 'quorum')
 })
 
 t.test('a rebuilt PD keeps the TSO gaps that any store knows, and reports a lost log backup task', async t => {

@@ -69,6 +69,7 @@ export const all: Handler = call => ({
   'cluster-version': clusterVersion(call),
   gc: sectionJson('gc', call.leader.config),
   'resource-control': sectionJson('resource-control', call.leader.config),
+  leadership: sectionJson('leadership', call.leader.config),
   log: sectionJson('log', call.leader.config),
 })
 

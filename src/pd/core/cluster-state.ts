@@ -17,6 +17,7 @@ import { EtcdState } from './etcd/etcd-state.js'
 import { EventHistory, readEventBatch, writeEventBatch } from './event-history.js'
 import { GcState } from './gc-state.js'
 import { recordBreaks } from './history-breaks.js'
+import { markQuorumDefault } from './leader-proof.js'
 import type { HistoryBreaks } from './history-breaks.js'
 import { NodeState } from './stores/node-state.js'
 import type { Nodes } from './stores/nodes.js'
@@ -157,6 +158,8 @@ export class ClusterState {
     state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
     state.#enableFeatures(parts.features)
     state.apply(recordBreaks(parts.breaks))
+    // Whether the cluster used the lease is lost with the other settings, so it gets the safe choice.
+    if (hasFeature(parts.features, 'tuning')) state.apply(markQuorumDefault)
     return state
   }
 

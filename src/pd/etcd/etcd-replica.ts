@@ -25,6 +25,8 @@ export interface EtcdPorts {
   readonly memberId: number
   readonly state: () => ClusterState
   readonly group: () => Pick<RaftGroup, 'term' | 'leaderId' | 'applied' | 'appliedTerm' | 'isCurrent' | 'isServing'>
+  /** See `PdNode.confirmLeadership`. */
+  readonly confirmLeadership: (done: (result: { readonly ok: boolean }) => void) => void
   /** @returns the proposal's sequence number, or undefined if it was dropped */
   readonly append: (command: PdCommand | EtcdProposal) => number | undefined
   /** Has the same meaning as `RaftLinks.isReplicating`. */
@@ -94,7 +96,8 @@ export class EtcdReplica {
   /** Resolves once `state` holds every write that any member acknowledged before the call. */
   async sync(): Promise<void> {
     if (this.#isClosed) throw new EtcdError(etcdFailures.stopped)
-    if (this.#ports.group().isCurrent) return
+    // A confirmed leader that had applied all commits at the time of the call needs no barrier, which would wait for the disks.
+    if (this.#ports.group().isCurrent && (await new Promise<{ ok: boolean }>(this.#ports.confirmLeadership)).ok) return
     this.#nextBarrier ??= new Promise<void>(resolve => {
       this.#ports.env.defer(resolve)
     }).then(() => {

@@ -5,7 +5,7 @@ import type { RaftGroup } from './raft-group.js'
 
 export interface ConfirmationPorts {
   readonly env: Env
-  readonly group: () => Pick<RaftGroup, 'isServing' | 'hasLease' | 'confirmedSinceMs'>
+  readonly group: () => Pick<RaftGroup, 'isServing' | 'hasLease' | 'wantRound' | 'confirmedRound'>
   readonly waitingMax: number
 }
 
@@ -13,35 +13,41 @@ export interface ConfirmationPorts {
 export type Confirmation = 'confirmed' | 'deposed' | 'overloaded'
 
 interface Waiting {
-  readonly sinceMs: number
+  readonly round: number
   readonly share: Share
   readonly done: (outcome: Confirmation) => void
 }
 
 /**
- * Requests that arrived while the leader had no lease. Each waits until a quorum has acknowledged a ReadIndex round that began
- * after its arrival, or until the lease is back. Either proves that no other leader had served anything when the request arrived.
+ * Requests that wait until a quorum has acknowledged a ReadIndex round that began after their arrival. That proves that no other
+ * leader had served anything when they arrived. The proof uses no clock, so it holds after a pause of any length: an acknowledgement
+ * that waited in a socket meanwhile belongs to an earlier round.
  */
 export class Confirmations {
   readonly #ports: ConfirmationPorts
   readonly #quota: Quota
-  /** In order of arrival. */
+  /** In order of arrival, and so of rounds. */
   readonly #waiting: Waiting[] = []
   #isScheduled = false
-  /** How often requests have begun to wait. */
-  waits = 0
+  #lacksLease = false
+  /** How often requests have begun to wait while the leader had no lease. */
+  leaseWaits = 0
 
   constructor(ports: ConfirmationPorts) {
     this.#ports = ports
     this.#quota = new Quota(ports.waitingMax)
   }
 
+  // Hot path: measure changes with bench txn, and three PD members.
   add(client: Client, done: Waiting['done']): void {
-    const { group, env } = this.#ports
-    if (!group().isServing) return done('deposed')
+    const group = this.#ports.group()
+    const lacksLease = !group.hasLease
+    if (lacksLease && !group.isServing) return done('deposed')
     const share = this.#quota.take(client)
-    if (share === undefined) done('overloaded')
-    else if (this.#waiting.push({ sinceMs: env.clock.monotonicMs(), share, done }) === 1) this.waits++
+    if (share === undefined) return done('overloaded')
+    const isFirst = this.#waiting.push({ round: group.wantRound(), share, done }) === 1
+    if (lacksLease && (isFirst || !this.#lacksLease)) this.leaseWaits++
+    this.#lacksLease = lacksLease
   }
 
   /** Resumes the requests whose wait is over. They run outside the group's turn, in which an exception would stop the member. */
@@ -58,7 +64,7 @@ export class Confirmations {
     const group = this.#ports.group()
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const { isServing } = group
-      if (isServing && !group.hasLease && group.confirmedSinceMs <= next.sinceMs) return
+      if (isServing && group.confirmedRound < next.round) return
       this.#waiting.shift()
       next.share.change(-1)
       next.done(isServing ? 'confirmed' : 'deposed')

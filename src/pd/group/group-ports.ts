@@ -29,7 +29,7 @@ export interface RaftGroupDependencies {
   /** The leader, the term or the leader's readiness has changed. The state machine has applied everything up to that point. */
   readonly onChange: () => void
   readonly onTick: () => void
-  /** A quorum has confirmed a round, so waiting requests may continue. */
+  /** A quorum has confirmed a round, or this member does not lead. Waiting requests may continue. */
   readonly onConfirmed: () => void
   readonly onFatal: (error: Error) => void
 }

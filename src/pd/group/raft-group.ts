@@ -20,6 +20,7 @@ import type { RaftGroupDependencies, RaftGroupStatus } from './group-ports.js'
 import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
 import type { StateRecord } from './raft-storage.js'
 import { RecentSamples } from './recent-samples.js'
+import { RoundPacer } from './round-pacer.js'
 import { SnapshotAssembly, SnapshotSender } from './snapshot-pieces.js'
 
 const noEpoch = { confVer: 0, version: 0 }
@@ -47,8 +48,8 @@ export const memberRef = (id: number): PeerRef => ({ peerId: peerId(id), storeId
  *
  * The lease counts from just before a ReadIndex round is sent, and takes effect once a quorum has responded. Followers that
  * responded refuse votes for at least leaseTicks - 1 full ticks, which outlasts it. TimeoutNow bypasses that guard, so a leader
- * transfer voids the lease for the rest of the term. A leader starts a round in every tick. If rounds take longer than the lease
- * lasts, it still serves, but each request waits for one (confirmations.ts).
+ * transfer voids the lease for the rest of the term. A leader starts a round in every tick, and further ones for
+ * requests that cannot use the lease (confirmations.ts). The lease assumes that this member's clock never stands still.
  */
 export class RaftGroup {
   readonly #deps: RaftGroupDependencies
@@ -57,12 +58,15 @@ export class RaftGroup {
   readonly #voteGuard: VoteGuard
   readonly #driver: Driver
   readonly #node: RawNode
+  readonly #pacer: RoundPacer
   #applied: LogIndex = logIndex(0)
   #appliedTerm: Term = term(0)
   #savedIndex: LogIndex = logIndex(0)
   #unsavedBytes = 0
   /** The size of the last state record. */
   #savedBytes = 0
+  /** Whether to check if the log should be cut. The turns that only serve a round skip that. */
+  #mayCut = false
   #timer: Timer | undefined
   #isScheduled = false
   #isStopped = false
@@ -104,6 +108,9 @@ export class RaftGroup {
     this.#deps = { ...deps, config: { ...deps.config, ...timing } }
     this.#voteGuard = new VoteGuard(deps.env, timing, guardRecordIn(deps.raftLog))
     this.#env = deps.env
+    this.#pacer = new RoundPacer(deps.env, () => {
+      this.#schedule()
+    })
     this.#outgoing = new SnapshotSender(
       piece => this.#post(piece),
       to => {
@@ -130,6 +137,7 @@ export class RaftGroup {
       maxInflightBytes: 0,
       random: this.#env.random,
       forwardProposals: true,
+      resendsOncePerTick: true,
       voteGuard: this.#voteGuard,
       guardVotesAtStart: true,
       locality: deps.locality,
@@ -149,7 +157,7 @@ export class RaftGroup {
   get appliedTerm(): Term {
     return this.#appliedTerm
   }
-  /** Is every write that any member has acknowledged applied here? Only a leader with a lease knows. */
+  /** Is every write that any member has acknowledged applied here, provided that the lease can be trusted? */
   get isCurrent(): boolean {
     return this.hasLease && this.#applied >= this.#node.committed
   }
@@ -162,11 +170,16 @@ export class RaftGroup {
   }
   /** No other member can become the leader before the lease ends. */
   get hasLease(): boolean {
-    return this.#mayServe && this.#driver.leadsAlone(this.#isSole)
+    return this.needsNoRound(true)
+  }
+  /** Whether this member is certain to lead now: as the only voter, or by its lease if the caller trusts that. */
+  needsNoRound(trustsLease: boolean): boolean {
+    const isSole = this.#isSole
+    return (isSole || trustsLease) && this.#mayServe && this.#driver.leadsAlone(isSole)
   }
   /**
    * True on a leader that holds its lease, or whose rounds a quorum keeps confirming. Without the lease another member may lead
-   * already, so a response must wait until `confirmedSinceMs` has passed the arrival of its request.
+   * already, so a response must wait for a round that began after its request arrived.
    */
   get isServing(): boolean {
     if (this.hasLease) return true
@@ -185,9 +198,14 @@ export class RaftGroup {
   get #isHung(): boolean {
     return this.isStalled && this.stalledMs >= stall.leaseMs + stall.leaseSyncs * this.#syncs.longest
   }
-  /** When the latest round began that a quorum has confirmed. No member had been elected in a later term by then. */
-  get confirmedSinceMs(): number {
-    return this.#confirmed.sinceMs
+  /** The number of the latest round that a quorum has confirmed. No member had been elected in a later term when it began. */
+  get confirmedRound(): number {
+    return this.#pacer.confirmed
+  }
+  /** Requests a round that begins after this call. @returns its number */
+  wantRound(): number {
+    this.#schedule()
+    return this.#pacer.want()
   }
   /** The target of a leader transfer in progress, or 0. */
   get transferee(): number {
@@ -320,12 +338,13 @@ export class RaftGroup {
       const passedMs = Math.min(nowMs - this.#tickedAtMs, tickIntervalsMax * this.#deps.config.tickMs)
       this.#tickedAtMs = nowMs
       this.#guarded(() => {
+        this.#mayCut = true
         this.#retryCampaign(this.#driver.tick())
         this.#outgoing.onTick(this.#node.term, this.#deps.links.isReplicating?.() === true)
         this.#deps.links.flush()
         this.#watchDisk(passedMs)
         this.#watchQuorum(passedMs)
-        if (this.isLeader) this.#confirmLease()
+        if (this.isLeader && !this.#isSole) this.#startRound()
         this.#deps.onTick()
       })
     })
@@ -381,10 +400,10 @@ export class RaftGroup {
     this.#node.stepDown()
   }
 
-  #confirmLease(): void {
-    if (this.#isSole) return
+  #startRound(): void {
     this.#driver.rounds.drop(Math.max(this.#confirmed.sinceMs, this.#driver.now() - roundTripMsMax))
     this.#driver.startReadRound()
+    this.#pacer.onBegin(this.#driver.rounds.latest)
   }
 
   /** @returns false if the proposal was certainly dropped */
@@ -402,7 +421,8 @@ export class RaftGroup {
       const message = this.#incoming.receive(envelope.message)
       const mistake = message && this.#node.receive(message)
       if (mistake !== undefined) return this.#refuse(envelope, mistake)
-      const { from } = envelope.message
+      const { from, type } = envelope.message
+      if (type === MessageType.HeartbeatResponse) this.#pacer.onResponse(from)
       this.#respondedAtMs.set(from, this.#driver.now())
       this.#followerSyncs?.onResponse(from, this.#node.matchOf(from), this.#driver.now())
       if (from === this.#node.lead) this.#noteContact()
@@ -458,6 +478,7 @@ export class RaftGroup {
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
+    this.#pacer.stop()
   }
 
   #schedule(): void {
@@ -484,18 +505,30 @@ export class RaftGroup {
   }
 
   #turn(): void {
-    let isConfirmed = false
-    while (this.#node.hasReady() && !this.#isStopped) {
-      const ready = this.#node.ready()
-      for (const message of ready.messages) this.#carryOut(message, ready.mustSync)
-      if (ready.readStates.length === 0) continue
-      this.#onConfirmed(ready.readStates)
-      isConfirmed = true
+    const { confirmedRound } = this
+    this.#drain(false)
+    if (this.isLeader && this.#pacer.isDue()) {
+      this.#startRound()
+      this.#drain(true)
+      // Arms the pacer's timer if a follower was left out.
+      this.#pacer.isDue()
     }
     this.#deps.links.flush()
-    this.#cutLog()
+    if (this.#mayCut) this.#cutLog()
     this.#reportChange()
-    if (isConfirmed) this.#deps.onConfirmed()
+    if (this.confirmedRound > confirmedRound || !this.isLeader) this.#deps.onConfirmed()
+  }
+
+  /** @param isOnDemand  the heartbeats are those of a round that requests wait for */
+  #drain(isOnDemand: boolean): void {
+    while (this.#node.hasReady() && !this.#isStopped) {
+      const ready = this.#node.ready()
+      for (const message of ready.messages) {
+        const isPaced = isOnDemand && message.type === MessageType.Heartbeat
+        if (!isPaced || this.#pacer.admits(message.to)) this.#carryOut(message, ready.mustSync)
+      }
+      if (ready.readStates.length > 0) this.#onConfirmed(ready.readStates)
+    }
   }
 
   #onConfirmed(states: readonly ReadState[]): void {
@@ -504,6 +537,7 @@ export class RaftGroup {
     if (!this.isLeader || round?.term !== this.term) return
     this.#noteContact()
     this.#confirmed = { term: round.term, sinceMs: round.startedAtMs, atMs: this.#driver.now() }
+    this.#pacer.confirmed = round.token
     this.#unconfirmedMs = 0
   }
 
@@ -512,7 +546,7 @@ export class RaftGroup {
     const { leader, term: seenTerm, isReady } = this.#seen
     if (leader === now.leader && seenTerm === now.term && isReady === now.isReady) return
     this.#seen = now
-    if (this.isLeader) this.#confirmLease()
+    if (this.isLeader && !this.#isSole) this.#startRound()
     this.#deps.onChange()
   }
 
@@ -605,6 +639,7 @@ export class RaftGroup {
   }
 
   #apply(work: Message): void {
+    this.#mayCut = true
     for (const entry of work.entries) {
       assert(entry.index === this.#applied + 1, () => `applies ${entry.index} after ${this.#applied}`)
       this.#applied = entry.index
@@ -638,6 +673,7 @@ export class RaftGroup {
   /** The HardState whose commit index covers #applied was appended earlier, so the state record is never ahead of it. */
   #cutLog(): void {
     const { raftLog, config } = this.#deps
+    this.#mayCut = false
     // A large state is saved less often.
     const entriesMax = config.compactEntries * (1 + Math.floor(this.#savedBytes / (4 * mebibyte)))
     const isDue = this.#applied - this.#savedIndex >= entriesMax || this.#unsavedBytes >= compactBytes

@@ -118,6 +118,9 @@ const sentences: Readonly<Record<string, string>> = {
   pd_disk_stalled_seconds: 'How long this member has been waiting for a log sync.',
   pd_raft_election_slack_seconds: "What the distance to the other members adds to this member's election timeout.",
   pd_raft_leader_priority: "This member's leader priority.",
+  pd_confirms_by_quorum:
+    '1 if the leader confirms each batch of timestamps with a quorum, and 0 if it trusts its lease.',
+  pd_raft_rounds_total: 'Quorum rounds that this member has begun as the leader, up to the latest that was confirmed.',
   pd_raft_lease_waits_total: 'Times that requests began to wait for a quorum, because this leader had no lease.',
   pd_raft_member_degraded: '1 while this member avoids leading because of its disk, its event loop or its distance.',
   pd_raft_majority_round_trip_seconds: "This member's round-trip time to a majority of PD; 0 until it is measured.",

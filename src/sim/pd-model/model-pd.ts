@@ -1,6 +1,8 @@
 import { assert } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { regionId, term } from '../../common/ids.js'
+import { ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
 import type { PdConfig } from '../../pd/config.js'
 import { ClusterState } from '../../pd/core/cluster-state.js'
 import type { CommandResult } from '../../pd/core/cluster-state.js'
@@ -56,6 +58,10 @@ export class ModelPd {
     this.leadership.end()
     this.state = ClusterState.decode(this.state.encode())
     this.leadership = this.#lead(this.leadership.term + 1)
+  }
+
+  confirmLeadership(done: (result: Result<Leadership, never>) => void): void {
+    done(ok(this.leadership))
   }
 
   must(command: PdCommand): number {

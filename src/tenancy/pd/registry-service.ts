@@ -9,13 +9,13 @@ import { guardChange, guardedSince, isGuarded } from '../../meta/guards.js'
 import { registryLengthMax } from '../../meta/registry.js'
 import type { Registry, RegistryChange } from '../../meta/registry.js'
 import type { ServerError } from '../../common/errors.js'
-import { composeTs } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { journalChanges } from '../../meta/registry-journal.js'
 import { historyOf } from '../../pd/core/history-breaks.js'
 import type { Leadership, Proposed } from '../../pd/leadership.js'
+import { ownTimestamp } from '../../pd/member-node.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import { attemptOf } from '../../transport/api.js'
 import type { HandlersOf, RpcChannel } from '../../transport/api.js'
@@ -86,15 +86,8 @@ export class RegistryService {
     return opened.ok ? undefined : opened.error
   }
 
-  /** For a plan, whose leadership is confirmed. */
   timestamp(): Promise<Result<Ts, ServerError>> {
-    const { leadership } = this.#node
-    if (leadership === undefined) return Promise.resolve(err(this.#node.notLeader()))
-    return new Promise(resolve => {
-      leadership.timestamps.request(1, { remote: 'registry', role: 'pd' }, issued => {
-        resolve(issued.ok ? ok(composeTs(issued.value.physicalMs, issued.value.logical)) : issued)
-      })
-    })
+    return ownTimestamp(this.#node, 'registry')
   }
 
   /** Like `change`, without the delivery. */
