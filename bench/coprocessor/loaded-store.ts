@@ -7,7 +7,8 @@ import type { Layout } from '../../src/client/table/keys.js'
 import { checkDefinition, register } from '../../src/client/table/catalog.js'
 import { wireKeyOf } from '../../src/client/table/sources.js'
 import { StoredRow } from '../../src/client/table/stored-row.js'
-import { Table } from '../../src/client/table/table.js'
+import { openTable } from '../../src/client/table/table.js'
+import type { Table } from '../../src/client/table/table.js'
 import { bytesOf } from '../../src/client/table/values.js'
 import { ignore } from '../../src/common/assert.js'
 import { addon } from '../../src/engine/native.js'
@@ -38,15 +39,12 @@ export function cpuMs(pid: number): number {
 
 /** PD and one store with the benchmark's table. A query reads one replica, and PostgreSQL has one copy too. */
 export class LoadedStore {
-  readonly sales: Table<Sale, 'id'>
-
   private constructor(
     readonly processes: ProcessCluster,
     readonly cluster: KarstCluster,
     readonly layout: Layout,
-  ) {
-    this.sales = new Table(cluster.connection.client, layout)
-  }
+    readonly sales: Table<Sale, 'id'>,
+  ) {}
 
   static async use<T>(
     options: BenchOptions,
@@ -65,9 +63,9 @@ export class LoadedStore {
     let cluster: KarstCluster | undefined
     try {
       cluster = await KarstCluster.open({ pd: [processes.pd.address], folder, keyspace: options.keyspace })
-      const table = checkDefinition(withIndex ? definition : { ...definition, indexes: {} })
-      const schema = await cluster.connection.client.transact(txn => register(txn, table), patient)
-      const store = new LoadedStore(processes, cluster, layoutOf(schema))
+      const [{ client }, table] = [cluster.connection, withIndex ? definition : { ...definition, indexes: {} }]
+      const { schema } = await client.transact(txn => register(txn, checkDefinition(table)), patient)
+      const store = new LoadedStore(processes, cluster, layoutOf(schema), await openTable(client, table, patient))
       await loadSales({ pd: cluster.pd, keyspace: cluster.keyspace, layout: store.layout, rows: options.rows, signal })
       // As PostgreSQL's table is vacuumed, so that no background work runs beside the queries.
       await promisify(execFile)(

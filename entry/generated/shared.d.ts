@@ -3374,6 +3374,8 @@ interface Message {
     readonly snapshot: RaftSnapshot | undefined;
     /** StorageAppend and StorageApply only: the messages to deliver when the work completes. Never sent over the network. */
     readonly responses: readonly Message[];
+    /** In a leader's messages and in granted votes: the highest horizon of a lease (horizon.ts), if PD has not passed it. */
+    readonly horizonMs?: number;
 }
 
 /** Raft messages between stores, and the requests that carry Raft snapshots on a connection of their own. */

@@ -1,21 +1,25 @@
 /** Checks a definition against the stored one, so that programs that disagree about a table cannot misread it or break its indexes. */
-import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { Transaction } from '../txn/transaction.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
 import { TableDroppedError } from './errors.js'
-import { firstTableId, lastTableIdKey } from './keys.js'
 import { tableLimits } from './schema.js'
 import type { Column, Index, IndexDefinition, Schema, TableDefinition } from './schema.js'
 import { newTable, readTable, writeTable } from './stored-table.js'
 import type { StoredIndex, StoredTable } from './stored-table.js'
-import { bytesOf, describe, isColumnType, isRecord } from './values.js'
+import { takeNewId } from './table-ids.js'
+import { describe, isColumnType, isRecord } from './values.js'
 
 export type DeclaredIndex = readonly [name: string, columns: readonly string[], isUnique: boolean]
 export interface Declared extends Pick<StoredTable, 'columns' | 'primaryKey' | 'isAlterable'> {
   readonly name: string
   readonly indexes: readonly DeclaredIndex[]
+}
+
+export interface Registered {
+  readonly schema: Schema
+  readonly stored: StoredTable
 }
 
 const tableNames = optionNames<TableDefinition>('a table definition', {
@@ -96,22 +100,17 @@ export function checkIndex(
 }
 
 /** Creates the table, or checks the definition against the stored one and adds its new nullable columns. */
-export async function register(txn: Transaction, declared: Declared, warnings?: Warnings): Promise<Schema> {
+export async function register(txn: Transaction, declared: Declared, warnings?: Warnings): Promise<Registered> {
   const { name } = declared
   const found = await readTable(txn, name)
-  let stored: StoredTable
-  if (found === undefined) {
-    const last = await txn.getForUpdate(bytesOf(lastTableIdKey))
-    const id = last === undefined ? firstTableId : Number(fromUtf8(last)) + 1
-    stored = newTable({ ...declared, id }, declared.isAlterable)
-    txn.put(bytesOf(lastTableIdKey), String(id))
-  } else {
-    stored = extended(found, declared, warnings)
-  }
+  const stored =
+    found === undefined
+      ? newTable({ ...declared, id: await takeNewId(txn) }, declared.isAlterable)
+      : extended(found, declared, warnings)
   if (stored.columns.length !== found?.columns.length) writeTable(txn, name, stored)
   const all = columnsOf(stored)
   const columns = declared.columns.map(([column]) => all.find(one => one.name === column)!)
-  return schemaOf(name, stored, columns)
+  return { schema: schemaOf(name, stored, columns), stored }
 }
 
 export const indexText = ({ name, columns, isUnique }: StoredIndex): string =>

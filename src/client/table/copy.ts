@@ -57,7 +57,9 @@ export class TableCopy {
       const progress = await this.#progress(txn)
       if (progress?.isChecked === true) return progress
       await from.forReads(Transaction.accessOf(txn))
-      this.#pairs = pairsOf(from.opened, columnsOf((await readTable(txn, from.opened.name))!), to.opened)
+      const source = await readTable(txn, from.opened.name)
+      if (source?.id !== from.opened.id) throw new TableDroppedError(from.opened.name)
+      this.#pairs = pairsOf(from.opened, columnsOf(source), to.opened)
       return progress
     })
     if (known?.isChecked === true) return known.rows

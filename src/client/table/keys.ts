@@ -14,8 +14,7 @@ import { bytesOf, latin1Of, narrowed } from './values.js'
 import type { Cell } from './values.js'
 
 /** The table id of the catalog: above the ids that TiDB assigns. */
-const catalogId = 2 ** 50
-export const firstTableId = catalogId + 1
+export const catalogId = 2 ** 50
 
 const word = Buffer.alloc(8)
 

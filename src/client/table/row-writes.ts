@@ -93,8 +93,16 @@ export class RowWrites {
     else this.#doubtful.push({ claim, rowKey })
   }
 
-  /** @throws DuplicateRowError, LimitExceededError, and the errors of `Transaction.lock` */
-  async apply(txn: Transaction, access: ReadAccess, options: LockOptions | undefined): Promise<void> {
+  /**
+   * @param confirm  runs after the reads, and rejects to buffer nothing
+   * @throws DuplicateRowError, LimitExceededError, and the errors of `Transaction.lock`
+   */
+  async apply(
+    txn: Transaction,
+    access: ReadAccess,
+    options: LockOptions | undefined,
+    confirm?: () => Promise<void>,
+  ): Promise<void> {
     const doubtful = this.#doubtful.map(({ claim }) => bytesOf(claim))
     const releases = [...Array.from(this.#released, bytesOf), ...doubtful].map(key => ({ key, value: undefined }))
     const all = [...this.#writes, ...releases]
@@ -113,6 +121,7 @@ export class RowWrites {
     )
     const { waitMs: _, ...readOptions } = options ?? {}
     const found = await txn.batchGet([...claims.map(({ key }) => key), ...doubtful], readOptions)
+    await confirm?.()
     for (const [at, { claim, rowKey }] of this.#doubtful.entries()) {
       const owner = found[claims.length + at]
       if (owner !== undefined && latin1Of(owner) === rowKey) this.#released.add(claim)

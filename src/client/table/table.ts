@@ -22,7 +22,6 @@ import { TableChecker } from './check.js'
 import type { TableCheck } from './check.js'
 import { TableCopy } from './copy.js'
 import { valuesText } from './errors.js'
-import { layoutOf } from './keys.js'
 import type { Layout } from './keys.js'
 import { Query } from './query.js'
 import { watchRows } from './row-watch.js'
@@ -63,10 +62,12 @@ export async function openTable<const Columns extends ColumnSpecs, const Key ext
   definition: TableDefinition<Columns, Key>,
   options: ReadOptions = {},
 ): Promise<Table<RowOf<Columns>, Key>> {
-  const { warnings } = Snapshot.accessOf(client.snapshot())
+  const access = Snapshot.accessOf(client.snapshot())
+  const { warnings, keyspace } = access
   const declared = checkDefinition(definition as unknown as TableDefinition, warnings)
   const known = warnings.knownOptions(names.open, options)
-  return new Table(client, layoutOf(await client.transact(txn => register(txn, declared, warnings), known)))
+  const registered = await client.transact(txn => register(txn, declared, warnings), known)
+  return new Table(client, new TableVersions(registered, await access.reads(known), keyspace, client))
 }
 
 /** An index as the table has it now. */
@@ -92,13 +93,13 @@ export class Table<Row, Key extends keyof Row> {
   readonly #warnings: Warnings
   readonly #built: BuiltConditions
 
-  constructor(client: KarstClient, layout: Layout) {
+  constructor(client: KarstClient, versions: TableVersions) {
     this.#client = client
-    this.#layout = layout
-    this.#columns = new Map(layout.columns.map(column => [column.name, column]))
+    this.#layout = versions.opened
+    this.#columns = new Map(this.#layout.columns.map(column => [column.name, column]))
     const { keyspace, warnings } = Snapshot.accessOf(client.snapshot())
     this.#keyspace = keyspace
-    this.#versions = new TableVersions(layout, keyspace, client)
+    this.#versions = versions
     this.#warnings = warnings
     this.#built = new BuiltConditions(warnings)
   }
@@ -115,6 +116,7 @@ export class Table<Row, Key extends keyof Row> {
   async #insert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
     const access = this.#writable(txn)
     const changes = this.#newRows(rows).map(after => ({ after }))
+    this.#versions.expectWrite(txn, options)
     await inTurn(txn, () => this.#apply(txn, access, changes, options))
   }
 
@@ -137,6 +139,7 @@ export class Table<Row, Key extends keyof Row> {
       given.set(key, row)
     }
     const keys = Array.from(given.keys(), bytesOf)
+    this.#versions.expectWrite(txn, options)
     await inTurn(txn, async () => {
       // As in `#change`, this read is not the program's.
       for (const key of keys) access.plainReads?.onWrite(toTxnKey(this.#keyspace, key))
@@ -309,6 +312,7 @@ export class Table<Row, Key extends keyof Row> {
     changeOf: (stored: Uint8Array) => RowChange,
   ): Promise<RowChange | undefined> {
     const [access, rowKey] = [this.#writable(txn), this.#keyOf(key)]
+    this.#versions.expectWrite(txn, options)
     return inTurn(txn, async () => {
       // This read is not the program's, whose changes may come from an earlier one without a lock.
       access.plainReads?.onWrite(toTxnKey(this.#keyspace, rowKey))
@@ -328,7 +332,7 @@ export class Table<Row, Key extends keyof Row> {
   ): Promise<void> {
     const writes = new RowWrites(await this.#versions.forWrites(txn, options))
     for (const change of changes) writes.add(change)
-    await writes.apply(txn, access, options)
+    await writes.apply(txn, access, options, () => this.#versions.confirmWrite(txn, options))
   }
 
   #accessOf(source: unknown): ReadAccess {

@@ -17,11 +17,14 @@ import type { Snapshot } from '../txn/snapshot.js'
 import type { ReadAccess, SnapshotReads } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import { columnsOf, schemaOf } from './catalog.js'
+import type { Registered } from './catalog.js'
 import { TableChangedError, TableDroppedError } from './errors.js'
-import { catalogKey, lastTableIdKey, layoutOf } from './keys.js'
+import { catalogKey, layoutOf, tablePrefix } from './keys.js'
 import type { Layout } from './keys.js'
-import { decodeTable } from './stored-table.js'
+import { Presence } from './presence.js'
+import { decodeTable, readTable, writeTable } from './stored-table.js'
 import type { StoredTable } from './stored-table.js'
+import { isIdInCatalog, keepId } from './table-ids.js'
 import { bytesOf } from './values.js'
 
 export type Source = Transaction | Snapshot
@@ -43,13 +46,25 @@ function isStoredAs(opened: Layout, stored: StoredTable): boolean {
   )
 }
 
-/** One per `Table`. For a table that is not alterable it reads nothing, except once after a restore or a rewind. */
+const restored = 'is not the one that was opened, as after a restore or a rewind: call openTable again'
+const destroyed = 'was destroyed after it was opened: call openTable again'
+
+/** One per `Table`. Of a table that is not alterable, it only checks that the catalog still has it. */
 export class TableVersions {
+  /** The layout that `openTable` found. All later ones share its columns. */
+  readonly opened: Layout
+  readonly #stored: StoredTable
+  /** The table was created at or before this timestamp. */
+  readonly #openedTs: bigint
+  readonly #presence: Presence
+  readonly #probes = new WeakMap<Transaction, Promise<boolean>>()
   /** The layout at the highest timestamp at which this object has read one. */
   latest: Layout
   #latestTs = 0n
   /** The record from which `latest` was built. */
   #record = ''
+  /** The last record that was found to be this table's. */
+  #ownRecord: string | undefined
   readonly #keyspace: number
   readonly #client: KarstClient
   /** The history in which `opened` is known to be right (history.ts). */
@@ -58,16 +73,15 @@ export class TableVersions {
   readonly #ofReads = new WeakMap<SnapshotReads, Layout>()
   readonly #ofWriters = new WeakMap<Transaction, Layout>()
 
-  /** @param opened  the layout that `openTable` found. All later ones share its columns */
-  constructor(
-    readonly opened: Layout,
-    keyspace: number,
-    client: KarstClient,
-  ) {
+  /** @param reads  a snapshot from after the table's registration */
+  constructor({ schema, stored }: Registered, reads: SnapshotReads, keyspace: number, client: KarstClient) {
+    this.latest = this.opened = layoutOf(schema)
+    this.#stored = stored
+    this.#openedTs = reads.ts
+    this.#presence = new Presence(reads, async (at, deadline) => this.#isOwn(await this.#recordAt(at, deadline)))
     this.#client = client
     this.#path = client.pd.path
     this.#historyMark = this.#presentMark
-    this.latest = opened
     this.#keyspace = keyspace
   }
 
@@ -77,7 +91,19 @@ export class TableVersions {
 
   /** Whether a read needs `at` or `forReads`. */
   get mayHaveChanged(): boolean {
-    return this.opened.isAlterable || this.#historyMark !== this.#presentMark
+    return this.opened.isAlterable || this.#historyMark !== this.#presentMark || this.#presence.isDue
+  }
+
+  async #recordAt(reads: SnapshotReads, deadline: Deadline): Promise<Uint8Array | undefined> {
+    return (await reads.get(toTxnKey(this.#keyspace, bytesOf(catalogKey(this.opened.name))), deadline)).value
+  }
+
+  #isOwn(record: Uint8Array | undefined): boolean {
+    if (record === undefined) return false
+    const text = fromUtf8(record)
+    if (text !== this.#ownRecord && !isStoredAs(this.opened, decodeTable(this.opened.name, record))) return false
+    this.#ownRecord = text
+    return true
   }
 
   /** After a restore or a rewind, the ids of this table and of its columns may belong to others. @throws TableDroppedError */
@@ -87,18 +113,60 @@ export class TableVersions {
     const record = await this.#client
       .snapshot()
       .get(bytesOf(catalogKey(name)), { timeoutMs, ...(signal && { signal }) })
-    if (record === undefined || !isStoredAs(this.opened, decodeTable(name, record)))
-      throw new TableDroppedError(
-        name,
-        'is not the one that was opened, as after a restore or a rewind: call openTable again',
-      )
+    if (!this.#isOwn(record)) throw new TableDroppedError(name, restored)
     this.#historyMark = mark
+  }
+
+  /**
+   * A table that is not alterable goes on after a destruction of all its keys, as an empty one, unless its name or its id has been taken.
+   * A writer first stores its record again, so that the next `openTable` finds the rows.
+   * @throws TableDroppedError
+   */
+  async #checkDestroyed({ timeoutMs, signal }: Deadline, isWriter: boolean): Promise<void> {
+    const { name, id } = this.opened
+    const check = async (txn: Transaction): Promise<void> => {
+      const found = await readTable(txn, name)
+      if (found !== undefined && isStoredAs(this.opened, found)) return
+      if (this.#historyMark !== this.#presentMark) throw new TableDroppedError(name, restored)
+      // Keys that have survived may lack their index entries, or have columns that this record lacks.
+      const survivors = await txn.scan({ prefix: bytesOf(tablePrefix(id)) }, { limit: 1, keysOnly: true }).toArray()
+      if (found !== undefined || survivors.length > 0 || (await isIdInCatalog(txn, id)))
+        throw new TableDroppedError(name, destroyed)
+      if (!isWriter) return
+      await keepId(txn, id)
+      writeTable(txn, name, this.#stored)
+    }
+    await this.#client.transact(check, { timeoutMs, ...(signal && { signal }) })
+  }
+
+  /** Starts the check of `confirmWrite`, so that it overlaps the writer's own requests. */
+  expectWrite(txn: Transaction, options: ReadOptions = {}): void {
+    if (this.opened.isAlterable || this.#probes.has(txn)) return
+    this.#probes.set(txn, this.#presence.probe(Transaction.accessOf(txn).deadline(options)))
+  }
+
+  /** Resolves if the catalog has this table. `forWrites` checks that for an alterable one. @throws TableDroppedError */
+  async confirmWrite(txn: Transaction, options: ReadOptions = {}): Promise<void> {
+    if (this.opened.isAlterable || (await this.#probes.get(txn))) return
+    const access = Transaction.accessOf(txn)
+    const deadline = access.deadline(options)
+    if (!(await this.#presence.findAt(await access.reads(options), deadline)))
+      await this.#checkDestroyed(deadline, true)
+    this.#probes.set(txn, Promise.resolve(true))
+  }
+
+  async #confirmRead(reads: SnapshotReads, deadline: Deadline): Promise<void> {
+    if ((await this.#presence.probe(deadline)) || (await this.#presence.findAt(reads, deadline))) return
+    await this.#checkDestroyed(deadline, false)
+    this.#presence.trust()
   }
 
   /** The layout for reads. At a snapshot from before its creation the table is empty, so any layout will do. @throws TableDroppedError */
   async at(reads: SnapshotReads, deadline: Deadline): Promise<Layout> {
     if (this.#historyMark !== this.#presentMark) await this.#checkHistory(deadline)
-    return (this.opened.isAlterable ? await this.#read(reads, deadline) : undefined) ?? this.opened
+    if (this.opened.isAlterable) return (await this.#read(reads, deadline)) ?? this.opened
+    if (this.#presence.isDue) await this.#confirmRead(reads, deadline)
+    return this.opened
   }
 
   /** Like `at`, for the next read of a transaction or a snapshot. */
@@ -125,19 +193,14 @@ export class TableVersions {
   async #read(reads: SnapshotReads, deadline: Deadline): Promise<Layout | undefined> {
     const known = this.#ofReads.get(reads)
     if (known !== undefined) return known
-    const { name, id } = this.opened
-    const get = async (key: string): Promise<Uint8Array | undefined> =>
-      (await reads.get(toTxnKey(this.#keyspace, bytesOf(key)), deadline)).value
-    const record = await get(catalogKey(name))
+    const record = await this.#recordAt(reads, deadline)
     const layout = record && this.#layoutOf(record, reads.ts)
     if (layout !== undefined) {
       this.#ofReads.set(reads, layout)
       return layout
     }
-    // Table ids only grow, so the last one shows whether this table has existed yet.
-    const lastId = await get(lastTableIdKey)
-    if (lastId === undefined || Number(fromUtf8(lastId)) < id) return undefined
-    throw new TableDroppedError(name)
+    if (reads.ts < this.#openedTs) return undefined
+    throw new TableDroppedError(this.opened.name)
   }
 
   /** @returns undefined if the record is that of a dropped table, or of another one with this name */
@@ -148,6 +211,8 @@ export class TableVersions {
     if (text !== this.#record) {
       const stored = decodeTable(name, record)
       if (stored.id !== id || stored.isDropped) return undefined
+      // A client up to 0.7.0 repeats ids after a destruction. An earlier record may only lack columns that were added since.
+      if (ts >= this.#openedTs && !isStoredAs(this.opened, stored)) return undefined
       layout = layoutOf(schemaOf(name, stored, columns))
     }
     if (ts >= this.#latestTs) [this.latest, this.#latestTs, this.#record] = [layout, ts, text]

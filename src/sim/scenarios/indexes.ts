@@ -7,7 +7,8 @@ import type { KarstClient } from '../../client/client.js'
 import { InvalidArgumentError, KarstError } from '../../client/errors.js'
 import { DuplicateRowError, IndexBuildError, openTable, TableChangedError } from '../../client/table/index.js'
 import type { RowOf, Table } from '../../client/table/index.js'
-import { firstTableId, tablePrefix } from '../../client/table/keys.js'
+import { tablePrefix } from '../../client/table/keys.js'
+import { readTable } from '../../client/table/stored-table.js'
 import { bytesOf } from '../../client/table/values.js'
 import type { Transaction } from '../../client/txn/transaction.js'
 import type { Act, Dice, Stage } from '../program/scenario.js'
@@ -195,9 +196,10 @@ async function check({ client }: Stage<State>): Promise<void> {
   for (const name of complete) assert.ok(await compare(client, items, name as IndexName))
   const withCode = items.query().where(row => row.code.isNotNull())
   const claims = complete.includes('byCode') ? await withCode.count() : 0
+  const { id } = (await client.transact(txn => readTable(txn, items.name)))!
   const keys = await client
     .snapshot()
-    .scan({ prefix: bytesOf(tablePrefix(firstTableId)) })
+    .scan({ prefix: bytesOf(tablePrefix(id)) })
     .toArray()
   // Each index also has the key of its build's progress.
   assert.equal(keys.length, rows + complete.length * (rows + 1) + claims, 'a dropped index has left keys')

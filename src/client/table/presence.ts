@@ -1,0 +1,75 @@
+/**
+ * Checks that a table which is not alterable still has its catalog record. Nothing but the destruction of its keys removes that.
+ *
+ * A destruction removes all versions, so a read at an old timestamp detects it. The check therefore needs no new timestamp and no
+ * transaction: it runs beside a writer's own first requests, and concurrent writers share it.
+ */
+import { ignore } from '../../common/assert.js'
+import type { Deadline } from '../txn/calls.js'
+import type { SnapshotReads } from '../txn/snapshot-reads.js'
+
+/** Reads trust a check for this long. */
+const trustedMs = 1_000
+/** A timestamp is used for this long, which is far less than GC's usual life time. */
+const timestampMsMax = 60_000
+
+export class Presence {
+  /** The reads that have found the record, and when they first did. */
+  #seen: { readonly reads: SnapshotReads; readonly atMs: number }
+  #foundAtMs: number
+  #running: Promise<unknown> = Promise.resolve()
+  /** The check that has not been sent yet. */
+  #next: Promise<boolean> | undefined
+
+  /** @param reads  see the record @param has  reads the record, and returns whether it is this table's */
+  constructor(
+    reads: SnapshotReads,
+    readonly has: (reads: SnapshotReads, deadline: Deadline) => Promise<boolean>,
+  ) {
+    this.#foundAtMs = reads.calls.nowMs
+    this.#seen = { reads, atMs: this.#foundAtMs }
+  }
+
+  get #nowMs(): number {
+    return this.#seen.reads.calls.nowMs
+  }
+
+  get isDue(): boolean {
+    return this.#nowMs - this.#foundAtMs >= trustedMs
+  }
+
+  /** Lets reads go on for a while without the record. */
+  trust(): void {
+    this.#foundAtMs = this.#nowMs
+  }
+
+  /** Whether a request that is sent after this call finds the record. It never rejects: after false, the caller uses `findAt`. */
+  probe(deadline: Deadline): Promise<boolean> {
+    if (this.#nowMs - this.#seen.atMs >= timestampMsMax) return Promise.resolve(false)
+    this.#next ??= this.#running.then(() => {
+      this.#next = undefined
+      const found = this.#find(this.#seen.reads, deadline).catch(notFound)
+      this.#running = found
+      return found
+    })
+    return this.#seen.reads.calls.within(this.#next, deadline, 'the catalog has not responded').catch(notFound)
+  }
+
+  async findAt(reads: SnapshotReads, deadline: Deadline): Promise<boolean> {
+    const isFound = await this.#find(reads, deadline)
+    if (isFound) this.#seen = { reads, atMs: reads.calls.nowMs }
+    return isFound
+  }
+
+  async #find(reads: SnapshotReads, deadline: Deadline): Promise<boolean> {
+    const sentAtMs = this.#nowMs
+    const isFound = await this.has(reads, deadline)
+    this.#foundAtMs = isFound ? sentAtMs : -Infinity
+    return isFound
+  }
+}
+
+function notFound(error: unknown): false {
+  ignore(error, "the caller's own read reports an error that lasts")
+  return false
+}
