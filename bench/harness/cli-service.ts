@@ -30,9 +30,9 @@ export interface ProgramOptions {
 export function serve(
   t: Owner,
   args: readonly string[],
-  { program = programPath, ...options }: ProgramOptions = {},
+  { program = programPath, node = process.execPath, ...options }: ProgramOptions & { readonly node?: string } = {},
 ): Service {
-  const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
+  const child = spawn(node, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
   const text = { out: '', err: '' }
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
     text.err += chunk

@@ -7,14 +7,14 @@ import { CliSession } from '../cli/cli-session.js'
 import { pack } from './archive.js'
 import { stageFiles } from './data-staged.js'
 import { writeEtcdKeys, writeTidbDatabase } from './data-tikv.js'
-import { Nodes } from './nodes.js'
+import { Nodes, pinnedNodeOf } from './nodes.js'
 import { isSince, libraryOf, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { contentsOf, otherKeyspace } from './stored-contents.js'
 import type { Contents, Rows } from './stored-contents.js'
 
 /** One PD member and one store, at the ports that the folders remember. They lie below the range that other tests draw from. */
-export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> =>
+export const planNodes = (release: ReleaseName, home: string, node = process.execPath): Promise<Nodes> =>
   Nodes.plan(home, {
     pd: 1,
     stores: 1,
@@ -22,6 +22,7 @@ export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> =>
     pdArgs: ['--set', 'replication.max-replicas=1'],
     storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B'],
     hasNodes: isSince(release, 'f6f19e09'),
+    node,
   })
 
 export type Phase = 'first' | 'second'
@@ -77,7 +78,7 @@ export async function writeRows(root: string, nodes: Nodes, phase: Phase): Promi
 
 /** Writes in two phases. The first ends with a clean stop and is in RocksDB; the second ends with SIGKILL and is only in the raft log. */
 export async function recordDataFolders(release: ReleaseName, root: string, home: string): Promise<void> {
-  const nodes = await planNodes(release, home)
+  const nodes = await planNodes(release, home, isSince(release, '2f1d7745') ? pinnedNodeOf(root) : undefined)
   const cli = new CliSession(root, home)
   const karst = (...args: string[]): Promise<string> => cli.mustRun([...args, '--pd', nodes.pdAddresses.join()])
   const phases: Partial<RecordedPhases> = {}

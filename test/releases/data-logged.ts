@@ -13,8 +13,8 @@ import { pack } from './archive.js'
 import { writeRows } from './data-folders.js'
 import { readStagedRows, stageFiles } from './data-staged.js'
 import { writeEtcdKeys } from './data-tikv.js'
-import { encryptionSettings, Nodes, setFlags, writeMasterKey } from './nodes.js'
-import { libraryOf } from './releases.js'
+import { encryptionSettings, Nodes, pinnedNodeOf, setFlags, writeMasterKey } from './nodes.js'
+import { isSince, libraryOf } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { contentsOf } from './stored-contents.js'
 import type { Contents, Rows } from './stored-contents.js'
@@ -60,6 +60,7 @@ export async function recordLoggedCluster(
     stores: 1,
     pdArgs: ['--set', 'replication.max-replicas=1', ...encryption],
     storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B', ...encryption],
+    ...(kind === 'encrypted' && isSince(release, '2f1d7745') && { node: pinnedNodeOf(root) }),
   })
   const [library, cli, pd] = [await libraryOf(root), new CliSession(root, home), nodes.pdAddresses[0]!]
   const karst = async <T>(...args: string[]): Promise<T> =>

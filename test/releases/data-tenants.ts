@@ -59,7 +59,7 @@ async function writeTable({ openTable }: typeof karst, client: karst.KarstClient
   await client.transact(txn => table.upsert(txn, [productOf(3)]))
 }
 
-async function watchFirstJob(client: karst.KarstClient): Promise<string> {
+export async function watchFirstJob(client: karst.KarstClient): Promise<string> {
   const watch = client.watch({ prefix: 'job/', from: await client.pd.tso(1) })
   await client.transact(async txn => {
     for (const key of ['job/1', 'job/2']) await txn.put(key, 'queued')

@@ -1,6 +1,6 @@
 /** PD and store processes of any release, started through its command line. */
 import { randomBytes } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
+import { realpathSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -21,6 +21,9 @@ export function runCli(root: string, home: string, args: readonly string[], env:
   return karstProcess(args, { ...optionsOf(root, home, env), msMax: 5 * patienceMs })
 }
 
+/** The Node that loads a release's addon for the pinned RocksDB. `buildPinnedAddon` creates it. */
+export const pinnedNodeOf = (root: string): string => realpathSync(join(root, 'build/pinned/node'))
+
 export interface Service {
   /** The first line of standard output, parsed. Rejects when the process exits before, or prints an error. */
   readonly ready: Promise<Record<string, unknown>>
@@ -29,8 +32,8 @@ export interface Service {
 }
 
 /** The caller stops it. */
-export function startService(root: string, home: string, args: readonly string[]): Service {
-  const service = serve({ teardown: () => {} }, [...args, '--json'], optionsOf(root, home))
+export function startService(root: string, home: string, args: readonly string[], node = process.execPath): Service {
+  const service = serve({ teardown: () => {} }, [...args, '--json'], { ...optionsOf(root, home), node })
   return {
     ready: service.line.then(async line => {
       if (!('error' in line)) return line
@@ -55,6 +58,7 @@ export class Node {
     readonly statusAddress: string,
     readonly home: string,
     readonly args: readonly string[],
+    readonly node?: string,
   ) {}
 
   get dataDir(): string {
@@ -66,7 +70,7 @@ export class Node {
 
   /** @returns its ready line */
   start(root: string, commandLine: readonly string[] = this.commandLine): Promise<Record<string, unknown>> {
-    this.#service = startService(root, this.home, commandLine)
+    this.#service = startService(root, this.home, commandLine, this.node)
     return this.#service.ready
   }
 
@@ -110,6 +114,8 @@ export interface Layout {
   readonly storeArgs?: readonly string[]
   /** Each store runs under a `karst node` of its own, whose data folder is node-1, node-2 and so on. */
   readonly hasNodes?: boolean
+  /** The executable that runs the stores, and so decides their RocksDB. Default: that of this process. */
+  readonly node?: string
 }
 
 export class Nodes {
@@ -122,7 +128,7 @@ export class Nodes {
   /** Nothing is started yet. Data folders are `home`/pd-1, `home`/store-1 and so on. */
   static async plan(
     home: string,
-    { pd, stores, firstPort, pdArgs = [], storeArgs = [], hasNodes = false }: Layout,
+    { pd, stores, firstPort, pdArgs = [], storeArgs = [], hasNodes = false, node }: Layout,
   ): Promise<Nodes> {
     const command = hasNodes ? ['node', '--stores', '1'] : ['store']
     const wanted = Array.from({ length: 3 * pd + 2 * stores }, (_, at) =>
@@ -151,14 +157,13 @@ export class Nodes {
       Array.from(
         { length: stores },
         (_, at) =>
-          new Node(`${command[0]}-${at + 1}`, addresses.pop()!, home, [
-            ...command,
-            '--addr',
+          new Node(
+            `${command[0]}-${at + 1}`,
             addresses.pop()!,
-            '--pd',
-            clients.join(','),
-            ...storeArgs,
-          ]),
+            home,
+            [...command, '--addr', addresses.pop()!, '--pd', clients.join(','), ...storeArgs],
+            node,
+          ),
       ),
     )
   }

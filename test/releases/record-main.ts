@@ -8,8 +8,9 @@ import { sleep } from '../../src/verify/waiting.js'
 import { recordClusterFolder } from './data-cluster.js'
 import { recordDataFolders } from './data-folders.js'
 import { loggedKinds, recordLoggedCluster } from './data-logged.js'
+import { recordRestore } from './data-restored.js'
 import { recordTenants } from './data-tenants.js'
-import { buildRelease, currentRoot, isSince, recordedFolder, releases } from './releases.js'
+import { buildPinnedAddon, buildRelease, currentRoot, isSince, recordedFolder, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { transient } from './superseded.js'
 import { SurfaceProbe } from './surface.js'
@@ -64,6 +65,9 @@ const recordersOf = (release: ReleaseName): [string, (root: string, home: string
     ...(isSince(release, '41f8f037') && {
       tenants: (root: string, home: string) => recordTenants(release, root, home),
     }),
+    ...(isSince(release, '2f1d7745') && {
+      restored: (root: string, home: string) => recordRestore(release, root, home),
+    }),
   })
 
 const neutral = { host: 'karst-recorder', folder: '/srv' } as const
@@ -74,6 +78,7 @@ const neutral = { host: 'karst-recorder', folder: '/srv' } as const
  */
 async function recordInNamespaces(release: ReleaseName, needsTidb: boolean): Promise<void> {
   buildRelease(release)
+  if (isSince(release, '2f1d7745')) buildPinnedAddon(release)
   await inTemporaryFolder(async folder => {
     if (needsTidb) copyFileSync(await tidbProgram(), join(folder, 'tidb-server'))
     const script = `hostname ${neutral.host} && mount --bind "$0" ${neutral.folder} && exec "$@"`

@@ -7,7 +7,7 @@ import { packageRoot } from '#package'
 import type * as karst from '../../src/index.js'
 
 /** Commit ids, oldest first. README.md has their versions. */
-export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09', '30611a33', '41f8f037'] as const
+export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09', '30611a33', '41f8f037', '2f1d7745'] as const
 export type ReleaseName = (typeof releases)[number]
 
 export const isSince = (release: ReleaseName, first: ReleaseName): boolean =>
@@ -77,4 +77,9 @@ export function buildRelease(name: ReleaseName): string {
   execFileSync(process.execPath, ['scripts/bootstrap.mjs'], { cwd: root, stdio: 'inherit' })
   writeFileSync(stamp, process.version)
   return root
+}
+
+/** Also gives a release's build the pinned Node and RocksDB, which its packages ship from 0.7.0 on. */
+export function buildPinnedAddon(name: ReleaseName): void {
+  execFileSync(process.execPath, ['scripts/bootstrap.mjs', '--pinned'], { cwd: buildRelease(name), stdio: 'inherit' })
 }

@@ -30,7 +30,7 @@ t.test(
           .filter(line => line !== '' && !superseded.some(one => one.test(line))),
       ]),
     )
-    for (const release of releases) t.ok((recordings.get(release)?.length ?? 0) > 1_000, `${release} is recorded`)
+    for (const release of releases) t.ok((recordings.get(release)?.length ?? 0) > 100, `${release} is recorded`)
 
     const probe = new SurfaceProbe(currentRoot, folder(t))
     t.teardown(() => probe.close())

@@ -77,6 +77,7 @@ void t.test('the options select programs and releases', async t => {
     ['3', '4', 'burst-of-gets'],
   )
   t.strictSame(releases, ['30611a33'])
+  t.strictSame(parseOptions(['1']).releases, ['30611a33', '41f8f037', '2f1d7745'])
   t.throws(() => parseOptions(['4-3']), /"4-3" is neither/)
   t.throws(() => parseOptions(['--subject', '30611a33']), /--subject must be/)
 })

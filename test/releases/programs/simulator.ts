@@ -17,7 +17,7 @@ import type { ReleaseName } from '../releases.js'
 export const currentSimulator = { ClusterWorld, connectFrom, form, drawProgramPlan, defaultStoreConfig }
 export type Simulator = typeof currentSimulator
 
-/** Where 0.5.0 and 0.6.0 have those exports, and StoreAssembly. */
+/** Where 0.5.0 to 0.7.0 have those exports, and StoreAssembly. */
 const releasedModules = [
   'sim/cluster/world',
   'sim/cluster/connect-from',

@@ -1,0 +1,71 @@
+/** The real client of 0.7.0 creates tables beside this tree's. test/client/table/destroyed.test.ts has the other cases. */
+import t from 'tap'
+import * as current from '../../src/index.js'
+import { patienceMs } from '../../src/verify/waiting.js'
+import { partOf, partsDefinition } from '../client/table/alter-kit.js'
+import type { Parts } from '../client/table/alter-kit.js'
+import { buildRelease, libraryOf } from './releases.js'
+
+const old = await libraryOf(buildRelease('2f1d7745'))
+const cluster = await current.startCluster({ stores: 1, timeoutMs: patienceMs })
+t.teardown(() => cluster.close())
+
+async function programOf(library: typeof current) {
+  const client = await library.connect({ pd: cluster.pdAddresses, timeoutMs: patienceMs })
+  t.teardown(() => client.close())
+  const { columns, primaryKey } = partsDefinition
+  return {
+    client,
+    library,
+    open: (name: string): Promise<Parts> => library.openTable(client, { name, columns, primaryKey }),
+    insert: (parts: Parts, id: number): Promise<void> => client.transact(txn => parts.insert(txn, partOf(id))),
+  }
+}
+
+const rowIds = async (parts: Parts): Promise<number[]> => (await parts.query().toArray()).map(({ id }) => id)
+const ours = await programOf(current)
+const theirs = await programOf(old)
+const destroyAll = (): Promise<void> => ours.client.destroyKeys({ prefix: '' })
+
+await t.test('each uses the tables of the other, in any order of creation', async t => {
+  for (let order = 0; order < 8; order++) {
+    await destroyAll()
+    const creators = [1, 2, 4].map(bit => (order & bit ? ours : theirs))
+    for (const [at, creator] of creators.entries()) await creator.insert(await creator.open(`t${at}`), at)
+    for (const [who, { open, insert }] of [ours, theirs].entries())
+      for (const at of creators.keys()) await insert(await open(`t${at}`), 10 + who)
+    for (const { open } of [ours, theirs])
+      for (const at of creators.keys()) t.same(await rowIds(await open(`t${at}`)), [at, 10, 11], `order ${order}`)
+  }
+})
+
+await t.test('a write after a destruction reaches no later table, unless 0.7.0 does everything', async t => {
+  // Only a released client can repeat an id, and only this tree's client can notice that.
+  for (const [first, second, writer] of [
+    [ours, ours, theirs],
+    [ours, theirs, theirs],
+    [theirs, ours, theirs],
+    [ours, theirs, ours],
+    [theirs, ours, ours],
+    [theirs, theirs, ours],
+  ] as const) {
+    await destroyAll()
+    await first.open('tokens')
+    const tokens = await writer.open('tokens')
+    await destroyAll()
+    const posts = await second.open('posts')
+    if (first === theirs && second === theirs) await t.rejects(writer.insert(tokens, 1), { code: 'TableDropped' })
+    else await writer.insert(tokens, 1)
+    t.same(await rowIds(posts), [], 'no token appears as a post')
+  }
+})
+
+await t.test('0.7.0 tells a dropped table of this client from one that is not created yet', async t => {
+  const definition = { ...partsDefinition, name: 'dropped' }
+  const before = theirs.client.snapshot(await theirs.client.pd.tso(1))
+  await current.openTable(ours.client, definition)
+  const parts = await theirs.library.openTable(theirs.client, definition)
+  await current.dropTable(ours.client, 'dropped')
+  t.same(await parts.query(before).toArray(), [])
+  await t.rejects(rowIds(parts), { code: 'TableDropped' })
+})
