@@ -1,5 +1,7 @@
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { regionsOverlap } from '../../../src/common/cluster/region.js'
+import { message } from '../../../src/raft/message.js'
+import { MessageType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
 import { decodeLease, isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
 import type { Notice } from '../../../src/wire/lease-heartbeat.js'
@@ -60,4 +62,19 @@ export class LeasedStores extends Stores {
     Object.assign(this.on(store).config!, { storeLeases })
     this.on(store).store!.onConfigChanged()
   }
+}
+
+/** Delivers a message of the next term from the replica of region 1 on store 3 to that on store 2. */
+export function sendFromRival(stores: LeasedStores, type: MessageType, reject = false): void {
+  const { region, term, lastIndex } = stores.infoOn(3, 1)!
+  const sent = message({ type, from: 13, to: 12, term: term + 1, logTerm: term, index: lastIndex, reject })
+  stores.deliver([{ ...region, from: region.peers[2]!, to: region.peers[1]!, message: sent, isTombstone: false }])
+}
+
+export function grantsVote(stores: LeasedStores): boolean {
+  const sent: RaftEnvelope[] = []
+  stores.onSend = envelope => void sent.push(envelope)
+  sendFromRival(stores, MessageType.Vote)
+  stores.watch(20)
+  return sent.some(one => one.message.type === MessageType.VoteResponse && !one.message.reject)
 }

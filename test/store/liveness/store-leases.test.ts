@@ -4,7 +4,6 @@ import { isJoint } from '../../../src/common/cluster/region.js'
 import { StorageError } from '../../../src/common/errors.js'
 import { logIndex, peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { wholeRegion } from '../../../src/common/keys/request-range.js'
-import { message } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
 import type { RpcHandlerContext } from '../../../src/transport/api.js'
 import { features, ownFeatures } from '../../../src/wire/features.js'
@@ -12,27 +11,12 @@ import { encodeLease, isLeaseEnvelope, noticesMax, releaseOf } from '../../../sr
 import type { RaftEnvelope } from '../../../src/wire/messages.js'
 import { checkEnvelope } from '../../../src/wire/raft-rules.js'
 import { names } from '../situation-kit.js'
-import { LeasedStores, noticesIn } from './kit.js'
+import { grantsVote, LeasedStores, noticesIn, sendFromRival } from './kit.js'
 
 const keys = names('k', 20)
 
 function putEach(stores: LeasedStores, value: string): void {
   for (const key of keys) stores.mustPut(key, value)
-}
-
-/** Delivers a message of the next term from the replica of region 1 on store 3 to that on store 2. */
-function sendFromRival(stores: LeasedStores, type: MessageType, reject = false): void {
-  const { region, term, lastIndex } = stores.infoOn(3, 1)!
-  const sent = message({ type, from: 13, to: 12, term: term + 1, logTerm: term, index: lastIndex, reject })
-  stores.deliver([{ ...region, from: region.peers[2]!, to: region.peers[1]!, message: sent, isTombstone: false }])
-}
-
-function grantsVote(stores: LeasedStores): boolean {
-  const sent: RaftEnvelope[] = []
-  stores.onSend = envelope => void sent.push(envelope)
-  sendFromRival(stores, MessageType.Vote)
-  stores.watch(20)
-  return sent.some(one => one.message.type === MessageType.VoteResponse && !one.message.reject)
 }
 
 // --- costs ------------------------------------------------------------------------------------------------------------
