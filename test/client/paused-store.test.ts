@@ -3,6 +3,7 @@ import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import type { TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import type { StoreHost } from '../../src/sim/cluster/store-host.js'
 import { SimCluster } from './sim-cluster.js'
 
 const increment = (client: KarstClient, options: TxnOptions): Promise<unknown> =>
@@ -10,6 +11,8 @@ const increment = (client: KarstClient, options: TxnOptions): Promise<unknown> =
     const value = await txn.get('counter')
     txn.put('counter', String(Number(value === undefined ? 0 : fromUtf8(value)) + 1))
   }, options)
+
+const leaseReadsOf = ({ store }: StoreHost): number => store!.metrics().store_lease_reads_total!
 
 const cases = [
   { packets: 'lost', options: {} },
@@ -22,16 +25,16 @@ for (const { packets, options } of cases) {
     const cluster = await SimCluster.start()
     await cluster.run(async () => {
       const [first, second] = [cluster.connection().client, cluster.connection().client]
+      await cluster.pause(5_000)
+      const before = cluster.world.storeHosts.map(leaseReadsOf)
       await second.snapshot().get('counter')
-      await cluster.pause(2_000)
-      const leader = cluster.world.storeHosts.find(({ store }) =>
-        store!.leasedRegions().some(({ endKey }) => endKey.length === 0),
-      )!
-      await second.snapshot().get('counter')
+      const leader = cluster.world.storeHosts.find((host, at) => leaseReadsOf(host) > before[at]!)!
       const resume = cluster.freeze([leader], packets)
       await cluster.pause(3_000)
       await increment(first, options)
-      resume()
+      // A request that waits in the socket may be read before the messages of the new leader.
+      if (packets === 'wait') cluster.after(50, resume)
+      else resume()
       await increment(second, options)
       t.equal(fromUtf8((await first.snapshot().get('counter'))!), '2')
     })

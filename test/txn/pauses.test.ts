@@ -67,6 +67,14 @@ for (const config of bothLeases) {
     t.strictSame(commitAboveOldLease(stores), safe)
   })
 
+  t.test(`a restarted voter that cannot reach PD reports an unknown horizon: ${JSON.stringify(config)}`, async t => {
+    const stores = pausedWithPd(config)
+    stores.withoutPd.add(2)
+    stores.restart(2)
+    stores.elect(3)
+    t.strictSame(commitAboveOldLease(stores), safe)
+  })
+
   t.test(`responses that waited through the pause extend no horizon: ${JSON.stringify(config)}`, async t => {
     const stores = new PausedStores(3, config)
     const held: RaftEnvelope[] = []
