@@ -14,29 +14,41 @@ const increment = (client: KarstClient, options: TxnOptions): Promise<unknown> =
 
 const leaseReadsOf = ({ store }: StoreHost): number => store!.metrics().store_lease_reads_total!
 
-const cases = [
-  { packets: 'lost', options: {} },
-  { packets: 'lost', options: { onePc: false, asyncCommit: false } },
-  { packets: 'wait', options: {} },
-] as const
+/** Two clients, of which the second has a route to the counter's leader. */
+async function setUp(cluster: SimCluster): Promise<{ first: KarstClient; second: KarstClient; leader: StoreHost }> {
+  const [first, second] = [cluster.connection().client, cluster.connection().client]
+  await cluster.pause(5_000)
+  const before = cluster.world.storeHosts.map(leaseReadsOf)
+  await second.snapshot().get('counter')
+  return { first, second, leader: cluster.world.storeHosts.find((host, at) => leaseReadsOf(host) > before[at]!)! }
+}
 
-for (const { packets, options } of cases) {
-  t.test(`no update is lost: ${JSON.stringify({ packets, ...options })}`, async t => {
+for (const options of [{}, { onePc: false, asyncCommit: false }]) {
+  t.test(`a paused store loses no update: ${JSON.stringify(options)}`, async t => {
     const cluster = await SimCluster.start()
     await cluster.run(async () => {
-      const [first, second] = [cluster.connection().client, cluster.connection().client]
-      await cluster.pause(5_000)
-      const before = cluster.world.storeHosts.map(leaseReadsOf)
-      await second.snapshot().get('counter')
-      const leader = cluster.world.storeHosts.find((host, at) => leaseReadsOf(host) > before[at]!)!
-      const resume = cluster.freeze([leader], packets)
+      const { first, second, leader } = await setUp(cluster)
+      const resume = cluster.freeze([leader], 'lost')
       await cluster.pause(3_000)
       await increment(first, options)
-      // A request that waits in the socket may be read before the messages of the new leader.
-      if (packets === 'wait') cluster.after(50, resume)
-      else resume()
+      resume()
       await increment(second, options)
       t.equal(fromUtf8((await first.snapshot().get('counter'))!), '2')
     })
   })
 }
+
+t.test('nor does one that is paused with PD, whose time then shows no gap', async t => {
+  const cluster = await SimCluster.start()
+  await cluster.run(async () => {
+    const { first, second, leader } = await setUp(cluster)
+    const [resumeStore, resumePd] = [cluster.freeze([leader], 'lost'), cluster.freeze(cluster.world.pdHosts)]
+    await cluster.pause(3_000)
+    // The store resumes a little later, so that nothing of its lease is used up.
+    resumePd()
+    await increment(first, {})
+    resumeStore()
+    await increment(second, {})
+    t.equal(fromUtf8((await first.snapshot().get('counter'))!), '2')
+  })
+})

@@ -115,3 +115,9 @@ export function changeText({ changes }: ConfChangeV2, peers: readonly PeerRef[])
 /** The number of voters that a change leaves as they are. */
 export const votersKept = ({ peers }: Region, changes: readonly MemberChange[]): number =>
   peers.filter(one => keepsVote(one) && !changes.some(({ peer }) => peer.peerId === one.peerId)).length
+
+/** Whether a change takes this peer's vote at once. Entering a joint configuration does not; leaving one, with no changes, may. */
+export const endsVoteOf = ({ peerId, role }: PeerRef, changes: readonly MemberChange[]): boolean =>
+  changes.length === 0
+    ? role === 'demotingVoter'
+    : changes.length === 1 && changes[0]!.type !== 'addNode' && changes[0]!.peer.peerId === peerId

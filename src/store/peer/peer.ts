@@ -20,7 +20,7 @@ import { ApplyDeferral } from '../apply/apply-deferral.js'
 import { AwaitingReads } from '../read/awaiting-reads.js'
 import { storeLimits } from '../config.js'
 import { endsEpoch } from '../apply/entry.js'
-import { confStateOf, membersEntry, votersKept } from '../membership/members.js'
+import { confStateOf, endsVoteOf, membersEntry, votersKept } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
 import { damagedRowsIn, withDamagedRows, withSleepIndex } from './heartbeat-signals.js'
@@ -546,6 +546,7 @@ export class Peer extends PeerStatus implements Locality {
   proposeMembers(changes: readonly MemberChange[]): boolean {
     const { region } = this
     if (region === undefined || !this.isLeader || this.isMerging) return false
+    assert(!endsVoteOf(this.self, changes), 'a leader stays a voter, or the others could elect one during its lease')
     // A sole voter forgets its floor.
     if (this.floorMs !== 0 && votersKept(region, changes) < 2) return false
     const change = membersEntry(changes, region.epoch.confVer)
