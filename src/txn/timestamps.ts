@@ -22,6 +22,8 @@ const sampleKeptMs = 1_000
 const driftMsMax = 2_000
 /** The age at which a sample is refreshed. Under requests it must be young, because it limits the horizons of the leases. */
 const refreshMs = { idle: 10_000, busy: horizonLeadMsMax / 3 }
+/** A client estimates the timestamps of stale reads from an age of 2 s on. The margin covers a store whose estimate lags behind. */
+const estimatedAgeMsMin = 1_500
 const moveAgainMs = 1_000
 /** A request that has waited this long, plus four round trips to PD, shows that a write takes much longer than a timestamp. */
 const slowWriteMs = 500
@@ -63,7 +65,9 @@ export class Timestamps implements PdTime, RegionObserver {
   #accepted = tsZero
   /** The latest timestamp that PD has issued to this store. */
   #issued = tsZero
-  /** The time of the latest one that it has issued to any store, as far as this store knows. max_ts is never below it. */
+  /** The latest one that it has issued to any store, as far as this store knows. */
+  #issuedToAny = tsZero
+  /** The time of the latest of those that max_ts has reached. */
   #issuedMs = 0
   #movedAtMs = Number.NEGATIVE_INFINITY
 
@@ -142,6 +146,19 @@ export class Timestamps implements PdTime, RegionObserver {
   }
 
   /**
+   * Like `whenKnown`, for a snapshot's timestamp. An old one may be a client's estimate, and PD must be known to have reached it: if PD
+   * was paused, its time is behind all estimates, and commits will land below them.
+   */
+  whenReadable(readTs: Ts, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
+    if (readTs <= this.#issuedToAny || this.ageMs(readTs) < estimatedAgeMsMin)
+      return this.whenKnown(readTs, refuse, then)
+    this.fetch(() => {
+      if (readTs <= this.#issuedToAny) this.whenKnown(readTs, refuse, then)
+      else refuse(err({ kind: 'MaxTimestampNotSynced' }))
+    })
+  }
+
+  /**
    * Brings the limit of the concurrency manager up to date for `latest`, the latest timestamp of a request. Calls back at once if it is
    * within the limit; otherwise after PD has responded, because PD's clock may have jumped. The caller still has to compare.
    */
@@ -196,7 +213,7 @@ export class Timestamps implements PdTime, RegionObserver {
    */
   observe(issued: Ts): void {
     if (this.#known === undefined && issued !== tsZero) this.#learn(issued)
-    else if (this.#accepts(issued)) this.#onIssued(issued)
+    else this.#onIssued(issued)
     this.#keepUp(refreshMs.idle)
   }
 
@@ -257,7 +274,9 @@ export class Timestamps implements PdTime, RegionObserver {
   }
 
   #onIssued(issued: Ts): void {
-    if (this.#concurrency.raiseMaxTs(issued)) this.#issuedMs = Math.max(this.#issuedMs, physicalOf(issued))
+    this.#issuedToAny = laterTs(this.#issuedToAny, issued)
+    if (this.#accepts(issued) && this.#concurrency.raiseMaxTs(issued))
+      this.#issuedMs = Math.max(this.#issuedMs, physicalOf(issued))
   }
 
   #move(nowMs: number): void {

@@ -86,3 +86,20 @@ test(
     await t.rejects(snapshot.get('a'), { code: 'TooOld' })
   },
 )
+
+test('no stale snapshot is served at a time that a paused PD has not reached', {}, async (t, cluster) => {
+  const [reader, writer] = [cluster.connection().client, cluster.connection().client]
+  await put(writer, 0, 'a', 'b')
+  await cluster.pause(3_000)
+  await reader.snapshot().get('a')
+  const resume = cluster.freeze(cluster.world.pdHosts)
+  const before = reader.snapshot(undefined, { agoMs: 2_000 })
+  t.equal(numberOf(await before.get('a')), 0)
+  await cluster.pause(8_000)
+  // It would see the later commit in the keys that it reads after the pause, and not in the others.
+  await t.rejects(reader.snapshot(undefined, { agoMs: 2_000 }).get('a'), { code: /Timeout|Unavailable/ })
+  t.equal(numberOf(await reader.snapshot(undefined, { agoMs: 19_000 }).get('a')), 0, 'an older one needs no PD')
+  resume()
+  await put(writer, 1, 'a', 'b')
+  t.equal(numberOf(await before.get('b')), 0)
+})

@@ -106,7 +106,7 @@ export class ReadRequests {
       () => {
         if (request.obtainsTs === true) return this.#fresh.readIndex(request, respond)
         const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
-        this.#timestamps.whenKnown(latest, respond, () => {
+        this.#timestamps.whenReadable(latest, respond, () => {
           this.#reads.readIndex(request, respond)
         })
       },
@@ -120,7 +120,7 @@ export class ReadRequests {
   }
 
   #read(at: ReadAt, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
-    this.#timestamps.whenKnown(latestOf(at), refuse, then)
+    this.#timestamps.whenReadable(latestOf(at), refuse, then)
   }
 
   #readsOf({
