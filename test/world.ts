@@ -103,7 +103,7 @@ export class TestEnv implements Env {
   competesForCores = false
   readonly clockState = { wallOffsetMs: 1_700_000_000_000, rate: 1 }
   readonly knobs: Knobs | undefined
-  #frozen: { readonly atMs: number; readonly held: (() => void)[] } | undefined
+  #pause: { readonly atMs: number; readonly held: (() => void)[] } | undefined
   #missedMs = 0
 
   constructor(
@@ -114,7 +114,7 @@ export class TestEnv implements Env {
   }
 
   readonly clock = {
-    monotonicMs: (): number => (this.#frozen?.atMs ?? this.world.nowMs) - this.#missedMs,
+    monotonicMs: (): number => (this.#pause?.atMs ?? this.world.nowMs) - this.#missedMs,
     wallMs: (): number => Math.floor(this.clock.monotonicMs() * this.clockState.rate + this.clockState.wallOffsetMs),
     competesForCores: (): boolean => this.competesForCores,
   }
@@ -132,7 +132,7 @@ export class TestEnv implements Env {
     let isCancelled = false
     const fire = (): void => {
       if (this.isDead || isCancelled) return
-      if (this.#frozen !== undefined) return void this.#frozen.held.push(fire)
+      if (this.#pause !== undefined) return this.whenRunning(fire)
       if (missedMs === this.#missedMs) return run()
       missedMs = this.#missedMs
       timer = this.world.at(dueMs + missedMs, fire)
@@ -145,15 +145,22 @@ export class TestEnv implements Env {
       },
     }
   }
-  /** Stops the clocks and the timers, as a hypervisor does. @returns continues them, without a gap */
-  freeze(): () => void {
-    const held: (() => void)[] = []
-    const { atMs } = (this.#frozen = { atMs: this.world.nowMs, held })
-    return () => {
-      this.#missedMs += this.world.nowMs - atMs
-      this.#frozen = undefined
-      for (const run of held) run()
-    }
+  /** Stops the clocks and the timers, as a hypervisor does. */
+  pause(): void {
+    this.#pause = { atMs: this.world.nowMs, held: [] }
+  }
+  /** The clocks continue without a gap. @param first  runs before the input that waited, like a request on a socket that is read first */
+  resume(first?: () => void): void {
+    const { atMs, held } = this.#pause!
+    this.#missedMs += this.world.nowMs - atMs
+    this.#pause = undefined
+    first?.()
+    for (const run of held) run()
+  }
+  /** Runs `run` now, or once the process resumes. */
+  whenRunning(run: () => void): void {
+    if (this.#pause === undefined) run()
+    else this.#pause.held.push(run)
   }
   defer(run: () => void): void {
     this.setTimer(0, run)

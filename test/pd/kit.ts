@@ -1,4 +1,3 @@
-import type { Timer } from '../../src/common/env.js'
 import type { RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import type { RaftLinks, RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
@@ -10,56 +9,6 @@ import type { PdNode } from '../../src/pd/pd-node.js'
 import { TestEnv, World } from '../world.js'
 
 export { TestEnv, World }
-
-/** The `Env` of a process that a hypervisor can pause: its clocks stand still, and then continue without a gap. */
-export class PausableEnv extends TestEnv {
-  #pausedAtMs: number | undefined
-  #lostMs = 0
-  readonly #held: (() => void)[] = []
-
-  override readonly clock = {
-    monotonicMs: (): number => (this.#pausedAtMs ?? this.world.nowMs) - this.#lostMs,
-    wallMs: (): number => Math.floor(this.clock.monotonicMs() * this.clockState.rate + this.clockState.wallOffsetMs),
-    competesForCores: (): boolean => this.competesForCores,
-  }
-
-  pause(): void {
-    this.#pausedAtMs = this.world.nowMs
-  }
-
-  /** @param first  runs before the input that waited, like a request on a socket that is read first */
-  resume(first?: () => void): void {
-    this.#lostMs += this.world.nowMs - this.#pausedAtMs!
-    this.#pausedAtMs = undefined
-    first?.()
-    for (const run of this.#held.splice(0)) run()
-  }
-
-  /** Runs `run` now, or once the process resumes. */
-  whenRunning(run: () => void): void {
-    if (this.#pausedAtMs === undefined) run()
-    else this.#held.push(run)
-  }
-
-  override setTimer(delayMs: number, run: () => void): Timer {
-    const dueMs = this.clock.monotonicMs() + delayMs
-    let [lostMs, isCancelled] = [this.#lostMs, false]
-    const fire = (): void =>
-      this.whenRunning(() => {
-        if (isCancelled) return
-        if (lostMs === this.#lostMs) return run()
-        lostMs = this.#lostMs
-        timer = super.setTimer(dueMs - this.clock.monotonicMs(), fire)
-      })
-    let timer = super.setTimer(delayMs, fire)
-    return {
-      cancel: () => {
-        isCancelled = true
-        timer.cancel()
-      },
-    }
-  }
-}
 
 /** A disk that survives its process. What is not synced is lost by a crash, from some point on. */
 export class TestDisk {
@@ -86,7 +35,7 @@ export class TestDisk {
 export interface Member {
   readonly memberId: number
   readonly disk: TestDisk
-  env: PausableEnv
+  env: TestEnv
   node: PdNode | undefined
   wallOffsetMs: number
   /** Of the program that runs there. Absent: today's. */
@@ -113,14 +62,14 @@ export class Group {
     this.members = Array.from({ length: count }, (_, i) => ({
       memberId: i + 1,
       disk: new TestDisk(),
-      env: new PausableEnv(world, `pd-${i + 1}`),
+      env: new TestEnv(world, `pd-${i + 1}`),
       node: undefined,
       wallOffsetMs: 1.7e12,
     }))
   }
 
   start(member: Member): PdNode {
-    const env = new PausableEnv(this.world, `pd-${member.memberId}`)
+    const env = new TestEnv(this.world, `pd-${member.memberId}`)
     env.clockState.wallOffsetMs = member.wallOffsetMs
     member.env = env
     const node = createPdNode({

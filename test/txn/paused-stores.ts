@@ -29,7 +29,6 @@ export class PausedStores extends TxnStores {
   /** Set while PD's time stands still. It still issues timestamps. */
   #stoppedAt: { readonly ts: Ts; readonly worldMs: number } | undefined
   #stoppedCount = 0n
-  #thaw = (): void => {}
   #candidate: number | undefined
 
   constructor(count = 3, config: Partial<StoreConfig> = {}) {
@@ -90,10 +89,10 @@ export class PausedStores extends TxnStores {
 
   pause(): void {
     this.cluster.isolate(1)
-    this.#thaw = this.on(1).env.freeze()
+    this.on(1).env.pause()
   }
   resume(): void {
-    this.#thaw()
+    this.on(1).env.resume()
   }
 
   /** Store 2 takes over during a pause of store 1, and writes `new`. */
