@@ -261,9 +261,9 @@ export class SimClock implements Clock {
     return ms
   }
 
-  /** How far the monotonic clock has advanced since it last stood still; Infinity if it never did. */
-  get msSinceStop(): number {
-    return Math.max(0, this.#trueNow - (this.#stops.at(-1)?.until ?? -Infinity)) * this.#rate
+  /** The simulated time of the first stop within the last `localMs` of the monotonic clock, if there was one. */
+  firstStopWithin(localMs: number): number | undefined {
+    return this.#stops.find(({ from }) => this.#trueNow - from - this.stoppedMsSince(from) < this.trueMs(localMs))?.from
   }
 
   monotonicMs(): number {

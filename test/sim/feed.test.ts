@@ -15,8 +15,10 @@ const seeds = Array.from({ length: 3_000 }, (_, at) => at + 1).filter(seed => pl
 t.test('consumers receive rows, and the run is deterministic', async t => {
   // The run is cut short, so it needs a fast network and fast disks to get anything done.
   const seed = seeds.find(one => {
-    const { geo, ticksMs, bootstrapKills, faults } = planOf(one)
-    return !geo && !ticksMs && bootstrapKills === 0 && faults.links.delayMeanMs < 2 && faults.diskSyncMeanMs < 5
+    const { geo, ticksMs, bootstrapKills, freezeMs, faults } = planOf(one)
+    return (
+      !geo && !ticksMs && !freezeMs && bootstrapKills === 0 && faults.links.delayMeanMs < 2 && faults.diskSyncMeanMs < 5
+    )
   })!
   const { outcome, otherHash } = await runTwice('cluster', { seed, untilMs: 4_000, print: undefined })
   t.equal(outcome.failure, undefined)

@@ -1,6 +1,9 @@
 /** A frozen machine: its clocks, its timers and its packets. */
 import t from 'tap'
 import type { Connection } from '../../src/common/env.js'
+import { frozenLeaseSince } from '../../src/sim/cluster/checks/oracles.js'
+import { describeSeed, planSeeds } from '../../src/sim/cluster/run.js'
+import { SimHistory } from '../../src/sim/history.js'
 import { ZoneNetwork } from './network-kit.js'
 
 function setUp() {
@@ -77,3 +80,51 @@ for (const [packets, arrivesAt] of [
     ])
   })
 }
+
+t.test('a lease lasts through freezes only for what was left of it, and one of 1 ms never', async t => {
+  const { runUntil, guest } = setUp()
+  const { node } = guest
+  t.equal(frozenLeaseSince(node, 500), undefined)
+  for (const atMs of [100, 3_300]) {
+    runUntil(atMs)
+    node.freeze('wait')
+    runUntil(atMs + 3_000)
+    node.thaw()
+  }
+  t.equal(frozenLeaseSince(node, 1), undefined)
+  const since = [6_599, 6_600, 6_799, 6_800].map(atMs => {
+    runUntil(atMs)
+    return frozenLeaseSince(node, 500)
+  })
+  t.strictSame(since, [100, 3_300, 3_300, undefined])
+})
+
+t.test('only a read that a frozen lease may have served can be stale, and only back to the freeze', async t => {
+  const check = (value: string, leasedKey: string, isOpen = true) => {
+    const history = new SimHistory()
+    const write = (name: string): void => history.invoke('write', 'k', name)('ok')
+    write('old')
+    write('at the freeze')
+    const lines = history.lines.length
+    write('new')
+    if (!isOpen) history.backdateReads(lines, key => key === leasedKey)
+    const end = history.invoke('read', 'k')
+    if (isOpen) history.backdateReads(lines, key => key === leasedKey)
+    end('ok', value)
+    return () => history.check([])
+  }
+  const violation = { message: /linearizability/ }
+  t.doesNotThrow(check('at the freeze', 'k'))
+  t.doesNotThrow(check('new', 'k'))
+  t.throws(check('old', 'k'), violation)
+  t.throws(check('at the freeze', 'other'), violation)
+  t.throws(check('at the freeze', 'k', false), violation)
+})
+
+t.test('seeds draw freezes, some with a lease of 1 ms, and seeds a billion apart share their plan', async t => {
+  const plans = Array.from({ length: 200 }, (_, seed) => describeSeed({ seed }))
+  const count = (text: string): number => plans.filter(plan => plan.includes(text)).length
+  t.ok(count('freezes') > 50 && count('freezes') < 110, `${count('freezes')} with freezes`)
+  t.ok(count('without a lease') > 5 && count('without a lease') < 40, `${count('without a lease')} without a lease`)
+  t.equal(describeSeed({ seed: 7 + 3 * planSeeds }), plans[7])
+})

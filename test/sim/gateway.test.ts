@@ -9,8 +9,8 @@ const planOf = (seed: number, isOneZone = false) => drawPlan(new SimRandom(seed,
 const seeds = Array.from({ length: 1_000 }, (_, at) => at + 1)
 
 /** The run is cut short, so its clients need a fast network and fast disks to get anything done. */
-const startsQuickly = ({ geo, ticksMs, bootstrapKills, faults }: ReturnType<typeof planOf>) =>
-  !geo && !ticksMs && bootstrapKills === 0 && faults.links.delayMeanMs < 2 && faults.diskSyncMeanMs < 5
+const startsQuickly = ({ geo, ticksMs, bootstrapKills, freezeMs, faults }: ReturnType<typeof planOf>) =>
+  !geo && !ticksMs && !freezeMs && bootstrapKills === 0 && faults.links.delayMeanMs < 2 && faults.diskSyncMeanMs < 5
 
 t.test('at least a third of the cluster seeds use the V1 view, and none with --one-zone', async t => {
   t.ok(seeds.filter(seed => planOf(seed).gateway !== undefined).length >= seeds.length / 3)

@@ -11,7 +11,7 @@ const roundedMs = 1_000
 /**
  * Checks values with short TTLs, under keys of their own. The register model sees an expiry as a compare-and-delete with an
  * unknown outcome that starts when the TTL ends. Soon after that, no read may return the value. It runs only without wall-clock
- * jumps, because a step back makes an expired value visible again.
+ * jumps and freezes, because a step back makes an expired value visible again.
  */
 export class ExpiringValues {
   readonly keys = ['m0', 'm1'] as const
@@ -25,7 +25,7 @@ export class ExpiringValues {
 
   get #clocksJump(): boolean {
     const { wallJump, lostInTime, pdLeader } = this.world.plan.faults.rates
-    return wallJump + lostInTime + pdLeader > 0
+    return wallJump + lostInTime + pdLeader > 0 || this.world.plan.freezeMs !== undefined
   }
 
   async act(client: KarstClient): Promise<void> {

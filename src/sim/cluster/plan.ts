@@ -63,6 +63,8 @@ export interface ClusterPlan {
   readonly hosts?: HostPlan
   /** The ticks from which each process draws its own. If undefined, all processes have the same timings. */
   readonly ticksMs?: readonly number[]
+  /** Mean ms between pauses during which clocks stand still. If undefined, there are none. */
+  readonly freezeMs?: number
   /** What happens to each group of machines that stays degraded after the random faults. If undefined, all heal. */
   readonly degraded?: readonly Degradation[]
   /** If defined, all machines slow down together at the end of the run. */

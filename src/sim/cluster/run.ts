@@ -21,6 +21,7 @@ import { describeCluster, drawClusterPlan, withKnobs } from './plan.js'
 import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
+import { describeFreezes, withFreezes } from './faults/freezes.js'
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
 import {
   createQuietRegions,
@@ -63,24 +64,39 @@ const describers = [
   describeSlowdown,
   describeOverload,
   describeStoreLeases,
+  describeFreezes,
 ]
+/** Seeds that differ by a multiple of this have the same plan, and differ in the times of faults, messages and events. */
+export const planSeeds = 1_000_000_000
+
+function planOf(options: Omit<RunOptions, 'untilMs' | 'print' | 'wallMs'>): ClusterPlan {
+  const random = new SimRandom(options.seed % planSeeds, 'cluster')
+  const drawn = drawPlan(random, options)
+  return options.hasStoreLeases === false
+    ? withoutStoreLeases(drawn)
+    : withStoreLeases(drawn, random.fork('lease-plan'))
+}
+
+const describe = (plan: ClusterPlan): string => `${describeCluster(plan)}; ${describers.map(one => one(plan)).join('')}`
+
+/** The plan of a seed as its outcome shows it, without running it. */
+export const describeSeed = (options: Parameters<typeof planOf>[0]): string => describe(planOf(options))
 
 /** Runs one cluster seed: bootstrap, faults, degraded machines, healing, an idle period, the history check, and a slowdown or burst. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
-  const random = new SimRandom(options.seed, 'cluster')
-  const drawn = drawPlan(random, options)
-  const plan =
-    options.hasStoreLeases === false ? withoutStoreLeases(drawn) : withStoreLeases(drawn, random.fork('lease-plan'))
+  const [random, chance] = [new SimRandom(options.seed % planSeeds, 'cluster'), new SimRandom(options.seed, 'cluster')]
+  const plan = planOf(options)
   const trace = new Trace(options.print)
-  const world = new ClusterWorld(plan, random, trace, await gatewayOf(plan))
+  const world = new ClusterWorld(plan, random, trace, await gatewayOf(plan), chance)
   if (plan.feed !== undefined) world.feeds = new (await import('../feed/feeds.js')).SimFeeds(world, plan.feed)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
-  const isCut = (): boolean => options.untilMs !== undefined && world.scheduler.now >= options.untilMs
+  let untilMs = options.untilMs ?? Infinity
+  const isCut = (): boolean => world.scheduler.now >= untilMs
   const runUntil: RunUntil = until =>
     drive({
       scheduler: world.scheduler,
-      until: Math.min(until, options.untilMs ?? Infinity),
+      until: Math.min(until, untilMs),
       hasPromises: true,
       afterEvent: () => {
         world.afterEvent()
@@ -98,9 +114,15 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     await form(world, runUntil, isCut)
     if (plan.storeLeases !== undefined)
       await runUnlessCut(runUntil, isCut, run => createQuietRegions(world, () => run(world.scheduler.now + stepMs)))
+    const { freezes } = world
+    if (freezes !== undefined) {
+      world.startReaders()
+      await runUnlessCut(runUntil, isCut, run => freezes.runAlone(run))
+    }
     world.startFaults()
     switchStoreLeases(world)
     await runUntil(world.scheduler.now + plan.safetyMs)
+    if (options.lastPhase === 'safety') untilMs = world.scheduler.now
     state.phase = 'liveness'
     await runUnlessCut(runUntil, isCut, run => demandProgress(world, run, () => describeState(world)))
     await runUnlessCut(runUntil, isCut, run => converge(world, run))
@@ -113,6 +135,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
       world.feeds?.check(versionsIn(world.book))
       world.watcher?.check(versionsIn(world.book), world.oracles.safety.regionIds)
     }
+    if (options.lastPhase === 'verdict') untilMs = world.scheduler.now
     if (plan.slowdown !== undefined && !isCut()) {
       state.phase = 'liveness'
       await runUnlessCut(runUntil, isCut, run => demandPatience(world, run, () => describeState(world)))
@@ -141,7 +164,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     operations: operationsOf(world),
     faults: Object.fromEntries(world.nemesis.counts),
     logged: { ...Object.fromEntries(world.logged), ...(world.feeds && { 'feed.row': world.feeds.rows }) },
-    plan: `${describeCluster(plan)}; ${describers.map(describe => describe(plan)).join('')}`,
+    plan: describe(plan),
     ...(options.disksFail === true && { disksFail: true }),
     ...(options.isOneZone === true && { isOneZone: true }),
     ...(options.drawsKnobs === true && { knobs: world.knobs?.describe() ?? [] }),
@@ -164,6 +187,7 @@ export function drawPlan(
   plan = withFeed(plan, random.fork('feed-plan'))
   plan = withDegradation(plan, random.fork('degradation-plan'))
   plan = withSlowdown(plan, random.fork('slowdown-plan'))
+  plan = withFreezes(plan, random.fork('freeze-plan'))
   return withOverload(plan, random.fork('overload-plan'))
 }
 

@@ -70,6 +70,9 @@ export interface Scene {
   readonly secret: ClusterSecret
   readonly gateway: Gateway | undefined
   readonly feeds: Feeds | undefined
+  readonly freezes:
+    | { onRawRead(host: StoreMachine & { readonly leaseMs: number }, regionId: RegionId): void }
+    | undefined
   /** The member of each PD machine: the initial members, then the spares. */
   readonly members: readonly PdMember[]
   readonly pdAddresses: readonly string[]

@@ -14,7 +14,7 @@ import type { StoreApi, StoreConfig } from '../../store/api.js'
 import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RangeReads } from '../../txn/api.js'
 import { ownFeatures } from '../../wire/features.js'
-import type { RaftEnvelope, RpcName, StoreMeta } from '../../wire/messages.js'
+import type { RaftEnvelope, Requests, RpcName, StoreMeta } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
 import { describeMessage } from '../describe-message.js'
 import type { SimDisk } from '../sim-disk.js'
@@ -24,6 +24,7 @@ import type { Scene } from './scene.js'
 import { describeSettings, drawStoreSettings } from './timings.js'
 
 const firstPort = 20_160
+const rawReads = new Set<RpcName>(['RawGet', 'RawBatchGet', 'RawScan'])
 
 /** A signal that never aborts. It is created once, outside any run, because AbortController is Node's own class. */
 const never = new AbortController().signal
@@ -129,7 +130,8 @@ export class StoreHost {
       ...(hasDiskFaults && { diskSpace: (isFresh?: boolean) => disk.space(world.scheduler.now, isFresh) }),
       logBackup: this.logBackup?.(env),
       signal: never,
-      metered: (name, handler) => this.#charging(name, handler, () => this.costs?.runMs ?? world.plan.requestMs),
+      metered: (name, handler) =>
+        this.#charging(name, this.#reporting(name, handler), () => this.costs?.runMs ?? world.plan.requestMs),
       metaOf: id => this.#meta(env, id),
       onFatal: error => {
         world.fatal(node, env, error)
@@ -176,6 +178,16 @@ export class StoreHost {
     }
     await world.gateway?.serveStore(env, this.address, store)
     if (world.feeds !== undefined) await world.feeds.serveStore(env, this.address, clusterId, assembly.changes!)
+  }
+
+  /** Reports the reads that have no timestamp. */
+  #reporting(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
+    const { freezes } = this.world
+    if (freezes === undefined || !rawReads.has(name)) return handler
+    return (request, respond, rpc) => {
+      freezes.onRawRead(this, (request as Requests['RawGet']).context.regionId)
+      handler(request, respond, rpc)
+    }
   }
 
   #charging(name: RpcName, handler: RpcHandler<RpcName>, costMs: () => number | undefined): RpcHandler<RpcName> {

@@ -39,7 +39,7 @@ export function drawStoreSettings({ store, ticksMs }: ClusterPlan, random: SimRa
     heartbeatTicks: random.pick([1, 2, 2, 3])!,
     electionTicksMin: random.pick([8, 10, 10, electionTicksMax])!,
     leaseTicks,
-    leaseMs: Math.floor((leaseTicks - 1) * tickMs * random.pick([0.4, 0.9, 0.9])!),
+    leaseMs: store.leaseMs === 1 ? 1 : Math.floor((leaseTicks - 1) * tickMs * random.pick([0.4, 0.9, 0.9])!),
   }
   assert(validateStoreConfig(config).length === 0, 'the drawn settings are valid')
   return config

@@ -30,6 +30,7 @@ import { OracleFailure } from '../failure.js'
 import { textOfTxnKey, txnEngineKeyOf } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
+import type { TxnRunner } from './checks/counter-prober.js'
 import { connectFrom } from './connect-from.js'
 import type { Protocol, Scene } from './scene.js'
 import type { LedRange, VersionBook } from './version-book.js'
@@ -108,6 +109,23 @@ export class Transactions {
   }
   get hasAny(): boolean {
     return this.#clients.length > 0
+  }
+  get clients(): readonly { readonly node: SimNode }[] {
+    return this.#clients
+  }
+
+  /** Adds a client outside the workload. Its transactions are compared with the stored versions too. */
+  addClient(node: SimNode): TxnRunner {
+    const machine = this.#connect(node)
+    const sources = [machine.client, machine.library].map(source => this.#book.of(source))
+    return act => {
+      if (!this.#isStopped)
+        this.#runOn(
+          machine,
+          () => act(sources),
+          () => {},
+        )
+    }
   }
 
   #connect(node: SimNode): Machine {
@@ -253,7 +271,10 @@ export class Transactions {
       this.#run(at, act)
     },
   ): void {
-    const { node, env } = this.#clients[at]!
+    this.#runOn(this.#clients[at]!, act, onDeath)
+  }
+
+  #runOn({ node, env }: Machine, act: () => Promise<void>, onDeath: () => void): void {
     this.#open++
     node.enter(env, () => {
       this.world.watch(

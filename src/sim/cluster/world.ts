@@ -31,6 +31,7 @@ import { ClusterAdmin } from './admin.js'
 import { Barriers } from './barriers.js'
 import { ClientHost } from './client-host.js'
 import { DiskFaults } from './faults/disk-faults.js'
+import { Freezes } from './faults/freezes.js'
 import { Hosts, nodeIdAt } from './hosts.js'
 import { ClusterOracles } from './checks/oracles.js'
 import { DelayedMessages } from './faults/delayed-messages.js'
@@ -118,6 +119,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly watchedIngests: WatchedIngests | undefined
   readonly zoneActivity: ZoneActivity | undefined
   readonly hosts: Hosts | undefined
+  readonly freezes: Freezes | undefined
   readonly delayedMessages: DelayedMessages
   readonly delayedPdMessages: DelayedMessages
   readonly #operatorPd: PdClient
@@ -139,19 +141,24 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly #checker: RegionChecker
   #failure: unknown
   #value = 0
+  /** The transactions start when both are true. */
+  #isWatched = false
+  #haveFaultsBegun = false
 
+  /** @param chance  draws the faults, the network's delays and the order of events */
   constructor(
     readonly plan: ClusterPlan,
     readonly random: SimRandom,
     readonly trace: Trace,
     createGateway?: (world: Scene) => Gateway,
+    chance = random,
   ) {
     this.knobs = plan.knobs
     this.gateway = createGateway?.(this)
-    this.scheduler = new Scheduler(random.fork('scheduler'))
+    this.scheduler = new Scheduler(chance.fork('scheduler'))
     this.geography = new Geography(this.scheduler, random.fork('geography'))
     for (const path of plan.geo?.paths ?? []) this.geography.setPath(...path)
-    this.links = new Links(random.fork('links'), this.geography)
+    this.links = new Links(chance.fork('links'), this.geography)
     this.network = new SimNetwork(this.links, random.fork('network'))
     this.oracles = new ClusterOracles({
       leaseMsOf: name =>
@@ -205,7 +212,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.transactions = new Transactions(this, name => this.#machine(name))
     this.watcher = this.transactions.hasAny ? new Watcher(this, this.#machine('watcher')) : undefined
     this.watchedIngests = WatchedIngests.draw(this, () => this.#machine('importer'))
-    this.nemesis = new Nemesis(plan.faults, this, this.scheduler, random.fork('nemesis'), (kind, detail) => {
+    this.nemesis = new Nemesis(plan.faults, this, this.scheduler, chance.fork('nemesis'), (kind, detail) => {
       this.trace.event({ time: this.scheduler.now, node: 'nemesis', region: 0, kind, detail })
     })
     this.#mergeFaults = new MergeFaults(this)
@@ -223,6 +230,8 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.pdMembers = new PdMembers(this, this.#operatorPd, this.pdHosts)
     this.#checker = new RegionChecker(this, prober, this.book)
     this.hosts = plan.hosts && new Hosts(this, plan.hosts, this.storeHosts)
+    this.freezes =
+      plan.freezeMs === undefined ? undefined : new Freezes(this, plan.freezeMs, name => this.#machine(name))
     this.zoneActivity =
       plan.zoneEvents && new ZoneActivity(this, this.geography, plan.zoneEvents, this.#machine('large-client'))
     this.delayedMessages = new DelayedMessages(this, plan.oldMessagesMs, id =>
@@ -316,6 +325,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.#ingester.start()
     this.zoneActivity?.start()
     this.hosts?.start()
+    this.freezes?.start()
     for (const one of [
       this.prober,
       this.pdProber,
@@ -326,12 +336,21 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     ])
       one.start()
     for (const client of this.clients) client.start()
+    if (this.freezes === undefined) this.startReaders()
+    else if (this.#isWatched) this.transactions.start()
+    this.#haveFaultsBegun = true
+  }
+
+  /** Starts the clients that follow the transactions. In a run with freezes, that comes before `startFaults`. */
+  startReaders(): void {
+    this.isHealed = false
     if (this.clients.length > 0) this.replicaProber.start()
     this.watchedIngests?.start()
     this.feeds?.start()
     this.watcher?.start(() => {
       this.scheduler.after(0, () => {
-        if (!this.isHealed) this.transactions.start()
+        this.#isWatched = true
+        if (this.#haveFaultsBegun && !this.isHealed) this.transactions.start()
       })
     })
   }
@@ -354,6 +373,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.#ingester.stop()
     this.diskFaults.heal()
     this.zoneActivity?.heal()
+    this.freezes?.heal()
     this.nemesis.heal()
   }
 

@@ -26,8 +26,8 @@ interface Sample {
 export class LeaseOverlapWatch<Holder extends LeaseHolder = LeaseHolder> {
   readonly #samples = new Map<Holder, Sample>()
 
-  /** @param isExempt  true while a holder may have a lease from before its clock stood still */
-  constructor(readonly isExempt: (holder: Holder) => boolean = () => false) {}
+  /** @param isExempt  true while this lease may be from before the holder's clock stood still */
+  constructor(readonly isExempt: (holder: Holder, region: Region) => boolean = () => false) {}
 
   afterEvent(holders: readonly Holder[]): void {
     const gained: { readonly holder: Holder; readonly region: Region }[] = []
@@ -44,7 +44,8 @@ export class LeaseOverlapWatch<Holder extends LeaseHolder = LeaseHolder> {
 
   #sample(holder: Holder): readonly Region[] {
     const { node, store } = holder
-    const regions = node.isAlive && store !== undefined && !this.isExempt(holder) ? store.leasedRegions() : []
+    const leased = node.isAlive && store !== undefined ? store.leasedRegions() : []
+    const regions = leased.filter(region => !this.isExempt(holder, region))
     this.#samples.set(holder, { eventsRun: node.eventsRun, regions })
     return regions
   }

@@ -72,6 +72,13 @@ const claimOf = ({ host, info }: { readonly host: StoreMachine; readonly info: P
   mayRead: info.leaseValid,
 })
 
+/**
+ * A store cannot know that its clock stood still, so it keeps what was left of its leases. A lease of 1 ms is none.
+ * @returns when the freeze began that a lease may have lasted through
+ */
+export const frozenLeaseSince = ({ clock }: SimNode, leaseMs: number): number | undefined =>
+  leaseMs > 1 ? clock.firstStopWithin(leaseMs) : undefined
+
 /** Derives the configuration from the peer roles independently of the store's own conversion. */
 function confOf(info: PeerInfo): ConfState {
   const ids = (...roles: readonly PeerRole[]): PeerInfo['peerId'][] => votersOf(info, ...roles).map(peer => peer.peerId)
@@ -94,7 +101,9 @@ export class ClusterOracles {
   readonly audit = new RegionAudit()
   /** False in a run whose disasters break Raft's rules on purpose. */
   isOn = true
-  readonly #leaseOverlap = new LeaseOverlapWatch<StoreMachine>(host => this.#mayHaveFrozenLease(host))
+  readonly #leaseOverlap = new LeaseOverlapWatch<StoreMachine>((host, { regionId }) =>
+    this.#mayHaveFrozenLease(host, regionId),
+  )
   readonly #promises = new PromiseWatch()
   readonly #removals = new RemovalWatch()
   readonly #changes = new ChangeWatch()
@@ -104,6 +113,8 @@ export class ClusterOracles {
   readonly #amnesic = new Set<number>()
   /** For each pair of stores, `from>to`, when the last response to a lease heartbeat was sent. */
   readonly #supportedAtMs = new Map<string, number>()
+  /** For each `node/region`, when that replica last became the leader. */
+  readonly #electedAtMs = new Map<string, number>()
   #newLeaders: { readonly host: StoreMachine; readonly regionId: RegionId; readonly message: Message }[] = []
 
   constructor(readonly view: ClusterView) {
@@ -241,20 +252,22 @@ export class ClusterOracles {
         }
         checkElectionQuorum(view, message.from, message.term)
       }
+      this.#electedAtMs.set(`${host.node.name}/${regionId}`, this.view.nowMs())
       this.#checkLeases(regionId)
       this.view.onLeader(host)
     }
   }
 
   #checkLeases(regionId: RegionId): void {
-    const peers = this.view.infosOf(regionId).filter(({ host }) => !this.#mayHaveFrozenLease(host))
+    const peers = this.view.infosOf(regionId).filter(({ host }) => !this.#mayHaveFrozenLease(host, regionId))
     this.leases.checkClaims(regionId, this.safety.leaderTerm(regionId), peers.map(claimOf))
   }
 
-  /** A store cannot know that its clock stood still, so it keeps its leases for what was left of them. */
-  #mayHaveFrozenLease({ node }: StoreMachine): boolean {
-    const { msSinceStop } = node.clock
-    return msSinceStop < Infinity && msSinceStop < this.view.leaseMsOf(node.name)
+  /** A leader that was elected after its store's last freeze has no such lease. */
+  #mayHaveFrozenLease({ node }: StoreMachine, regionId: RegionId): boolean {
+    if (node.clock.stoppedMsSince(0) === 0 || frozenLeaseSince(node, this.view.leaseMsOf(node.name)) === undefined)
+      return false
+    return node.clock.stoppedMsSince(this.#electedAtMs.get(`${node.name}/${regionId}`) ?? 0) > 0
   }
 
   /** Runs periodically: checks what a store reports about its peers against its log and its engine. */
@@ -270,12 +283,15 @@ export class ClusterOracles {
   }
 
   /** Checks a membership change that the leader has just applied. Stores that failed while the change was in flight are not counted. */
-  #checkMembers(info: PeerInfo, confVerBefore: number): void {
+  #checkMembers({ clock }: SimNode, info: PeerInfo, confVerBefore: number): void {
     const { region } = info
     const voters = votersOf(info, 'voter', 'incomingVoter')
     const nowMs = this.view.nowMs()
     const tookMs = nowMs - (this.#changes.begunMs(region.regionId, confVerBefore) ?? nowMs)
-    const silent = voters.filter(peer => this.view.silentMs(peer.storeId) > knownSilentMs + this.view.slackMs + tookMs)
+    const silent = voters.filter(({ storeId }) => {
+      const silentMs = this.view.silentMs(storeId)
+      return silentMs - clock.stoppedMsSince(nowMs - silentMs) > knownSilentMs + this.view.slackMs + tookMs
+    })
     if (silent.length * 2 < voters.length) return
     throw new OracleFailure(
       'a change of members leaves a majority that answers',
@@ -322,7 +338,7 @@ export class ClusterOracles {
       )
     }
     const hasChanged = isLeader && before?.isLeader === true && before.term === term && before.confVer < seen.confVer
-    if (hasChanged) this.#checkMembers(info, before.confVer)
+    if (hasChanged) this.#checkMembers(node, info, before.confVer)
     const isSteady =
       before !== undefined &&
       before.isLeader &&

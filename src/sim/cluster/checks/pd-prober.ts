@@ -42,8 +42,12 @@ export class PdProber {
     readonly env: SimEnv,
     readonly meanMs: number,
   ) {
-    const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
-    this.#channels = world.members.map(member => openChannel({ env, address: `${member.name}:${pdClientPort}`, hello }))
+    // PD allocates ids only to stores.
+    const { secret } = world
+    const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'store', nodeId: 0 })
+    this.#channels = world.members.map(member =>
+      openChannel({ env, address: `${member.name}:${pdClientPort}`, hello, secret }),
+    )
   }
 
   start(): void {
@@ -64,7 +68,7 @@ export class PdProber {
   }
 
   #act(): void {
-    const { random, times } = this.world
+    const { random } = this.world
     const channel = random.pick(this.#channels)!
     if (random.chance(0.15)) {
       const count = 1 + random.below(30)
@@ -77,8 +81,20 @@ export class PdProber {
       })
       return
     }
+    this.#requestTimestamps(channel, random.chance(0.1) ? 100_000 + random.below(150_000) : 1 + random.below(50))
+  }
+
+  /** Requests a timestamp from each of the selected members. */
+  sweep(isMeant: (name: string) => boolean): void {
+    this.env.post(0, () => {
+      for (const [at, { name }] of this.world.members.entries())
+        if (!this.#isStopped && isMeant(name)) this.#requestTimestamps(this.#channels[at]!, 1)
+    })
+  }
+
+  #requestTimestamps(channel: RpcChannel, count: number): void {
+    const { times } = this.world
     const above = times.highest
-    const count = random.chance(0.1) ? 100_000 + random.below(150_000) : 1 + random.below(50)
     channel.send('Tso', { count }, { timeoutMs }, result => {
       if (!result.answered || !result.result.ok) return
       const { physicalMs, logical } = result.result.value
