@@ -4,7 +4,9 @@
 //   what = "a leader commits an entry of an older term by counting replicas"
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
-//   store-leases = true                             it needs leases between stores; the other bugs run without them
+//   store-leases = false                            it shows only without leases between stores; the other bugs run on the defaults
+//   plan = ["clients of", "barriers=[1-9]"]         only cluster seeds whose plan matches these regular expressions can show it; may be absent
+//   phase = "safety"                                a cluster seed may end after its faults. "verdict": after the check of its histories
 //   seed = 1697                                     a seed that found it, which is tried first; may be absent
 //   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it,
 //                                                   and "reads": the differential test of the read path
@@ -14,7 +16,7 @@
 //   find = '''exact text that is there once'''
 //   put = '''what stands there instead'''           absent: nothing
 import { build } from 'esbuild'
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { getStaticTOMLValue, parseTOML } from 'toml-eslint-parser'
@@ -29,7 +31,7 @@ export function readPlants(folder) {
 }
 
 function readPlant(path) {
-  const plant = { name: basename(path, '.toml'), path, what: '', oracle: undefined, disks: false, storeLeases: false, changes: [], mistakes: [] }
+  const plant = { name: basename(path, '.toml'), path, what: '', oracle: undefined, disks: false, storeLeases: true, plan: [], changes: [], mistakes: [] }
   const mistake = text => { plant.mistakes.push(text) }
   let said
   try {
@@ -38,10 +40,17 @@ function readPlant(path) {
     mistake(`line ${error.lineNumber ?? '?'}: ${error.message}`)
     return plant
   }
-  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'store-leases', 'seed', 'level', 'test', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
+  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'store-leases', 'plan', 'phase', 'seed', 'level', 'test', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
   for (const key of ['name', 'what', 'oracle']) if (typeof said[key] === 'string') plant[key] = said[key]
   plant.disks = said.disks === true
-  plant.storeLeases = said['store-leases'] === true
+  plant.storeLeases = said['store-leases'] !== false
+  try {
+    plant.plan = (said.plan ?? []).map(pattern => new RegExp(pattern))
+  } catch {
+    mistake('plan must be a list of regular expressions')
+  }
+  if ([undefined, 'safety', 'verdict'].includes(said.phase)) plant.phase = said.phase
+  else mistake('phase must be "safety" or "verdict"')
   if (typeof said.test === 'string') plant.test = said.test
   plant.isForModel = said.level === 'model'
   plant.isForReads = said.level === 'reads'
@@ -55,6 +64,15 @@ function readPlant(path) {
   }
   if (plant.mistakes.length === 0) plantedFiles(plant)
   return plant
+}
+
+/** Writes the seed that has found a bug into its file. A bug that a test file finds has none. */
+export function recordSeed({ path, known }, { level, seed }) {
+  if (level === 'test' || level === 'native' || (known?.level === level && known.from === seed)) return
+  const text = readFileSync(path, 'utf8')
+  const end = text.search(/^\[\[change\]\]/m)
+  const keys = text.slice(0, end).replace(/^(seed|level) = .*\n/gm, '').trimEnd()
+  writeFileSync(path, `${keys}\nseed = ${seed}\n${level === 'cluster' ? '' : `level = "${level}"\n`}\n${text.slice(end)}`)
 }
 
 /** @returns path from the root → its text with the plant in it. What does not fit is added to the plant's mistakes. */

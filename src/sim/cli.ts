@@ -43,7 +43,10 @@ export function register(program: Command): void {
     .option('--log <how>', '"full": print every event as it happens', logMode)
     .option('--twice', 'run each seed twice and compare the hashes of all events')
     .option('--disks', 'cluster level: also corrupt and fill disks')
-    .option('--one-zone', 'cluster level: no distant zones, shared hosts, mixed timings, degraded machines or kvproto')
+    .option(
+      '--one-zone',
+      'cluster level: no distant zones, shared hosts, mixed timings, freezes, degraded machines or kvproto',
+    )
     .option('--no-store-leases', 'cluster level: regions hibernate, instead of using leases between stores')
     .option('--usual-knobs', 'cluster level: keep internal sizes and counts at their production values')
     .option('--json', 'print one JSON object per run')
@@ -89,7 +92,7 @@ async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, 
       : undefined
   const disksFail = flags.disks === true || simulator.needsDiskFaults
   const drawsKnobs = flags.usualKnobs !== true && !simulator.hasBugs
-  const hasStoreLeases = simulator.hasBugs ? simulator.needsStoreLeases : flags.storeLeases
+  const hasStoreLeases = flags.storeLeases && !simulator.needsHibernation
   const isOneZone = flags.oneZone === true
   const options = { seed, untilMs: flags.until, print, disksFail, isOneZone, drawsKnobs, hasStoreLeases }
   const { outcome, otherHash } =

@@ -15,7 +15,8 @@ export interface Simulator {
   readonly hasBugs: boolean
   /** One of the bugs shows only with `--disks`. */
   readonly needsDiskFaults: boolean
-  readonly needsStoreLeases: boolean
+  /** One of the bugs shows only with `--no-store-leases`. */
+  readonly needsHibernation: boolean
 }
 
 interface Bug {
@@ -62,7 +63,7 @@ async function loadTools(): Promise<BugTools | undefined> {
 export async function simulatorFor(sim: Command): Promise<Simulator> {
   const { plant } = sim.opts<{ plant?: string }>()
   if (plant === undefined)
-    return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false, needsStoreLeases: false }
+    return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false, needsHibernation: false }
   const tools =
     (await loadTools()) ??
     sim.error(
@@ -81,7 +82,7 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
   const all: Bug = {
     name: names.join(),
     disks: bugs.some(bug => bug.disks),
-    storeLeases: bugs.some(bug => bug.storeLeases),
+    storeLeases: bugs.every(bug => bug.storeLeases),
     changes: bugs.flatMap(bug => bug.changes),
     mistakes: [],
   }
@@ -104,7 +105,7 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
       report: (...args) => `${built.report(...args)} --plant ${all.name}`,
       hasBugs: true,
       needsDiskFaults: all.disks,
-      needsStoreLeases: all.storeLeases,
+      needsHibernation: !all.storeLeases,
     }
   } finally {
     rmSync(folder, { recursive: true, force: true })

@@ -1,4 +1,5 @@
 import { runCommitOrderDrill } from './cluster/commit-order-drill.js'
+import { runResumeDrill } from './cluster/resume-drill.js'
 import { runClusterLevel } from './cluster/run.js'
 import { runTimestampDrill } from './cluster/timestamp-drill.js'
 import type { Level, Outcome } from './outcome.js'
@@ -17,12 +18,15 @@ export interface SeedOptions {
   readonly hasStoreLeases?: boolean
   /** At cluster level, most seeds draw the values of knobs. Without it all are usual, as for the recorded seeds of injected bugs. */
   readonly drawsKnobs?: boolean
+  /** At cluster level, skips what follows this phase. The search for an injected bug needs no more. */
+  readonly lastPhase?: RunOptions['lastPhase']
 }
 
 /** Some cluster seeds begin with a drill in a world of its own, chosen by the remainder of the seed. */
 const drillEach = 8
 const drills = new Map([
   [1, runTimestampDrill],
+  [4, runResumeDrill],
   [5, runCommitOrderDrill],
 ])
 
@@ -56,7 +60,7 @@ async function runWithDrills(level: Level, options: SeedOptions): Promise<Outcom
   if (level === 'disaster') return await disaster({ ...options, wallMs })
   const drill = await drills.get(options.seed % drillEach)?.({ ...options, wallMs })
   const outcome = drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
-  if (outcome.failure !== undefined || options.untilMs !== undefined) return outcome
+  if (outcome.failure !== undefined || options.untilMs !== undefined || options.lastPhase !== undefined) return outcome
   const last = await lastDrills.get(options.seed % lastDrillEach)?.({ ...options, wallMs })
   return last?.failure === undefined ? outcome : last
 }

@@ -74,8 +74,8 @@ void t.test('most cluster seeds draw knobs, which changes nothing else of their 
 })
 
 void t.test('a cluster seed with drawn knobs is deterministic, and its report shows them', async t => {
-  // An even seed has no drill.
-  const seed = seeds.find(one => one % 2 === 0 && planOf(one, true).knobs && !planOf(one, true).gateway)!
+  // These seeds have no drill.
+  const seed = seeds.find(one => one % 4 === 2 && planOf(one, true).knobs && !planOf(one, true).gateway)!
   const { outcome, otherHash } = await runTwice('cluster', { seed, untilMs: 2_000, print: undefined, drawsKnobs: true })
   t.equal(outcome.failure, undefined)
   t.equal(otherHash, undefined)

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { isLong, longOnly } from '../long.js'
+import { seed } from '../seed.js'
 
 const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
 const plants = fileURLToPath(new URL('../../../test/plants', import.meta.url))
@@ -54,8 +55,44 @@ t.test("the seed in a bug's file is tried first, unless --from is given", async 
   t.match(hunt('--dir', folder, '--level', 'raft', '--seeds', '60', '--from', '1'), [{ status: 'found', seed: 1 }])
 })
 
+t.test(
+  'a search continues from its progress file, and writes the seed that it finds into the file of the bug',
+  async t => {
+    const folder = mkdtempSync(join(tmpdir(), 'plants-'))
+    t.teardown(() => {
+      rmSync(folder, { recursive: true })
+    })
+    const [file, progress] = [join(folder, 'stale.toml'), join(folder, 'progress.json')]
+    const text = readFileSync(join(plants, 'P1.toml'), 'utf8')
+    writeFileSync(file, text)
+    writeFileSync(progress, JSON.stringify({ P1: { status: 'unfinished', tried: { recorded: 1, raft: 6 } } }))
+    t.match(hunt('--dir', folder, '--record', '--progress', progress), [{ status: 'found', seed: 7 }])
+    t.equal(readFileSync(file, 'utf8'), text.replace(/^seed = \d+$/m, 'seed = 7'))
+    t.match(JSON.parse(readFileSync(progress, 'utf8')), { P1: { status: 'found', seed: 7 } })
+  },
+)
+
+t.test('cluster level: freezes find each removed fix in seeds from any start', { skip: !isLong }, async t => {
+  const all = hunt(
+    'lease-outlives-timestamp',
+    'pd-timestamps-from-lease',
+    '--from',
+    String(1_000 * seed),
+    '--seeds',
+    '20',
+  )
+  t.equal(all.length, 2)
+  for (const { name, status, cleanRule } of all) t.same([status, cleanRule], ['found', undefined], name)
+})
+
+t.test('cluster level: those of the drill of resumptions', { skip: !isLong }, async t => {
+  const all = hunt('barriers-forgotten', 'watch-start-off-by-one', 'quiet-region-never-wakes', '--seeds', '0')
+  t.equal(all.length, 3)
+  for (const { name, oracle, rule, cleanRule } of all) t.same([rule, cleanRule], [oracle, undefined], name)
+})
+
 t.test('cluster level: some that are found soon', async t => {
-  // P21 needs no race, so a change of timing is unlikely to make its seed stale.
+  // A drill finds P21, so a change of timing does not make its seed stale.
   for (const { name, what, status, cleanRule } of hunt('P21', ...longOnly('P27', 'P10'), '--seeds', '20')) {
     t.equal(status, 'found', `${name}: ${what}`)
     t.equal(cleanRule, undefined)

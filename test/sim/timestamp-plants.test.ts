@@ -45,10 +45,6 @@ if (isLong)
       const bundle = join(folder, `${plant.name}.js`)
       await tools.buildPlanted(plant, bundle)
       const planted = (await import(pathToFileURL(bundle).href)) as { readonly runSeed: typeof runSeed }
-      t.equal(
-        (await planted.runSeed('cluster', { ...onlyDrill, hasStoreLeases: false })).failure?.rule,
-        plant.oracle,
-        `${plant.name}: ${plant.what}`,
-      )
+      t.equal((await planted.runSeed('cluster', onlyDrill)).failure?.rule, plant.oracle, `${plant.name}: ${plant.what}`)
     }
   })

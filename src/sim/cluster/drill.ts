@@ -12,6 +12,7 @@ import { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
 import { Trace } from '../trace.js'
 import type { channelsFrom } from './connect-from.js'
+import type { ClusterPlan } from './plan.js'
 import { form } from './run.js'
 import type { StoreHost } from './store-host.js'
 import { ClusterWorld } from './world.js'
@@ -24,6 +25,8 @@ export interface DrillScript {
   readonly file: string
   /** The most simulated time that `run` may take. */
   readonly msMax: number
+  /** PD's settings, where they differ from those of a calm cluster. */
+  readonly pd?: ClusterPlan['pd']
   readonly run: (world: ClusterWorld) => Promise<void>
 }
 
@@ -40,7 +43,7 @@ export async function runDrill(
   const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3, pd: 1 }, undefined))
   const trace = new Trace(print)
   const store = { ...defaultStoreConfig, storeLeases: hasStoreLeases !== false }
-  const world = new ClusterWorld({ ...calm, store }, random, trace)
+  const world = new ClusterWorld({ ...calm, store, pd: { ...calm.pd, ...script.pd } }, random, trace)
   const { scheduler } = world
   const state = { isOver: false, failure: undefined as OracleFailure | undefined }
   const fail = (error: unknown): void => {
