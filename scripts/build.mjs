@@ -58,19 +58,18 @@ function linkEntries() {
 }
 
 const outputOf = path => join(root, 'dist', path.replace(/\.ts$/, '.js'))
-/** The hash of what each output was made from, one in a line. */
+/** A line for each output: the hash of what it was made from, and its time, which shows if another build has replaced it. */
 const madeFrom = join(root, 'dist/.karst-sources')
 
 /** Transpiles the files that have changed since the last build. Each is transpiled alone, so no other file affects its output. */
 async function transpile(paths) {
   const tools = hashOf(['scripts/build.mjs', ...['tsconfig.json'].filter(path => existsSync(join(root, path)))], version)
   const hashes = paths.map(path => hashOf([path], tools))
+  const lineOf = at => `${hashes[at]} ${statSync(outputOf(paths[at]), { throwIfNoEntry: false })?.mtimeMs}`
   const known = new Set(existsSync(madeFrom) ? readFileSync(madeFrom, 'utf8').split('\n') : [])
-  // An interrupted build may leave outputs of sources that are then changed back.
-  rmSync(madeFrom, { force: true })
   await build({
     absWorkingDir: root,
-    entryPoints: paths.filter((path, at) => !known.has(hashes[at]) || !existsSync(outputOf(path))),
+    entryPoints: paths.filter((_, at) => !known.has(lineOf(at))),
     outdir: 'dist',
     outbase: '.',
     format: 'esm',
@@ -80,7 +79,7 @@ async function transpile(paths) {
     sourcesContent: false,
     logLevel: 'warning',
   })
-  writeFileSync(madeFrom, hashes.filter((hash, at) => hash === hashOf([paths[at]], tools)).join('\n'))
+  writeFileSync(madeFrom, paths.flatMap((path, at) => (hashes[at] === hashOf([path], tools) ? [lineOf(at)] : [])).join('\n'))
 }
 
 export async function buildAll() {
