@@ -50,6 +50,8 @@ export interface PdConfig
   /** Limits on requests that wait for a timestamp window, ids or a quorum. Beyond them, clients are told to retry. */
   readonly waitMsMax: number
   readonly waitingMax: number
+  /** The most requests that wait for a quorum round. All do, so it must hold any burst that a lease would serve at once. */
+  readonly confirmationsMax: number
   /** `patrol-region-interval`: how often the leader checks for lost stores and stale operators. */
   readonly patrolMs: number
   readonly scanRegionsMax: number
@@ -81,6 +83,7 @@ export const defaultPdConfig: PdConfig = {
   forwardJumpMsMax: 1_000,
   waitMsMax: 2_000,
   waitingMax: 4_096,
+  confirmationsMax: 65_536,
   storeDisconnectMs: 20_000,
   maxStoreDownMs: 30 * 60_000,
   maxReplicas: 3,

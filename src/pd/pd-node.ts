@@ -158,7 +158,7 @@ export class PdNode implements MemberNode, RegistrySource {
     this.#confirmations = new Confirmations({
       env: deps.env,
       group: () => this.#group,
-      waitingMax: this.config.waitingMax,
+      waitingMax: this.config.confirmationsMax,
     })
     this.#group = new RaftGroup({
       env: deps.env,

@@ -5,7 +5,7 @@ import type { RaftGroup } from './raft-group.js'
 
 export interface ConfirmationPorts {
   readonly env: Env
-  readonly group: () => Pick<RaftGroup, 'isServing' | 'hasLease' | 'wantRound' | 'confirmedRound'>
+  readonly group: () => Pick<RaftGroup, 'isServing' | 'hasLease' | 'needsNoRound' | 'wantRound' | 'confirmedRound'>
   readonly waitingMax: number
 }
 
@@ -64,7 +64,8 @@ export class Confirmations {
     const group = this.#ports.group()
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const { isServing } = group
-      if (isServing && group.confirmedRound < next.round) return
+      // A member that has become the sole voter starts no more rounds.
+      if (isServing && group.confirmedRound < next.round && !group.needsNoRound(false)) return
       this.#waiting.shift()
       next.share.change(-1)
       next.done(isServing ? 'confirmed' : 'deposed')

@@ -127,3 +127,41 @@ void t.test(
     t.notOk(isImmediate(node))
   },
 )
+
+t.test('a request whose round waits for a removed member is served by the one that is left', async t => {
+  const world = new World(1)
+  const group = new Group(world, 2)
+  group.delayMs = 0.2
+  group.startAll()
+  const leader = group.awaitLeader()
+  const node = leader.node!
+  world.runFor(1_000)
+  const rpc = { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs: 0 } as const
+  let waiting = 0
+  const next = (): void => {
+    waiting++
+    node.server.handlers.Tso(
+      { count: 1 },
+      () => {
+        waiting--
+        if (node.group.voterIds.length > 1) node.env.setTimer(0, next)
+      },
+      rpc,
+    )
+  }
+  next()
+  ask(node.server.handlers, 'RemoveMember', { memberId: group.members.find(one => one !== leader)!.memberId })
+  world.runFor(1_000)
+  t.strictSame([node.group.voterIds.length, waiting], [1, 0])
+})
+
+t.test('a burst that a lease would serve is not refused', async t => {
+  const world = new World(1)
+  const group = new Group(world, 3)
+  group.startAll()
+  const node = group.awaitLeader().node!
+  world.runFor(1_000)
+  const asked = Array.from({ length: 10_000 }, () => ask(node.server.handlers, 'Tso', { count: 1 }))
+  world.runFor(100)
+  t.equal(asked.filter(({ result }) => result?.ok !== true).length, 0)
+})

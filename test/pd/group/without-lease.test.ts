@@ -6,7 +6,7 @@ import { ask, Group, World } from '../kit.js'
 
 function startFarGroup(): { world: World; group: Group; node: PdNode } {
   const world = new World(3)
-  const group = new Group(world, 3, { waitingMax: 8 })
+  const group = new Group(world, 3, { confirmationsMax: 8 })
   group.startAll()
   const node = group.awaitLeader().node!
   // A message takes at least a fifth of this.
