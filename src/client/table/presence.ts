@@ -48,7 +48,7 @@ export class Presence {
     if (this.#nowMs - this.#seen.atMs >= timestampMsMax) return Promise.resolve(false)
     this.#next ??= this.#running.then(() => {
       this.#next = undefined
-      const found = this.#find(this.#seen.reads, deadline).catch(notFound)
+      const found = this.find(this.#seen.reads, deadline).catch(notFound)
       this.#running = found
       return found
     })
@@ -56,12 +56,13 @@ export class Presence {
   }
 
   async findAt(reads: SnapshotReads, deadline: Deadline): Promise<boolean> {
-    const isFound = await this.#find(reads, deadline)
+    const isFound = await this.find(reads, deadline)
     if (isFound) this.#seen = { reads, atMs: reads.calls.nowMs }
     return isFound
   }
 
-  async #find(reads: SnapshotReads, deadline: Deadline): Promise<boolean> {
+  /** For readers, whose replica may lag. A writer's probe never uses their reads. */
+  async find(reads: SnapshotReads, deadline: Deadline): Promise<boolean> {
     const sentAtMs = this.#nowMs
     const isFound = await this.has(reads, deadline)
     this.#foundAtMs = isFound ? sentAtMs : -Infinity

@@ -156,7 +156,8 @@ export class TableVersions {
   }
 
   async #confirmRead(reads: SnapshotReads, deadline: Deadline): Promise<void> {
-    if ((await this.#presence.probe(deadline)) || (await this.#presence.findAt(reads, deadline))) return
+    // The check goes to the reader's own replica, so a stale read stays in its zone. An earlier snapshot may lack the record.
+    if (reads.ts < this.#openedTs || (await this.#presence.find(reads, deadline))) return
     await this.#checkDestroyed(deadline, false)
     this.#presence.trust()
   }
