@@ -28,6 +28,8 @@ export interface ReadAt {
   readonly isReplicaRead: boolean
   /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
   readonly needCommitTs: boolean
+  /** `ts` is a client's estimate of PD's time, and not one that PD has issued. */
+  readonly isEstimated?: boolean | undefined
   /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
   readonly isOnce?: boolean | undefined
 }

@@ -243,7 +243,7 @@ export class Scheduler {
   ): void {
     if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, held, err(late))
     const { store, locks, concurrency } = this.#ports
-    const commitsAbove = command.action.beganAt?.(command.request)
+    const commitsAbove = command.action.commitsAbove?.(command.request)
     const times = held.isConfirmed ? confirmedRead : { ts: latestTsOf(command.action, command.request) }
     store.readAt(command.context, held.range, times, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
@@ -252,14 +252,15 @@ export class Scheduler {
       if (floorMs > 0 && commitsAbove !== undefined && physicalOf(commitsAbove) < floorMs)
         return this.#awaitFloor(command, held, commitsAbove)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
-      if (deletes === undefined || this.#deletes.isFenced(commitsAbove, reads)) return this.#end(command, held, emptied)
+      if (deletes === undefined || this.#deletes.isFenced(command.action.beganAt?.(command.request), reads))
+        return this.#end(command, held, emptied)
       const adapted = command.adapt?.(command.request, viewed.value) ?? ok(command.request)
       if (!adapted.ok) return this.#end(command, held, adapted)
       readPacked(viewed.value, packedPrefetch(reads), fetched => {
         if (!fetched.ok) return this.#end(command, held, fetched)
         assert(!held.isDecided, 'a command decides once, while it holds its latches')
         const { safePoint: safeTs } = store
-        const beganAt = commitsAbove ?? safeTs
+        const beganAt = command.action.beganAt?.(command.request) ?? safeTs
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
         const shortValueBytes = store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax

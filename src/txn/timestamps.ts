@@ -146,12 +146,18 @@ export class Timestamps implements PdTime, RegionObserver {
   }
 
   /**
-   * Like `whenKnown`, for a snapshot's timestamp. An old one may be a client's estimate, and PD must be known to have reached it: if PD
-   * was paused, its time is behind all estimates, and commits will land below them.
+   * Like `whenKnown`, for a snapshot's timestamp. PD must be known to have reached one that a client has estimated: if PD was paused,
+   * its time is behind all estimates, and commits will land below them.
+   * @param isEstimated  TiKV's clients and those up to 0.7.0 do not say so. A timestamp that is already old when it is first seen counts too.
    */
-  whenReadable(readTs: Ts, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
-    if (readTs <= this.#issuedToAny || this.ageMs(readTs) < estimatedAgeMsMin)
-      return this.whenKnown(readTs, refuse, then)
+  whenReadable(
+    readTs: Ts,
+    isEstimated: boolean,
+    refuse: (error: Result<never, ServerError>) => void,
+    then: () => void,
+  ): void {
+    const isSuspect = isEstimated || (readTs > this.#accepted && this.ageMs(readTs) >= estimatedAgeMsMin)
+    if (!isSuspect || readTs <= this.#issuedToAny) return this.whenKnown(readTs, refuse, then)
     this.fetch(() => {
       if (readTs <= this.#issuedToAny) this.whenKnown(readTs, refuse, then)
       else refuse(err({ kind: 'MaxTimestampNotSynced' }))

@@ -103,3 +103,27 @@ test('no stale snapshot is served at a time that a paused PD has not reached', {
   await put(writer, 1, 'a', 'b')
   t.equal(numberOf(await before.get('b')), 0)
 })
+
+test("nor is one whose estimate is further ahead than the store's, after two pauses", {}, async (t, cluster) => {
+  const [reader, writer] = [cluster.connection().client, cluster.connection().client]
+  await put(writer, 0, 'a')
+  await cluster.pause(3_000)
+  await reader.snapshot().get('a')
+  const resume = cluster.freeze(cluster.world.pdHosts)
+  await cluster.pause(1_000)
+  resume()
+  for (let read = 0; read < 8; read++) await Promise.all([writer.snapshot().get('a'), cluster.pause(200)])
+  cluster.freeze(cluster.world.pdHosts)
+  await cluster.pause(4_000)
+  await t.rejects(reader.snapshot(undefined, { agoMs: 2_000 }).get('a'), { code: /Timeout|Unavailable/ })
+})
+
+test('an open snapshot goes on reading while PD is paused', {}, async (t, cluster) => {
+  const { client } = cluster.connection()
+  await put(client, 0, 'a', 'b')
+  const snapshot = client.snapshot()
+  await snapshot.get('a')
+  cluster.freeze(cluster.world.pdHosts)
+  await cluster.pause(5_000)
+  t.equal(numberOf(await snapshot.get('b')), 0)
+})

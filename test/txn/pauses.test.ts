@@ -278,6 +278,26 @@ t.test('a replica that a split replaces keeps its horizon', async t => {
   t.strictSame([store.peers(region.regionId)[0]!.region.peers.length, horizons], [3, [5_000]])
 })
 
+t.test('a lock request does not wait for the floor, so its rollback cannot overtake it', async t => {
+  const stores = pausedWithPd()
+  stores.elect(2)
+  t.equal(stores.outcome(stores.ask('KvPessimisticLock', stores.lockOf(stores.now(), 'row', 9))), 'ok')
+})
+
+t.test(
+  "an old timestamp that the store has not seen needs PD, because it may be another client's estimate",
+  async t => {
+    const stores = new PausedStores()
+    for (const store of [1, 2, 3]) stores.withoutPd.add(store)
+    stores.run(1_000)
+    const ts = stores.now()
+    stores.run(2_000)
+    t.equal(stores.readAtOldLeader(ts), 'MaxTimestampNotSynced')
+    stores.withoutPd.clear()
+    t.equal(stores.readAtOldLeader(ts), 'old')
+  },
+)
+
 t.test('a transfer passes the floor on', async t => {
   const stores = pausedWithPd()
   stores.elect(2)

@@ -38,6 +38,7 @@ const at: ReadAt = {
   committedLocks: [],
   isReplicaRead: true,
   needCommitTs: false,
+  isEstimated: false,
 }
 const bareAt: ReadAt = {
   ts: startTs,
@@ -46,6 +47,7 @@ const bareAt: ReadAt = {
   committedLocks: [startTs],
   isReplicaRead: false,
   needCommitTs: true,
+  isEstimated: true,
 }
 const mutations: readonly Mutation[] = [
   {

@@ -38,6 +38,8 @@ export interface PageRange {
 export interface SnapshotSource {
   /** `ts` is the start timestamp of a large transaction, whose flushed writes are read too. */
   readonly isOwn?: boolean
+  /** `ts` was chosen without PD. */
+  readonly isEstimated?: boolean
   readonly readFrom?: ReadFrom | undefined
 }
 
@@ -80,8 +82,11 @@ export class SnapshotReads implements Passes {
 
   readonly #own: readonly Ts[]
   readonly #readFrom: ReadFrom | undefined
+  readonly #isEstimated: true | undefined
 
-  constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, { isOwn = false, readFrom }: SnapshotSource = {}) {
+  constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, source: SnapshotSource = {}) {
+    const { isOwn = false, isEstimated = false, readFrom } = source
+    this.#isEstimated = isEstimated || undefined
     this.#own = isOwn ? [ts] : []
     this.#readFrom = readFrom
     this.calls = calls
@@ -204,6 +209,7 @@ export class SnapshotReads implements Passes {
       committedLocks,
       isReplicaRead: false,
       needCommitTs,
+      isEstimated: this.#isEstimated,
     }
   }
 }

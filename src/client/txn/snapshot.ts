@@ -25,6 +25,7 @@ import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
 import type { StaleTime } from './stale-time.js'
 import { txnNames } from './txn-options.js'
+import { staleMsMin } from './stale-time.js'
 
 /** What the transactions of one client share. */
 export interface TxnContext {
@@ -99,8 +100,9 @@ export class Snapshot {
   /** @param ts  the snapshot's timestamp; if undefined, the first read chooses it */
   constructor(context: TxnContext, ts: Ts | undefined, options: SnapshotOptions = {}) {
     this.#context = context
-    this.#source = { readFrom: options.readFrom ?? context.readFrom }
     this.#agoMs = options.agoMs ?? 0
+    const isEstimated = ts === undefined && this.#agoMs >= staleMsMin
+    this.#source = { readFrom: options.readFrom ?? context.readFrom, isEstimated }
     if (ts !== undefined) this.#reads = new SnapshotReads(context.calls, context.resolver, ts, this.#source)
   }
 

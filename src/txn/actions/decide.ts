@@ -27,6 +27,8 @@ export interface Action<Request, Value> {
   readonly readTs?: (request: Request) => Ts
   /** For commands that create locks: the start timestamp. Below the GC safe point, rollbacks and conflicts may have been deleted. */
   readonly beganAt?: (request: Request) => Ts
+  /** For commands whose locks can be committed: a timestamp below their commit's. */
+  readonly commitsAbove?: (request: Request) => Ts
   /** For commands that create locks: the client may rely on the response without a prewrite. */
   readonly isCheck?: (request: Request) => boolean
   readonly run: (

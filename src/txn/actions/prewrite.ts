@@ -31,6 +31,7 @@ export const prewrite: Action<Guardable<PrewriteRequest>, PrewriteOutcome> = {
       pessimisticAction === 'DoPessimisticCheck' ? readLock(key, startTs) : readVersions(key, startTs),
     ),
   beganAt: ({ startTs }) => startTs,
+  commitsAbove: ({ startTs }) => startTs,
   latestTs: ({ startTs, forUpdateTs, minCommitTs }) => laterTs(startTs, laterTs(forUpdateTs, minCommitTs)),
   /** Checking that a key is absent is a read, so it must raise max_ts. */
   readTs: ({ mutations, startTs }) => (mutations.some(requiresAbsence) ? startTs : tsZero),

@@ -106,7 +106,8 @@ export class ReadRequests {
       () => {
         if (request.obtainsTs === true) return this.#fresh.readIndex(request, respond)
         const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
-        this.#timestamps.whenReadable(latest, respond, () => {
+        // The follower has checked the timestamps that are marked as estimates.
+        this.#timestamps.whenReadable(latest, false, respond, () => {
           this.#reads.readIndex(request, respond)
         })
       },
@@ -120,7 +121,7 @@ export class ReadRequests {
   }
 
   #read(at: ReadAt, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
-    this.#timestamps.whenReadable(latestOf(at), refuse, then)
+    this.#timestamps.whenReadable(latestOf(at), at.isEstimated === true, refuse, then)
   }
 
   #readsOf({

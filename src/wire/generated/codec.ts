@@ -4496,6 +4496,8 @@ export function writeReadAt(w: FrameWriter, v: ReadAt): number {
   txnBlocks.writeTimestamps(w, t + 16, v.committedLocks)
   w.setU8(t + 21, v.isReplicaRead ? 1 : 0)
   w.setU8(t + 22, v.needCommitTs ? 1 : 0)
+  if (v.isEstimated === undefined) w.absent(t, 16)
+  else w.setU8(t + 23, v.isEstimated ? 1 : 0)
   return t
 }
 
@@ -4508,6 +4510,7 @@ export function readReadAt(r: BodyReader, t: number): ReadAt {
     committedLocks: txnBlocks.readTimestamps(r, r.target(t, vt, 10))!,
     isReplicaRead: r.fieldU8(t, vt, 12) !== 0,
     needCommitTs: r.fieldU8(t, vt, 14) !== 0,
+    isEstimated: r.fieldU8(t, vt, 16) !== 0,
   }
 }
 
