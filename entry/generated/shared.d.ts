@@ -1227,6 +1227,8 @@ interface ReadAt$1 {
     readonly isReplicaRead: boolean;
     /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
     readonly needCommitTs: boolean;
+    /** `ts` is a client's estimate of PD's time, and not one that PD has issued. */
+    readonly isEstimated?: boolean | undefined;
     /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
     readonly isOnce?: boolean | undefined;
 }
@@ -6088,6 +6090,8 @@ interface PageRange {
 interface SnapshotSource {
     /** `ts` is the start timestamp of a large transaction, whose flushed writes are read too. */
     readonly isOwn?: boolean;
+    /** `ts` was chosen without PD. */
+    readonly isEstimated?: boolean;
     readonly readFrom?: ReadFrom | undefined;
 }
 /** What tables need from a transaction or a snapshot. */
@@ -6120,7 +6124,7 @@ declare class SnapshotReads implements Passes {
     readonly ts: Ts;
     resolved: readonly Ts[];
     committed: readonly Ts[];
-    constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, { isOwn, readFrom }?: SnapshotSource);
+    constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, source?: SnapshotSource);
     get(key: Uint8Array, deadline: Deadline, { isExplained, withCommitTs }?: Extras): Promise<Found>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]>;
