@@ -338,6 +338,7 @@ export function register(program: Command): void {
       1,
     )
     .option('--keyspace <id>', "keyspace for the benchmark's keys", parse.keyspace, 1_000)
+    .option('--pd-members <n>', "PD members of the workloads' temporary clusters; default: 1", parse.members)
     .option(
       '--set <key=value>',
       "store setting for the workloads' temporary cluster; repeatable",

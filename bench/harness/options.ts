@@ -38,6 +38,8 @@ export interface BenchOptions {
   readonly keyspace: number
   /** `key=value` for the stores of the own cluster. */
   readonly set?: readonly string[]
+  /** The size of PD in the own cluster, and in another karst's. Default 1. */
+  readonly pdMembers?: number
   readonly dir: string
   /** The folder of `pd-server` and `tikv-server`. */
   readonly tikvDir?: string
@@ -127,6 +129,7 @@ export const parse = {
   minutes: positive(7 * 24 * 60),
   warehouses: whole(1, 10_000),
   rounds: whole(1, 1_000),
+  members: whole(1, 7),
   parallel: whole(1, 4),
   mib: whole(1, 1 << 20),
   records: whole(1, optionLimits.recordsMax),

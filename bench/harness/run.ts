@@ -73,6 +73,7 @@ export async function runWorkloads(
     keyspace: options.keyspace,
     hasGrpc: wantsGo(options),
     regions: options.regions,
+    members: options.pdMembers ?? 1,
     ...own,
     flags,
   }
@@ -105,13 +106,13 @@ async function startOther(
   options: BenchOptions,
   common: readonly string[],
 ): Promise<System> {
-  const [{ keyspace, regions }, hasGrpc] = [options, wantsGo(options)]
+  const [{ keyspace, regions, pdMembers: members = 1 }, hasGrpc] = [options, wantsGo(options)]
   const variant = variants[vs]?.other
   // Another checkout may not know the setting.
   const other =
     variant === undefined ? { program: programOf(vs) } : { ...variant, flags: [...common, ...(variant.flags ?? [])] }
   return await KarstSystem.start(
-    { pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasGrpc, regions, ...other },
+    { pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasGrpc, regions, members, ...other },
     peerOf(vs),
   )
 }
