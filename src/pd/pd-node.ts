@@ -1,3 +1,4 @@
+import { contain, undetermined } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { Condition } from '../meta/conditions.js'
 import type { Registry, RegistrySource } from '../meta/registry.js'
@@ -272,9 +273,11 @@ export class PdNode implements MemberNode, RegistrySource {
     const leadership = this.#leadership
     if (leadership === undefined) return done(err(this.notLeader()))
     if (this.#group.needsNoRound((proof ?? leadership.confirmBy) === 'lease')) return done(ok(leadership))
+    // An exception must fail this request alone, and not the others of its round.
+    const resume = contain(this.#env, done, undetermined)
     this.#confirmations.add(client, outcome => {
-      if (outcome === 'confirmed' && leadership === this.#leadership) done(ok(leadership))
-      else done(err(outcome === 'overloaded' ? tooManyWaiting : this.notLeader()))
+      if (outcome === 'confirmed' && leadership === this.#leadership) resume(ok(leadership))
+      else resume(err(outcome === 'overloaded' ? tooManyWaiting : this.notLeader()))
     })
   }
 

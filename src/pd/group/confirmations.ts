@@ -62,13 +62,14 @@ export class Confirmations {
 
   #resume(): void {
     const group = this.#ports.group()
-    for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      const { isServing } = group
-      // A member that has become the sole voter starts no more rounds.
-      if (isServing && group.confirmedRound < next.round && !group.needsNoRound(false)) return
-      this.#waiting.shift()
-      next.share.change(-1)
-      next.done(isServing ? 'confirmed' : 'deposed')
+    // A member that has become the sole voter starts no more rounds.
+    const round = group.isServing && !group.needsNoRound(false) ? group.confirmedRound : Infinity
+    const later = this.#waiting.findIndex(one => one.round > round)
+    // One splice, because shifting a long array copies it each time.
+    for (const { share, done } of this.#waiting.splice(0, later < 0 ? this.#waiting.length : later)) {
+      share.change(-1)
+      const isConfirmed = group.isServing && (round < Infinity || group.needsNoRound(false))
+      done(isConfirmed ? 'confirmed' : 'deposed')
     }
   }
 }

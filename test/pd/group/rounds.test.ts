@@ -165,3 +165,19 @@ t.test('a burst that a lease would serve is not refused', async t => {
   world.runFor(100)
   t.equal(asked.filter(({ result }) => result?.ok !== true).length, 0)
 })
+
+t.test('an exception in one request fails that one, and not the others of its round', async t => {
+  const world = new World(1)
+  const group = new Group(world, 3)
+  group.startAll()
+  const node = group.awaitLeader().node!
+  world.runFor(1_000)
+  const outcomes: string[] = []
+  for (const isFaulty of [true, false])
+    node.confirmLeadership(result => {
+      if (result.ok && isFaulty) throw new Error('a bug')
+      outcomes.push(result.ok ? 'ok' : result.error.kind)
+    })
+  world.runFor(100)
+  t.strictSame(outcomes, ['Undetermined', 'ok'])
+})
