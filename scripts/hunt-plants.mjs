@@ -109,7 +109,7 @@ async function main() {
       for (let plant = queue.shift(); plant !== undefined; plant = queue.shift()) {
         if (isFound(progress.results[plant.name]) || Date.now() > endsAtMs) continue
         const result = await huntOne(plant, folder, flags, progress, endsAtMs)
-        if (flags.record && isFound(result) && !result.isAborted) recordSeed(plant, result)
+        if (flags.record && isFound(result)) recordSeed(plant, result)
         progress.save(plant.name, result)
         say(plant, result, flags)
       }

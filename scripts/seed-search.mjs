@@ -152,7 +152,7 @@ export async function searchSeeds(bug, bundle, search, before, onProgress) {
       const { rule, isAborted } = verdict
       const cleanRule = rule === undefined ? undefined : (await runClean(level, options, verdict)).rule
       tried[counter] = (tried[counter] ?? 0) + 1
-      if (rule !== undefined) return { status: 'found', level, seed, rule, cleanRule, isAborted, tried }
+      if (rule !== undefined) return { status: isAborted ? 'aborted' : 'found', level, seed, rule, cleanRule, tried }
       onProgress(tried)
     }
     return { status: 'not found', ...where }

@@ -28,7 +28,10 @@ const kinds = ['store', 'host', 'pd', 'pd+host', 'clients', 'servers'] as const
 type Kind = (typeof kinds)[number]
 
 export function withFreezes(plan: ClusterPlan, random: SimRandom): ClusterPlan {
-  if (!random.chance(freezesShare)) return plan
+  if (!random.chance(freezesShare)) {
+    // An upgraded PD keeps its lease, which is safe while no clock stands still. Seeds with the usual knobs keep the defaults.
+    return plan.knobs !== undefined && random.chance(1 / 3) ? { ...plan, pd: { ...plan.pd, confirmBy: 'lease' } } : plan
+  }
   const freezeMs = random.pick([2_000, 8_000])!
   return { ...plan, freezeMs, ...(random.chance(noLeaseShare) && { store: { ...plan.store, leaseMs: 1 } }) }
 }
