@@ -148,7 +148,7 @@ export class Timestamps implements PdTime, RegionObserver {
   /**
    * Like `whenKnown`, for a snapshot's timestamp. PD must be known to have reached one that a client has estimated: if PD was paused,
    * its time is behind all estimates, and commits will land below them.
-   * @param isEstimated  TiKV's clients and those up to 0.7.0 do not say so. A timestamp that is old when it is first seen counts too.
+   * @param isEstimated  clients up to 0.7.0 do not say so. A timestamp that is old when it is first seen counts too.
    */
   whenReadable(
     readTs: Ts,

@@ -127,3 +127,19 @@ test('an open snapshot goes on reading while PD is paused', {}, async (t, cluste
   await cluster.pause(5_000)
   t.equal(numberOf(await snapshot.get('b')), 0)
 })
+
+test('a TTL does not end early when a store, or every server, is paused', {}, async (t, cluster) => {
+  const { client } = cluster.connection()
+  const { storeHosts, pdHosts } = cluster.world
+  for (const paused of [...storeHosts.map(host => [host]), [...storeHosts, ...pdHosts]]) {
+    const fromMs = cluster.nowMs
+    await client.raw.put('session', '1', { ttlSeconds: 12 })
+    const resume = cluster.freeze(paused)
+    await cluster.pause(4_000)
+    resume()
+    await cluster.pause(fromMs + 10_000 - cluster.nowMs)
+    t.equal(numberOf(await client.raw.get('session')), 1)
+  }
+  await cluster.pause(20_000)
+  t.equal(await client.raw.get('session'), undefined)
+})

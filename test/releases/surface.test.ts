@@ -30,7 +30,9 @@ t.test(
           .filter(line => line !== '' && !superseded.some(one => one.test(line))),
       ]),
     )
-    for (const release of releases) t.ok((recordings.get(release)?.length ?? 0) > 100, `${release} is recorded`)
+    // A recording has only what its release added, and 0.7.0 added 151 lines.
+    for (const release of releases)
+      t.ok((recordings.get(release)?.length ?? 0) > (release === '2f1d7745' ? 150 : 1_000), `${release} is recorded`)
 
     const probe = new SurfaceProbe(currentRoot, folder(t))
     t.teardown(() => probe.close())
