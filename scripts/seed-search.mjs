@@ -125,7 +125,7 @@ async function* runsOf(bug, { levels, from, seeds, disks }, tried) {
 
 /** Runs a seed without the bug, as far as it ran with it. @param {string} level @param {Options} options @param {Verdict} verdict */
 function runClean(level, options, { phase, simulatedMs = 0 }) {
-  const isCut = options.lastPhase === 'safety' && phase === 'safety'
+  const isCut = options.lastPhase !== undefined && phase === 'safety'
   const cleanOptions = { ...options, ...(isCut && { untilMs: Math.ceil(simulatedMs) + 1 }) }
   const key = JSON.stringify([level, cleanOptions])
   const verdict = cleanVerdicts.get(key) ?? cleanSimulator.run(level, cleanOptions)

@@ -101,6 +101,8 @@ class Drill {
 
   /** Checks that reads get fresh, distinct timestamps while PD's response to the store's earlier request is delayed. */
   async #afterArrival(open: () => Reader): Promise<void> {
+    // A store that kept timestamps for later requests would have some after this read.
+    await open().get('a')
     const [earlier, ...later] = [open(), open(), open()]
     this.#hold(this.#pdName, this.#leader.name)
     const reads = [earlier.get('a')]
