@@ -73,11 +73,10 @@ rocksdb::DBOptions DbOptions(const EngineOptions& options) {
   db.avoid_flush_during_shutdown = true;  // close flushes by itself, and says so when it fails
   db.env = TableFiles::Env();
   db.max_background_jobs = options.backgroundJobs;
-  if (kRocksVersion < 807) {
-    // Two concurrent atomic flushes can wait for each other for ever after one has failed.
-    db.max_background_flushes = 1;
-    db.max_background_compactions = std::max(1, options.backgroundJobs - 1);
-  }
+  // Of two concurrent atomic flushes, the later one waits for ever if the earlier one fails. Since 8.7 RocksDB ends that wait at a
+  // background error, but DamageListener clears the error of a full disk.
+  db.max_background_flushes = 1;
+  db.max_background_compactions = std::max(1, options.backgroundJobs - 1);
   if (kRocksVersion < 710) {
     // A second compaction may run within level 0, which can misorder ingested files. One compaction is split across the threads instead.
     db.max_subcompactions = static_cast<uint32_t>(std::exchange(db.max_background_compactions, 1));

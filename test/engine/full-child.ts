@@ -1,5 +1,6 @@
 // An engine whose disk is full for a while; full-disk.test.ts preloads the shim and looks at what this prints.
-import { writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
@@ -27,6 +28,7 @@ const read = (engine: RocksEngine, name: string): string => text(engine.get(Cf.D
 const said: Record<string, unknown> = {}
 const engine = openRocksEngine({
   path,
+  backgroundJobs: 9,
   onError: error => {
     said['error'] = error.message
   },
@@ -52,6 +54,40 @@ if (process.argv[4] === 'stopped') {
   if (isWritten) await flushed(engine)
   said['kept'] = text(engine.getPersisted(Cf.Default, key('b')))
   process.stdout.write(JSON.stringify(said))
+  await engine.close()
+  process.exit()
+}
+if (process.argv[4] === 'overlapping') {
+  // The first flush is slow with its first table, and fails with its second. A concurrent flush would finish meanwhile, and wait for it.
+  const tombstones = new BatchWriter().put(Cf.Default, key('r'), emptyBytes).put(Cf.Raft, key('r'), emptyBytes)
+  for (let i = 0; i < 512; i++) tombstones.deleteRange(Cf.Default, key('r'), key('s'))
+  const startsFlush = tombstones.finish()
+  const tables = (): number => readdirSync(path).filter(name => name.endsWith('.sst')).length
+  const tablesBefore = tables()
+  writeFileSync(control, 'syncDelayMs 4000\n')
+  await submitted(engine, startsFlush)
+  await until(() => tables() > tablesBefore)
+  await sleep(1_000)
+  fail(false)
+  // With a family that the first flush lacks, the retry of the first flush would in turn wait for the second.
+  const lock = new BatchWriter().put(Cf.Lock, key('r'), emptyBytes).finish()
+  await submitted(engine, lock)
+  await submitted(engine, startsFlush)
+  await sleep(1_500)
+  await submitted(engine, lock)
+  fail(true)
+  await submitted(engine, startsFlush)
+  said['full'] = await until(() => engine.stats().isOutOfSpace)
+  fail(false)
+  let isFlushed = false
+  engine.submit(put('b'), () => {})
+  engine.flush(() => {
+    isFlushed = true
+  })
+  said['flushed with room'] = await until(() => isFlushed)
+  process.stdout.write(JSON.stringify(said))
+  // A hung engine would not close.
+  if (said['flushed with room'] !== true) process.kill(process.pid, 'SIGKILL')
   await engine.close()
   process.exit()
 }

@@ -15,7 +15,7 @@ t.teardown(() => {
 })
 
 /** @param files  that find no room when the child says so */
-function run(t: Test, scenario: 'tables' | 'stopped' | 'manifest', files: string): unknown {
+function run(t: Test, scenario: 'tables' | 'stopped' | 'overlapping' | 'manifest', files: string): unknown {
   const control = join(folder.path, `${scenario}-control`)
   const result = spawnSync(process.execPath, [child, join(folder.path, scenario), control, scenario], {
     encoding: 'utf8',
@@ -42,6 +42,11 @@ t.test('a flush that fails for lack of space is retried; reads and writes contin
 
 t.test('writes that failed flushes have stopped resume when there is free space', t => {
   t.same(run(t, 'stopped', '.sst'), { stopped: true, 'written with room': true, kept: 'b!' })
+  t.end()
+})
+
+t.test('flushes resume when the disk has filled while several were due', t => {
+  t.same(run(t, 'overlapping', '.sst'), { full: true, 'flushed with room': true })
   t.end()
 })
 
