@@ -120,8 +120,8 @@ void Versions::SetHorizon(uint64_t horizon) {
 }
 
 std::unique_ptr<rocksdb::Iterator> Versions::LiveRecords() const {
+  // It fills the cache. Otherwise newer versions of RocksDB read a file's whole filter again for each key.
   rocksdb::ReadOptions options;
-  options.fill_cache = false;
   options.prefix_same_as_start = true;
   return NewCheckedIterator(db_, options, family_);
 }

@@ -1,0 +1,58 @@
+/** The bytes that jobs read from tables after a restart, with more data than cache. */
+import { randomBytes } from 'node:crypto'
+import t from 'tap'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import { Cf } from '../../src/engine/api.js'
+import { BatchWriter } from '../../src/engine/batch-writer.js'
+import { openRocksEngine } from '../../src/engine/rocks-engine.js'
+import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { versionKey } from '../../src/mvcc/keys.js'
+import { unknownChange } from '../../src/mvcc/last-change.js'
+import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
+import { waitFor } from '../../src/verify/waiting.js'
+import { flushed, ingested, key, submitted, temporaryFolder } from './helpers.js'
+import { bytesRead } from './read-bytes.js'
+import { at, rowKey, rowsIn } from './shaped-engine.js'
+
+const noise = randomBytes(15_000 * 100)
+const valueOf = (row: number): Uint8Array => noise.subarray(row * 100, (row + 1) * 100)
+const commitKey = (row: number, ms = 0): Uint8Array => versionKey(rowKey(row), at(ms + 1))
+const commits = (rows: readonly number[], ms: number): Uint8Array =>
+  rows
+    .reduce((batch, row) => {
+      return batch.put(
+        Cf.Write,
+        commitKey(row, ms),
+        encodeWrite(newWrite(WriteType.Put, at(ms), valueOf(row), unknownChange, 0n)),
+      )
+    }, new BatchWriter())
+    .finish()
+const idle = (engine: RocksEngine): Promise<boolean> =>
+  waitFor('the compactions', 120_000, () => engine.stats().isCompacting === false || undefined)
+
+await t.test('GC after a restart reads a small multiple of its data', async t => {
+  const { path, remove } = temporaryFolder()
+  const before = openRocksEngine({ path })
+  // RocksDB 7.8 would rewrite files that are ingested before the first write, and a pass skips the files of a compaction.
+  await submitted(before, new BatchWriter().put(Cf.Raft, key('first'), emptyBytes).finish())
+  await flushed(before)
+  before.compact(Cf.Raft, emptyBytes, emptyBytes)
+  await idle(before)
+  await ingested(before, [commits(rowsIn(0, 15_000), 0)])
+  await submitted(before, commits(rowsIn(0, 15_000, 3), 10))
+  await before.close()
+  const engine = openRocksEngine({ path, blockCacheBytes: 1 << 20 })
+  t.teardown(remove)
+  const { diskBytes } = engine.stats()
+  engine.setHorizon(at(20))
+  const bytes = await bytesRead(async () => {
+    engine.tidy(0)
+    await idle(engine)
+  })
+  t.equal(
+    engine.scan({ cf: Cf.Write, start: emptyBytes, end: emptyBytes, rowsMax: 1e6, bytesMax: 1e9 }).rows.length,
+    15_000,
+  )
+  t.ok(bytes <= 4 * diskBytes, `${bytes} bytes read for ${diskBytes} of tables`)
+  await engine.close()
+})
