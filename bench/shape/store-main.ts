@@ -58,6 +58,7 @@ export interface ProbeCall {
 // These thresholds in bytes have no setting.
 Object.assign(storeLimits, { expiredBytesMin: storeLimits.expiredBytesMin / scale })
 Object.assign(backlogLimits.ingestWait, { bytesMin: backlogLimits.ingestWait.bytesMin / scale })
+Object.assign(backlogLimits.apply, { debtBytesMin: backlogLimits.apply.debtBytesMin / scale })
 
 process.on('disconnect', () => process.exit(1))
 process.on('message', ({ name, args }: ProbeCall) => {

@@ -114,6 +114,9 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   }
   // The same for all families: each flush adds a file to the small ones too, and their compactions wait behind those of the large ones.
   cf.level0_slowdown_writes_trigger = 28;
+  // RocksDB's estimate also rises when rows are deleted. The store limits the part that writes have caused (store/write/write-debt.ts).
+  cf.soft_pending_compaction_bytes_limit = 0;
+  cf.hard_pending_compaction_bytes_limit = 0;
   cf.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
                               rocksdb::kLZ4Compression, rocksdb::kLZ4Compression, rocksdb::kLZ4Compression};
   rocksdb::BlockBasedTableOptions table;
@@ -285,9 +288,7 @@ std::vector<Damage> Engine::TakeDamages() {
   if (found.empty() || isUnbound_) return found;
   isUnbound_ = true;
   for (auto* family : families_) {
-    const rocksdb::Status status = db_->SetOptions(family, {{"level0_slowdown_writes_trigger", kNever}, {"level0_stop_writes_trigger", kNever},
-                                                            {"soft_pending_compaction_bytes_limit", "0"},
-                                                            {"hard_pending_compaction_bytes_limit", "0"}});
+    const rocksdb::Status status = db_->SetOptions(family, {{"level0_slowdown_writes_trigger", kNever}, {"level0_stop_writes_trigger", kNever}});
     // As before, then: writes stand still after some more flushes.
     if (!status.ok()) isUnbound_ = false;
   }

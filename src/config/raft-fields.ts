@@ -133,7 +133,7 @@ export const raftFields: readonly Field[] = [
     default: initial.compactionBytesMax,
     min: mib,
     max: 16_384 * gib,
-    doc: 'Pending compaction bytes at which writes get ServerIsBusy.',
+    doc: 'Pending compaction bytes at which writes get ServerIsBusy. Those caused by deleting data do not count.',
   },
   {
     key: 'raftstore.raft-log-gc-tick-interval',

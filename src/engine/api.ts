@@ -134,6 +134,8 @@ export interface TableBytes {
 
 export interface EngineStats {
   readonly diskBytes: number
+  /** Like `diskBytes`, without the replaced files that readers still hold. Absent for the in-memory engine. */
+  readonly liveTableBytes?: number
   readonly memtableBytes: number
   readonly pendingCompactionBytes: number
   /** The most level-0 files of any column family. 0 after disk damage, when writes no longer wait for compactions. */

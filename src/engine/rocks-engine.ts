@@ -341,9 +341,11 @@ export class RocksEngine implements Engine {
         emptyRanges,
         emptyRangeBytes,
         emptyRangeJumps,
+        liveTableBytes,
       ] = addon.engineStats(this.#handle)
       return {
         diskBytes: diskBytes!,
+        liveTableBytes: liveTableBytes!,
         memtableBytes: memtableBytes!,
         pendingCompactionBytes: pendingCompactionBytes!,
         level0Files: level0Files!,

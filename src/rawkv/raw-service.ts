@@ -24,11 +24,8 @@ type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
 const done = ok({})
 const late: Result<never, ServerError> = err({ kind: 'DeadlineExceeded' })
-const busy: Result<never, ServerError> = err({
-  kind: 'ServerIsBusy',
-  reason: 'too many proposals are in progress',
-  backoffMs: 20,
-})
+const busy = (reason = 'the store is overloaded'): Result<never, ServerError> =>
+  err({ kind: 'ServerIsBusy', reason, backoffMs: 20 })
 const unconfirmed: Result<never, ServerError> = err({
   kind: 'ServerIsBusy',
   reason: 'the store has not yet compared its clock with that of PD or another store',
@@ -86,7 +83,7 @@ class RawService {
     const refusal = checkKey(key) ?? checkTtl(ttlSeconds) ?? checkEntry(bytes)
     if (refusal) return respond(err(refusal))
     if (this.#isLate(request.context, rpc, request.context.trace?.sinceMs)) return respond(late)
-    if (this.#isBusyFor(request.context)) return respond(busy)
+    if (this.#isBusyFor(request.context)) return respond(busy(this.#store.busyReason))
     if (ttlSeconds > 0 && !this.#ttlClock.isConfirmed) return respond(unconfirmed)
     // Small records are copied again into the turn's Raft entry. Large ones get headroom, which avoids that copy.
     const records = bytes <= slabPieceBytesMax ? this.#slab.take(bytes) : allocateRecords(bytes)
@@ -218,7 +215,7 @@ class RawService {
   ): boolean {
     if (refusal) respond(err(refusal))
     else if (this.#isLate(context, rpc)) respond(late)
-    else if (this.#isBusyFor(context)) respond(busy)
+    else if (this.#isBusyFor(context)) respond(busy(this.#store.busyReason))
     else return true
     return false
   }

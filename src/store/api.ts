@@ -174,6 +174,8 @@ export interface RegionStore {
   readonly safePoint: Ts
   /** A rough overload signal, for rejecting requests early. Reject only where the store `leads`, or clients never learn of the leader. */
   readonly isBusy: boolean
+  /** The limit that makes it busy, in words for a client. */
+  readonly busyReason?: string | undefined
   leads(regionId: RegionId): boolean
   /** Registers an observer, and immediately calls its `onLeading` for the regions that this store leads. */
   observe(observer: RegionObserver): void

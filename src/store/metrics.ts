@@ -115,6 +115,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     engine_disk_bytes: stats.diskBytes,
     engine_memtable_bytes: stats.memtableBytes,
     engine_pending_compaction_bytes: stats.pendingCompactionBytes,
+    store_write_debt_bytes: shared.backlog.debtBytes,
     engine_level0_files: stats.level0Files ?? 0,
     store_compaction_backlog_ratio: shared.backlog.level,
     store_writes_paused_seconds_total: shared.backlog.pausedMs / 1_000,

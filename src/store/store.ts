@@ -135,6 +135,9 @@ class Store implements StoreApi {
   get isBusy(): boolean {
     return this.#parts.writes.isBusy
   }
+  get busyReason(): string | undefined {
+    return this.#parts.writes.busyReason
+  }
 
   leads(id: RegionId): boolean {
     return this.#shared.peers.get(id)?.isLeader === true

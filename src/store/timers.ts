@@ -57,6 +57,7 @@ export class StoreTimers {
   /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
   start(): void {
     const { shared, sweeper, versions, splitChecker, loads, heartbeats } = this.#ports
+    shared.backlog.update(shared.engine.stats())
     shared.voteGuard.start(run => {
       shared.guarded(run)
     })
@@ -119,8 +120,8 @@ export class StoreTimers {
     const { shared, turn, pressure } = this.#ports
     if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
       const stats = shared.engine.stats()
-      pressure.update(turn.pump.pendingBytes, stats)
       shared.backlog.update(stats)
+      pressure.update(turn.pump.pendingBytes, shared.backlog.debtBytes, stats)
     }
     this.#ticks.next(lateness)
     return this.#ports.leases.tick() || pressure.refusal !== undefined

@@ -97,11 +97,8 @@ interface Held {
   isDecided: boolean
 }
 
-const overloaded = err<ServerError>({
-  kind: 'ServerIsBusy',
-  reason: 'too many transactions are in progress',
-  backoffMs: 20,
-})
+const overloaded = (reason = 'too many transactions are in progress'): Result<never, ServerError> =>
+  err({ kind: 'ServerIsBusy', reason, backoffMs: 20 })
 const emptied = err<ServerError>({
   kind: 'ServerIsBusy',
   reason: 'a range of rows is being deleted or ingested',
@@ -154,7 +151,7 @@ export class Scheduler {
   }
 
   run<Request, Value>(command: Command<Request, Value>): void {
-    if (this.#running >= commandsMax) return command.done(overloaded)
+    if (this.#running >= commandsMax) return command.done(overloaded())
     this.#running++
     let reads: readonly KeyRead[]
     try {
@@ -174,7 +171,7 @@ export class Scheduler {
     const goOn = (hasCapacity: boolean): void => {
       if (hasCapacity) return this.#start(command, reads)
       this.#running--
-      command.done(overloaded)
+      command.done(overloaded(store.busyReason))
     }
     const claim = command.rpc && this.#ports.claimOf?.(command.context, key, command.rpc)
     this.#wait(priority, key, nowMs, command.untilMs - nowMs, goOn, claim)

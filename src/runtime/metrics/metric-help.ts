@@ -331,6 +331,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_parked_votes: 'Vote requests held until a pending split creates their region on this store.',
   store_write_bytes_pending: 'Size of writes accepted but not yet applied to the engine.',
   store_apply_bytes_pending: 'Size of committed writes submitted to the engine but not yet visible.',
+  store_write_debt_bytes: 'The pending compaction bytes that writes have caused. Only these slow or refuse writes.',
   store_compaction_backlog_ratio:
     'How far compaction is behind: 0 while it keeps up, 1 when writes stall or are rejected.',
   store_writes_paused_seconds_total: 'Time for which the store has delayed writes because compaction was behind.',

@@ -22,7 +22,17 @@ const knobs = {
 
 type Shared = Pick<
   StoreShared,
-  'applier' | 'config' | 'env' | 'ingests' | 'observers' | 'onCheckPoint' | 'pins' | 'reclaimer' | 'safePoint' | 'table'
+  | 'applier'
+  | 'backlog'
+  | 'config'
+  | 'env'
+  | 'ingests'
+  | 'observers'
+  | 'onCheckPoint'
+  | 'pins'
+  | 'reclaimer'
+  | 'safePoint'
+  | 'table'
 >
 
 const staleCommand: ServerError = { kind: 'StaleCommand' }
@@ -105,12 +115,12 @@ export class ApplyPump {
   // Hot path: measure changes with bench put.
   run(): void {
     this.#hasBacklog = false
-    const { applier, env } = this.#shared
+    const { applier, backlog, env } = this.#shared
     const turn = {
       bytes: 0,
       deadlineMs: this.#peers.size === 0 ? 0 : env.clock.monotonicMs() + storeLimits.applyTurnMs,
     }
-    for (const peer of this.#peers) {
+    for (const peer of backlog.delaysApplying ? [] : this.#peers) {
       const isDone = this.#apply(peer, turn)
       if (isDone) this.#peers.delete(peer)
       else if (this.#hasBacklog) {
@@ -120,6 +130,7 @@ export class ApplyPump {
         break
       }
     }
+    backlog.onApplied(turn.bytes)
     if (!applier.isDirty) return applier.flush()
     env.failpoint('store.before-apply')
     applier.flush()

@@ -3,6 +3,9 @@ import type { ServerError } from '../../common/errors.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
+import { storeLimits } from '../config.js'
+import { WriteDebt } from './write-debt.js'
+import type { DebtSample } from './write-debt.js'
 
 export const backlogLimits = {
   /**
@@ -10,7 +13,7 @@ export const backlogLimits = {
    */
   level0FilesMin: 16,
   level0FilesMax: 28,
-  /** Pending compaction bytes count from this share of the limit at which writes are rejected. */
+  /** The debt of writes counts from this share of the limit at which writes are rejected. */
   pendingShareMin: 0.5,
   /** The proposal rate limit falls geometrically from the maximum to the minimum as the compaction backlog approaches a write stall. */
   bytesPerSecondMax: 64 << 20,
@@ -24,7 +27,16 @@ export const backlogLimits = {
   snapshotGapMs: 10_000,
   /** A snapshot of this size may add many files to level 0, so its ingest waits for compaction. A voter may be needed, and waits less. */
   ingestWait: { bytesMin: 4 << 20, voterMsMax: 10_000, learnerMsMax: 300_000 },
+  /**
+   * A store cannot reject the entries of the regions that it follows. So it applies more slowly from twice the debt at which it rejects
+   * writes, but not below `debtBytesMin`. The rate reaches `bytesPerSecondMin` at `debtFactorMax` times that debt.
+   */
+  apply: { debtBytesMin: 64 * 2 ** 30, debtFactorMax: 4, bytesPerSecondMax: 16 << 20, pauseMsMax: 10_000 },
 } as const
+
+/** Falls geometrically from `bytesPerSecondMax` at level 0 to the lowest rate at level 1. */
+const rateAt = (level: number, bytesPerSecondMax: number): number =>
+  bytesPerSecondMax * (backlogLimits.bytesPerSecondMin / bytesPerSecondMax) ** level
 
 interface Ports<Peer> {
   readonly clock: Clock
@@ -40,7 +52,11 @@ interface Ports<Peer> {
  */
 export class CompactionBacklog<Peer> {
   readonly #ports: Ports<Peer>
+  readonly #debt = new WriteDebt()
   #level = 0
+  #applyLevel = 0
+  /** In milliseconds too. It saves up the time between two polls, each of which starts a turn. */
+  readonly #applyTime = new TokenBucket(() => 1_000, storeLimits.pollMs)
   /** Its tokens are milliseconds, so that a proposal keeps the cost that it had at the level of its time. */
   readonly #time = new TokenBucket(() => 1_000, backlogLimits.burstMs)
   #isPausing = false
@@ -63,15 +79,31 @@ export class CompactionBacklog<Peer> {
     return this.#level > 0
   }
 
-  update({
-    level0Files = 0,
-    pendingCompactionBytes,
-  }: Pick<EngineStats, 'level0Files' | 'pendingCompactionBytes'>): void {
-    const { level0FilesMin, level0FilesMax, pendingShareMin } = backlogLimits
-    const byFiles = (level0Files - level0FilesMin) / (level0FilesMax - level0FilesMin)
-    const byBytes =
-      (pendingCompactionBytes / this.#ports.config.compactionBytesMax - pendingShareMin) / (1 - pendingShareMin)
+  /** The pending compaction bytes that writes have caused. */
+  get debtBytes(): number {
+    return this.#debt.bytes
+  }
+  /** Whether committed entries must wait for a later turn. */
+  get delaysApplying(): boolean {
+    return this.#applyLevel > 0 && this.#applyTime.waitMs(this.#ports.clock.monotonicMs()) > 0
+  }
+
+  update(stats: DebtSample & Pick<EngineStats, 'level0Files'>): void {
+    const { level0FilesMin, level0FilesMax, pendingShareMin, apply } = backlogLimits
+    const { compactionBytesMax } = this.#ports.config
+    this.#debt.update(stats)
+    const byFiles = ((stats.level0Files ?? 0) - level0FilesMin) / (level0FilesMax - level0FilesMin)
+    const byBytes = (this.debtBytes / compactionBytesMax - pendingShareMin) / (1 - pendingShareMin)
     this.#level = Math.min(1, Math.max(0, byFiles, byBytes))
+    const factor = this.debtBytes / Math.max(apply.debtBytesMin, 2 * compactionBytesMax)
+    this.#applyLevel = Math.min(1, Math.max(0, (factor - 1) / (apply.debtFactorMax - 1)))
+  }
+
+  onApplied(bytes: number): void {
+    if (this.#applyLevel === 0) return
+    const { bytesPerSecondMax, pauseMsMax } = backlogLimits.apply
+    const ms = (1_000 * bytes) / rateAt(this.#applyLevel, bytesPerSecondMax)
+    this.#applyTime.take(ms, this.#ports.clock.monotonicMs(), pauseMsMax)
   }
 
   /** Call it before proposing. @returns true if the peer must wait for `resume` */
@@ -86,8 +118,8 @@ export class CompactionBacklog<Peer> {
 
   onProposed(bytes: number): void {
     if (this.#level === 0) return
-    const { bytesPerSecondMax, bytesPerSecondMin, pauseMsMax } = backlogLimits
-    const bytesPerSecond = bytesPerSecondMax * (bytesPerSecondMin / bytesPerSecondMax) ** this.#level
+    const { bytesPerSecondMax, pauseMsMax } = backlogLimits
+    const bytesPerSecond = rateAt(this.#level, bytesPerSecondMax)
     this.#time.take((1_000 * bytes) / bytesPerSecond, this.#ports.clock.monotonicMs(), pauseMsMax)
   }
 

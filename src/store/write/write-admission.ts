@@ -33,7 +33,10 @@ export class WriteAdmission {
 
   /** Whether writes are being rejected because of an overload. */
   get isBusy(): boolean {
-    return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined
+    return this.busyReason !== undefined
+  }
+  get busyReason(): string | undefined {
+    return this.#tooMuchUnderWay(0, 1) ?? this.#pressure.refusal?.reason
   }
 
   write(

@@ -2,7 +2,8 @@ import type { ServerError } from '../../common/errors.js'
 import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
 
-export type EngineLoad = Pick<EngineStats, 'memtableBytes' | 'pendingCompactionBytes' | 'stalled'>
+export type EngineLoad = Pick<EngineStats, 'memtableBytes' | 'stalled'>
+type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>
 type Limits = Pick<StoreConfig, 'applyPendingBytesMax' | 'memtableBytesMax' | 'compactionBytesMax'>
 
 /** Once a limit is reached, writes are rejected until the value falls to this share of it. */
@@ -17,19 +18,23 @@ const backoffMs = 50
  */
 export class WritePressure {
   readonly #config: Limits
-  #refusal: ServerError | undefined
+  #refusal: Busy | undefined
 
   constructor(config: Limits) {
     this.#config = config
   }
 
   /** The error for new writes, or undefined to admit them. */
-  get refusal(): ServerError | undefined {
+  get refusal(): Busy | undefined {
     return this.#refusal
   }
 
-  /** Updates `refusal`. @param pendingBytes committed bytes that are not in the engine yet */
-  update(pendingBytes: number, load: EngineLoad): void {
+  /**
+   * Updates `refusal`.
+   * @param pendingBytes  committed bytes that are not in the engine yet
+   * @param debtBytes  the pending compaction bytes that writes have caused
+   */
+  update(pendingBytes: number, debtBytes: number, load: EngineLoad): void {
     const { applyPendingBytesMax, memtableBytesMax, compactionBytesMax } = this.#config
     const share = this.#refusal === undefined ? 1 : reliefShare
     const waiting = applyPendingBytesMax * (load.stalled ? stalledShare : 0.5)
@@ -38,8 +43,8 @@ export class WritePressure {
         ? `${pendingBytes} bytes of committed entries are waiting for the engine`
         : load.memtableBytes >= memtableBytesMax * share
           ? `memtables hold ${load.memtableBytes} bytes`
-          : load.pendingCompactionBytes >= compactionBytesMax * share
-            ? `${load.pendingCompactionBytes} bytes are waiting for compaction`
+          : debtBytes >= compactionBytesMax * share
+            ? `${debtBytes} bytes are waiting for compaction`
             : undefined
     this.#refusal = reason === undefined ? undefined : { kind: 'ServerIsBusy', reason, backoffMs }
   }
