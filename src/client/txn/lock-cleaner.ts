@@ -3,6 +3,7 @@ import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { allKeys, isBeforeEnd } from '../../common/keys/key-range.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -21,20 +22,30 @@ import type { Division } from './lock-survey.js'
 
 const surveyMsMax = 10_000
 const locksPerPage = 256
+const routesPerPage = 64
+const scansAtOnce = knob('gc.scans-at-once', { usual: 32, least: 1 })
 
-/** The progress of one call of `clear`. */
+const keyAfter = ({ end }: KeyRange): Uint8Array | undefined => (end.length === 0 ? undefined : end)
+
+/** Keys that one worker scans: usually one region. The start moves as the scan advances. */
+interface Piece {
+  start: Uint8Array
+  readonly end: Uint8Array
+}
+
+/** The progress towards one timestamp, over one or more calls of `clear`. */
 interface Sweep {
   readonly maxTs: Ts
-  readonly deadline: Deadline
-  readonly backoff: ReturnType<TxnCalls['backoff']>
-  /** The keys below it are done; undefined if all are. */
+  /** The keys below it are done or in `open`; undefined if all are. */
   at: Uint8Array | undefined
+  /** The pieces whose scan has begun and not finished. There are at most `scansAtOnce`. */
+  readonly open: Set<Piece>
   oldest: LockInfo | undefined
 }
 
 /**
  * Resolves leftover locks across all keys, for GC. The stores first report which keys have no old locks (lock-survey.ts), and only
- * the remaining regions are scanned.
+ * the remaining regions are scanned, several at once.
  */
 export class LockCleaner {
   readonly #pool: StorePool
@@ -44,6 +55,7 @@ export class LockCleaner {
   readonly #parts: ClientParts
 
   readonly #mayDiscard: ((lock: LockInfo) => boolean) | undefined
+  #unfinished: Sweep | undefined
 
   /** @param mayDiscard  whether to roll back a lock that cannot be resolved. Default: never. */
   constructor(parts: ClientParts, mayDiscard?: (lock: LockInfo) => boolean) {
@@ -58,6 +70,11 @@ export class LockCleaner {
     this.#resolver = new LockResolver(this.#calls, new Background())
   }
 
+  /** The timestamp of the last call of `clear`, if that has failed. A call with the same timestamp continues where it stopped. */
+  get unfinishedTs(): Ts | undefined {
+    return this.#unfinished?.maxTs
+  }
+
   /**
    * Afterwards no transaction can commit at or below `maxTs`, and of those that started by then, only live ones still have locks.
    * @param division  of all keys. Without one, or with a single part, the stores list a range for each region.
@@ -65,40 +82,76 @@ export class LockCleaner {
    * @throws KarstError, PdUnavailableError if a store or PD did not respond
    */
   async clear(maxTs: Ts, timeoutMs: number, division?: Division): Promise<LockInfo | undefined> {
-    const [deadline, backoff] = [this.#calls.deadline(timeoutMs), this.#calls.backoff()]
-    const sweep: Sweep = { maxTs, deadline, backoff, at: emptyBytes, oldest: undefined }
-    const stores = (await this.#parts.pd.getStores()).flatMap(one => (one.state === 'tombstone' ? [] : one.storeId))
-    const survey = new LockSurvey({ env: this.#parts.env, send: this.#sendSurvey }, stores, maxTs)
-    for (const batch of division === undefined ? [[allKeys]] : await survey.doubtful(division)) {
-      const clean = await survey.cleanIn(batch)
-      for (const part of batch) await this.#clearPart(sweep, part, clean)
+    const deadline = this.#calls.deadline(timeoutMs)
+    const sweep: Sweep =
+      this.#unfinished?.maxTs === maxTs
+        ? this.#unfinished
+        : { maxTs, at: emptyBytes, open: new Set(), oldest: undefined }
+    this.#unfinished = undefined
+    const pieces = this.#pieces(sweep, division)
+    // A worker that fails ends the generator, so the others finish their pieces and get no more.
+    const work = async (): Promise<void> => {
+      for await (const piece of pieces) await this.#scan(sweep, piece, deadline)
     }
-    return sweep.oldest
+    const outcomes = await Promise.allSettled(
+      Array.from({ length: knobValue(scansAtOnce, this.#parts.env.knobs) }, work),
+    )
+    const failure = outcomes.find(outcome => outcome.status === 'rejected')
+    if (failure === undefined) return sweep.oldest
+    this.#unfinished = sweep
+    throw failure.reason
   }
 
-  /** Scans the regions of a part that are in none of the clean ranges. */
-  async #clearPart(sweep: Sweep, { start, end }: KeyRange, clean: KeyRange[]): Promise<void> {
-    const { maxTs, deadline, backoff } = sweep
-    if (sweep.at !== undefined && compareBytes(sweep.at, start) < 0) sweep.at = start
-    while (sweep.at !== undefined && isBeforeEnd(sweep.at, end)) {
-      const skipped = takeStretchAt(clean, sweep.at)
+  /** Yields what is left to scan: the open pieces, and then the keys that no store reports as clean. */
+  async *#pieces(sweep: Sweep, division: Division | undefined): AsyncGenerator<Piece, void> {
+    const { env, pd } = this.#parts
+    yield* [...sweep.open]
+    const from = sweep.at
+    if (from === undefined) return
+    const stores = (await pd.getStores()).flatMap(one => (one.state === 'tombstone' ? [] : one.storeId))
+    const survey = new LockSurvey({ env, send: this.#sendSurvey }, stores, sweep.maxTs)
+    const rest = division && { ...division, parts: division.parts.filter(({ end }) => isBeforeEnd(from, end)) }
+    for (const batch of rest === undefined ? [[allKeys]] : await survey.doubtful(rest)) {
+      const clean = await survey.cleanIn(batch)
+      for (const part of batch) yield* this.#piecesIn(sweep, part, clean)
+    }
+    sweep.at = undefined
+  }
+
+  /** Yields the regions of a part that are in none of the clean ranges. If PD's routes are out of date, the pieces are only uneven. */
+  async *#piecesIn(sweep: Sweep, part: KeyRange, clean: KeyRange[]): AsyncGenerator<Piece, void> {
+    let regionEnds: Uint8Array[] = []
+    if (sweep.at !== undefined && compareBytes(sweep.at, part.start) < 0) sweep.at = part.start
+    while (sweep.at !== undefined && isBeforeEnd(sweep.at, part.end)) {
+      const start = sweep.at
+      const skipped = takeStretchAt(clean, start)
       if (skipped !== undefined) {
-        sweep.at = skipped.end.length === 0 ? undefined : skipped.end
+        sweep.at = keyAfter(skipped)
         continue
       }
-      const { page, next } = await this.#page(sweep.at, maxTs, deadline)
+      const isAhead = (end: Uint8Array): boolean => isBeforeEnd(start, end)
+      if (!regionEnds.some(isAhead))
+        regionEnds = (await this.#parts.pd.scanRegions(start, part.end, routesPerPage)).map(one => one.region.endKey)
+      const piece = { start, end: regionEnds.find(isAhead) ?? part.end }
+      sweep.open.add(piece)
+      sweep.at = keyAfter(piece)
+      yield piece
+    }
+  }
+
+  async #scan(sweep: Sweep, piece: Piece, deadline: Deadline): Promise<void> {
+    for (const backoff = this.#calls.backoff(); ; ) {
+      const { page, next } = await this.#page(piece.start, sweep.maxTs, deadline)
       const [inFlight] = page.errors.map(inMemory)
       for (const lock of await this.#resolver.clearAll(page.locks, deadline, this.#mayDiscard)) {
         if (sweep.oldest === undefined || lock.lockVersion < sweep.oldest.lockVersion) sweep.oldest = lock
       }
       // The page is incomplete while a commit at or below maxTs is in flight. No new one can start, so a retry soon succeeds.
-      if (inFlight === undefined) sweep.at = next
-      else
-        await this.#calls.pause(
-          backoff.nextMs('lock'),
-          deadline,
-          `transaction ${inFlight.lockVersion} is still being written`,
-        )
+      if (inFlight !== undefined) {
+        const obstacle = `transaction ${inFlight.lockVersion} is still being written`
+        await this.#calls.pause(backoff.nextMs('lock'), deadline, obstacle)
+      } else if (next !== undefined && isBeforeEnd(next, piece.end)) piece.start = next
+      else return void sweep.open.delete(piece)
     }
   }
 

@@ -6,7 +6,7 @@ import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
-import { clearLocks } from './gc-worker.js'
+import { clearLocks, nextSweepTs } from './gc-worker.js'
 
 interface Waiting {
   readonly safePoint: Ts
@@ -25,7 +25,9 @@ const backoffMs = 100
 export class GcRequests {
   readonly #node: PdNode
   readonly #openCleaner: () => LockCleaner
+  /** It stays open after a sweep has failed, because it has the progress. */
   #cleaner: LockCleaner | undefined
+  #isSweeping = false
   #waiting: Waiting[] = []
   /** The safe point may move up to here without another sweep. */
   #swept = tsZero
@@ -66,7 +68,7 @@ export class GcRequests {
       )
     }
     this.#waiting.push({ safePoint, respond })
-    if (this.#cleaner === undefined) void this.#sweep()
+    if (!this.#isSweeping) void this.#sweep()
   }
 
   close(): void {
@@ -76,11 +78,22 @@ export class GcRequests {
 
   /** Runs one lock sweep. Never rejects. */
   async #sweep(): Promise<void> {
-    const cleaner = (this.#cleaner = this.#openCleaner())
+    const cleaner = (this.#cleaner ??= this.#openCleaner())
+    this.#isSweeping = true
     while (this.#waiting.length > 0) {
       const target = this.#waiting.reduce((highest, { safePoint }) => laterTs(highest, safePoint), tsZero)
-      const { safePoint: cleared, obstacle } = await clearLocks(this.#node, cleaner, target)
+      const sweepTs = nextSweepTs(this.#node, cleaner, target)
+      const { safePoint: cleared, obstacle } = await clearLocks(this.#node, cleaner, sweepTs)
       if (cleared !== undefined) this.#swept = laterTs(this.#swept, cleared)
+      if (cleared !== undefined && sweepTs < target) {
+        // An earlier request's sweep has ended. The waiting ones allow its safe point too, and their own sweep may fail.
+        await new Promise(resolve => {
+          const gc = this.#node.leadership?.gc
+          if (gc === undefined) resolve(undefined)
+          else gc.raise(cleared, true, resolve)
+        })
+        continue
+      }
       // A sweep can outlast a request's timeout. The retries that arrived meanwhile are answered by the same sweep.
       const covered = this.#waiting.filter(({ safePoint }) => safePoint <= target)
       this.#waiting = this.#waiting.filter(({ safePoint }) => safePoint > target)
@@ -92,6 +105,8 @@ export class GcRequests {
         else gc.raise(safePoint < cleared ? safePoint : cleared, true, respond)
       }
     }
+    this.#isSweeping = false
+    if (cleaner.unfinishedTs !== undefined && this.#node.leadership !== undefined) return
     this.#cleaner = undefined
     cleaner.close()
   }

@@ -77,7 +77,7 @@ export class GcWorker {
     if (node.leadership === undefined) this.#rest()
     if (target === undefined) return
     this.#cleaner ??= openCleaner()
-    const { safePoint, obstacle } = await clearLocks(node, this.#cleaner, target)
+    const { safePoint, obstacle } = await clearLocks(node, this.#cleaner, nextSweepTs(node, this.#cleaner, target))
     if (safePoint === undefined) env.log('warn', 'pd.gc-waits', { reason: obstacle })
     const gc = node.leadership?.gc
     if (gc === undefined) return
@@ -111,6 +111,12 @@ export function keyPartsOf(tree: RegionTree | undefined, knobs?: Knobs): readonl
     end: keyBytes(runs[at + 1]?.first.start ?? ''),
     regions: count,
   }))
+}
+
+/** A sweep that has failed is finished first. Starting again at each new target, sweeps that need more than one round would never end. */
+export function nextSweepTs(node: PdNode, { unfinishedTs }: LockCleaner, target: Ts): Ts {
+  const isUseful = unfinishedTs !== undefined && unfinishedTs > node.state.gc.safePoint && unfinishedTs < target
+  return isUseful ? unfinishedTs : target
 }
 
 /** Resolves the locks of all keyspaces up to `target`. Every move of the safe point comes after this. Never rejects. */
