@@ -4,7 +4,7 @@ import type { Ts } from '../../src/common/ids.js'
 import { tsMax } from '../../src/common/keys/ts-codec.js'
 import { err } from '../../src/common/result.js'
 import { GcRequests } from '../../src/server/pd/gc-requests.js'
-import { GcWorker } from '../../src/server/pd/gc-worker.js'
+import { clearLocks, GcWorker } from '../../src/server/pd/gc-worker.js'
 import type { RpcChannel, RpcHandlerContext } from '../../src/transport/api.js'
 import type { Requests, RpcResult } from '../../src/wire/messages.js'
 import { key, put } from '../txn/stores.js'
@@ -157,6 +157,56 @@ scenario(
     t.equal(node.state.gc.safePoint, firstTs)
     scans.allowed = Infinity
     t.match(await second, { value: { safePoint: secondTs } })
+    requests.close()
+  },
+  shape,
+)
+
+/** Changes PD's history mark, as an unsafe recovery and a restore also do. */
+async function breakHistory({ c }: Importer): Promise<void> {
+  await c.pd.controlLogBackup({ action: 'rewind' })
+}
+
+scenario(
+  'no progress counts after a break in the history',
+  async (t, one) => {
+    const [{ c }, scans] = [one, await setUp(one)]
+    const node = c.members.get('pd-1')!
+    const [cleaner, maxTs] = [scans.open(), await one.now()]
+    const sweep = async (): Promise<Ts | undefined> => (await clearLocks(node, cleaner, maxTs)).safePoint
+    scans.allowed = 60
+    t.equal(await sweep(), undefined)
+    await breakHistory(one)
+    scans.allowed = Infinity
+    t.equal(await sweep(), maxTs)
+    t.equal(scans.scanned.length, 60 + regions, 'a failed sweep starts again')
+
+    scans.allowed = scans.scanned.length + 60
+    const running = sweep()
+    await c.until('the sweep is held up', () => scans.scanned.length === scans.allowed, 20_000)
+    await breakHistory(one)
+    scans.allowed = Infinity
+    t.equal(await running, undefined, 'a running sweep does not move the safe point')
+  },
+  shape,
+)
+
+scenario(
+  "nor does a collector's finished sweep",
+  async (t, one) => {
+    const scans = new SlowScans(one)
+    const node = one.c.members.get('pd-1')!
+    const requests = new GcRequests(node, scans.open)
+    const safePoint = await one.now()
+    const raise = (): Promise<RpcResult<'RaiseSafePoint'>> =>
+      new Promise(resolve => requests.raise({ safePoint }, resolve, {} as RpcHandlerContext))
+    await one.c.pd.setGcBarrier({ owner: 'test', ts: 1n as Ts, ttlMs: 1e6, reason: '' })
+    await raise()
+    await raise()
+    t.equal(scans.scanned.length, 1)
+    await breakHistory(one)
+    await raise()
+    t.equal(scans.scanned.length, 2)
     requests.close()
   },
   shape,

@@ -36,6 +36,7 @@ interface Piece {
 /** The progress towards one timestamp, over one or more calls of `clear`. */
 interface Sweep {
   readonly maxTs: Ts
+  readonly historyMark: number
   /** The keys below it are done or in `open`; undefined if all are. */
   at: Uint8Array | undefined
   /** The pieces whose scan has begun and not finished. There are at most `scansAtOnce`. */
@@ -78,15 +79,16 @@ export class LockCleaner {
   /**
    * Afterwards no transaction can commit at or below `maxTs`, and of those that started by then, only live ones still have locks.
    * @param division  of all keys. Without one, or with a single part, the stores list a range for each region.
+   * @param historyMark  PD's. The progress of a failed call is dropped if it has changed, because locks may have come back.
    * @returns a lock of the oldest such transaction
    * @throws KarstError, PdUnavailableError if a store or PD did not respond
    */
-  async clear(maxTs: Ts, timeoutMs: number, division?: Division): Promise<LockInfo | undefined> {
+  async clear(maxTs: Ts, timeoutMs: number, division?: Division, historyMark = 0): Promise<LockInfo | undefined> {
     const deadline = this.#calls.deadline(timeoutMs)
     const sweep: Sweep =
-      this.#unfinished?.maxTs === maxTs
+      this.#unfinished?.maxTs === maxTs && this.#unfinished.historyMark === historyMark
         ? this.#unfinished
-        : { maxTs, at: emptyBytes, open: new Set(), oldest: undefined }
+        : { maxTs, historyMark, at: emptyBytes, open: new Set(), oldest: undefined }
     this.#unfinished = undefined
     const pieces = this.#pieces(sweep, division)
     // A worker that fails ends the generator, so the others finish their pieces and get no more.

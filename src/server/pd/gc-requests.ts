@@ -2,6 +2,7 @@ import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { Ts } from '../../common/ids.js'
 import { err } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { historyMarkOf } from '../../pd/core/history-breaks.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -29,8 +30,8 @@ export class GcRequests {
   #cleaner: LockCleaner | undefined
   #isSweeping = false
   #waiting: Waiting[] = []
-  /** The safe point may move up to here without another sweep. */
-  #swept = tsZero
+  /** The safe point may move up to here without another sweep, while the history mark stays the same. */
+  #swept: { readonly ts: Ts; readonly historyMark: number } = { ts: tsZero, historyMark: 0 }
 
   constructor(node: PdNode, openCleaner: () => LockCleaner) {
     this.#node = node
@@ -55,7 +56,7 @@ export class GcRequests {
     if (refusal !== undefined) return respond(err(refusal))
     if (resetsAge === true) return leadership.gc.resetRequestedAge(respond)
     leadership.gc.recordRequest(safePoint)
-    if (!state.isBootstrapped || safePoint <= laterTs(state.gc.safePoint, this.#swept)) {
+    if (!state.isBootstrapped || safePoint <= laterTs(state.gc.safePoint, this.#sweptTs)) {
       return leadership.gc.raise(safePoint, true, respond)
     }
     if (this.#waiting.length >= waitingMax) {
@@ -71,6 +72,10 @@ export class GcRequests {
     if (!this.#isSweeping) void this.#sweep()
   }
 
+  get #sweptTs(): Ts {
+    return this.#swept.historyMark === historyMarkOf(this.#node.state) ? this.#swept.ts : tsZero
+  }
+
   close(): void {
     this.#waiting = []
     this.#cleaner?.close()
@@ -84,7 +89,8 @@ export class GcRequests {
       const target = this.#waiting.reduce((highest, { safePoint }) => laterTs(highest, safePoint), tsZero)
       const sweepTs = nextSweepTs(this.#node, cleaner, target)
       const { safePoint: cleared, obstacle } = await clearLocks(this.#node, cleaner, sweepTs)
-      if (cleared !== undefined) this.#swept = laterTs(this.#swept, cleared)
+      if (cleared !== undefined)
+        this.#swept = { ts: laterTs(this.#sweptTs, cleared), historyMark: historyMarkOf(this.#node.state) }
       if (cleared !== undefined && sweepTs < target) {
         // An earlier request's sweep has ended. The waiting ones allow its safe point too, and their own sweep may fail.
         await new Promise(resolve => {

@@ -7,6 +7,7 @@ import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { KeyPart } from '../../client/txn/lock-survey.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import type { Knobs } from '../../common/knobs.js'
+import { historyMarkOf } from '../../pd/core/history-breaks.js'
 import { afterAllKeys, keyBytes } from '../../pd/core/key-text.js'
 import type { RegionTree } from '../../pd/core/regions/region-tree.js'
 import type { PdNode } from '../../pd/pd-node.js'
@@ -123,7 +124,14 @@ export function nextSweepTs(node: PdNode, { unfinishedTs }: LockCleaner, target:
 export async function clearLocks(node: PdNode, cleaner: LockCleaner, target: Ts): Promise<Cleared> {
   try {
     const parts = keyPartsOf(node.leadership?.routes.tree, node.env.knobs)
-    const lock = await cleaner.clear(target, clearMsMax, { parts, sha256 })
+    // After an unsafe recovery, a rewind or a restore, keys that were scanned may have old locks again.
+    const historyMark = historyMarkOf(node.state)
+    const lock = await cleaner.clear(target, clearMsMax, { parts, sha256 }, historyMark)
+    if (historyMarkOf(node.state) !== historyMark)
+      return {
+        safePoint: undefined,
+        obstacle: 'a recovery, a rewind or a restore has interrupted the search for old locks',
+      }
     if (lock === undefined) return { safePoint: target, obstacle: '' }
     const seconds = Math.round((physicalOf(target) - physicalOf(lock.lockVersion)) / 1_000)
     const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))
