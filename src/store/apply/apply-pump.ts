@@ -14,6 +14,7 @@ import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import { epochNotMatch } from '../requests.js'
 import type { StoreShared } from '../shared.js'
+import { backlogLimits } from '../write/compaction-backlog.js'
 
 const knobs = {
   /** Bytes of entries applied in one turn, over all regions. The rest waits for the next turn. */
@@ -118,12 +119,16 @@ export class ApplyPump {
     const { applier, backlog, env } = this.#shared
     const turn = {
       bytes: 0,
+      bytesMax: Math.min(this.#limits.turnBytes, backlog.slowsApplying ? backlogLimits.apply.turnBytes : Infinity),
       deadlineMs: this.#peers.size === 0 ? 0 : env.clock.monotonicMs() + storeLimits.applyTurnMs,
     }
     for (const peer of backlog.delaysApplying ? [] : this.#peers) {
+      const isSpent = turn.bytes >= turn.bytesMax
       const isDone = this.#apply(peer, turn)
       if (isDone) this.#peers.delete(peer)
       else if (this.#hasBacklog) {
+        // A slowed store has few turns, so a peer that got nothing of this one keeps its place.
+        if (isSpent && backlog.slowsApplying) break
         // Move this peer to the back, so that the others go first in the next turn.
         this.#peers.delete(peer)
         this.#peers.add(peer)
@@ -161,7 +166,7 @@ export class ApplyPump {
     for (; work.at < entries.length; work.at++) {
       const { state } = peer
       if (peer.isRemoved || state === undefined) return true
-      if (turn.bytes >= this.#limits.turnBytes) return this.#stop()
+      if (turn.bytes >= turn.bytesMax) return this.#stop()
       if (applier.handedBytes >= this.#shared.config.applyPendingBytesMax) return false
       const entry = entries[work.at]!
       const isMerge = isCommitMerge(entry)
@@ -248,6 +253,7 @@ export class ApplyPump {
 
 interface Budget {
   bytes: number
+  readonly bytesMax: number
   readonly deadlineMs: number
 }
 

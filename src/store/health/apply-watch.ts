@@ -6,13 +6,14 @@ import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
-type Shared = Pick<StoreShared, 'engine' | 'env' | 'ingests' | 'peers'>
+type Shared = Pick<StoreShared, 'backlog' | 'engine' | 'env' | 'ingests' | 'peers'>
 
 /** A replica is stalled when it has committed entries to apply, and has applied none for this long. */
 const stalledAfterMs = 30_000
 /** The interval between two passes over all replicas. */
 const sampleMs = 5_000
 const reasonLengthMax = 400
+const throttled = 'the store applies slowly until compaction catches up'
 
 interface Waiting {
   readonly index: LogIndex
@@ -92,13 +93,14 @@ export class ApplyWatch {
     const [reason, repair, source = 'replica'] = this.#causeOf(peer)
     return {
       reason: reason.slice(0, reasonLengthMax),
-      advice: `${repair}. ${lastResortFor(peer)}`,
+      // A rebuilt replica would only add to the work of compaction.
+      advice: reason === throttled ? repair : `${repair}. ${lastResortFor(peer)}`,
       source,
     }
   }
 
   #causeOf(peer: Peer): readonly [reason: string, repair: string, source?: 'disk'] {
-    const { engine, ingests } = this.#shared
+    const { backlog, engine, ingests } = this.#shared
     const checkDisk = "Check the store's log and disk"
     if (peer.isStuck) return ['the entry needs rows that are damaged or missing on this store', checkDisk]
     const { isOutOfSpace, stalled } = engine.stats()
@@ -110,6 +112,8 @@ export class ApplyWatch {
     if (obstacle !== undefined) return [obstacle, checkDisk]
     const work = peer.applying[0]
     const entry = work?.entries[work.at]
+    if (entry !== undefined && backlog.slowsApplying && !stalled)
+      return [throttled, 'Write less until karst_store_write_debt_bytes falls, or give the store a faster disk', 'disk']
     if (entry !== undefined && isCommitMerge(entry))
       return ["a merge waits for this store's replica of the source region", 'Repair that replica first']
     return [

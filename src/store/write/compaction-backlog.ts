@@ -29,9 +29,16 @@ export const backlogLimits = {
   ingestWait: { bytesMin: 4 << 20, voterMsMax: 10_000, learnerMsMax: 300_000 },
   /**
    * A store cannot reject the entries of the regions that it follows. So it applies more slowly from twice the debt at which it rejects
-   * writes, but not below `debtBytesMin`. The rate reaches `bytesPerSecondMin` at `debtFactorMax` times that debt.
+   * writes, but not below `debtBytesMin`. The rate reaches `bytesPerSecondMin` at `debtFactorMax` times that debt. All regions share the pauses, so turns are
+   * small. An entry that would cost more than `pauseMsMax` exceeds the rate.
    */
-  apply: { debtBytesMin: 64 * 2 ** 30, debtFactorMax: 4, bytesPerSecondMax: 16 << 20, pauseMsMax: 10_000 },
+  apply: {
+    debtBytesMin: 64 * 2 ** 30,
+    debtFactorMax: 4,
+    bytesPerSecondMax: 16 << 20,
+    turnBytes: 64 << 10,
+    pauseMsMax: 2_000,
+  },
 } as const
 
 /** Falls geometrically from `bytesPerSecondMax` at level 0 to the lowest rate at level 1. */
@@ -83,9 +90,13 @@ export class CompactionBacklog<Peer> {
   get debtBytes(): number {
     return this.#debt.bytes
   }
+  /** Whether committed entries are applied at a limited rate. */
+  get slowsApplying(): boolean {
+    return this.#applyLevel > 0
+  }
   /** Whether committed entries must wait for a later turn. */
   get delaysApplying(): boolean {
-    return this.#applyLevel > 0 && this.#applyTime.waitMs(this.#ports.clock.monotonicMs()) > 0
+    return this.slowsApplying && this.#applyTime.waitMs(this.#ports.clock.monotonicMs()) > 0
   }
 
   update(stats: DebtSample & Pick<EngineStats, 'level0Files'>): void {

@@ -116,6 +116,37 @@ t.test('a follower applies slowly while the debt of writes is far above the limi
   t.ok(isApplied('k063'), '4 MiB take 16 s at the lowest rate')
 })
 
+/** Store 3 follows these regions, and applies at the lowest rate. */
+function slowed(test: Parameters<typeof reporting>[0], keys: readonly string[]): Stores {
+  const report = reporting(test)
+  const stores = new Stores(3)
+  for (const id of [...keys.map(key => stores.splitOff(key)), 1]) stores.lead(id, 1)
+  report(stores.on(3).engine, { pendingCompactionBytes: 256 * gib })
+  stores.world.runFor(1_100)
+  return stores
+}
+
+t.test('a slowed store pauses briefly, so a small write does not wait long behind a bulk writer', async t => {
+  const stores = slowed(t, ['m'])
+  for (const key of names('a', 48)) stores.mustPut(key, 'v'.repeat(64 << 10))
+  for (const key of names('z', 4)) {
+    const fromMs = stores.world.nowMs
+    stores.mustPut(key, 'v')
+    stores.must('it is applied', () => stores.row(stores.on(3), key) !== undefined)
+    t.ok(stores.world.nowMs - fromMs < 2_500, `${stores.world.nowMs - fromMs} ms`)
+  }
+})
+
+t.test('a replica that waits long for its turn names the cause, and is not to be rebuilt', async t => {
+  const keys = names('k', 24)
+  const stores = slowed(t, keys)
+  for (const key of keys) stores.mustPut(key, 'v'.repeat(512 << 10))
+  stores.must('a stall', () => stores.figure('store_peers_apply_stalled') > 0, 45_000)
+  const { reason, advice } = stores.on(3).store!.stats().stalledReplicas![0]!
+  t.equal(reason, 'the store applies slowly until compaction catches up')
+  t.notMatch(advice, /remove-peer/)
+})
+
 t.test('raw and transactional clients are told why the store is busy', t => {
   const report = reporting(t)
   return play(t, { members: 1, stores: 1, pd: { maxReplicas: 1 } }, async c => {
