@@ -197,10 +197,10 @@ scenario(
     const scans = new SlowScans(one)
     const node = one.c.members.get('pd-1')!
     const requests = new GcRequests(node, scans.open)
-    const safePoint = await one.now()
+    const [earlierTs, safePoint] = [await one.now(), await one.now()]
     const raise = (): Promise<RpcResult<'RaiseSafePoint'>> =>
       new Promise(resolve => requests.raise({ safePoint }, resolve, {} as RpcHandlerContext))
-    await one.c.pd.setGcBarrier({ owner: 'test', ts: 1n as Ts, ttlMs: 1e6, reason: '' })
+    await one.c.pd.setGcBarrier({ owner: 'test', ts: earlierTs, ttlMs: 1e6, reason: '' })
     await raise()
     await raise()
     t.equal(scans.scanned.length, 1)

@@ -13,6 +13,9 @@ import { WriteDebt } from '../../../src/store/write/write-debt.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { flushed, submitted, temporaryFolder } from '../../engine/helpers.js'
 import { play } from '../../pd/cluster-kit.js'
+import { put } from '../../txn/stores.js'
+import { prewriteOf } from '../../txn/test-client.js'
+import { Importer } from '../../txn/watch/importer.js'
 import { names, Stores } from '../situation-kit.js'
 
 const gib = 2 ** 30
@@ -158,10 +161,9 @@ t.test('raw and transactional clients are told why the store is busy', t => {
     await endLoad()
     const message = /35433480192 bytes are waiting for compaction/
     await t.rejects(client.raw.put('k', 'v', { timeoutMs: 500 }), { message })
-    await t.rejects(
-      client.transact(txn => txn.put('k', 'v')),
-      { message },
-    )
+    // A single request, because a client's last retry may still be queued in the store at its deadline.
+    const one = new Importer(c)
+    t.match(await one.call('KvPrewrite', 'k', prewriteOf(await one.now(), [put('k', 'v')])), message)
   })
 })
 
