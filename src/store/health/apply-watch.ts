@@ -112,10 +112,11 @@ export class ApplyWatch {
     if (obstacle !== undefined) return [obstacle, checkDisk]
     const work = peer.applying[0]
     const entry = work?.entries[work.at]
-    if (entry !== undefined && backlog.slowsApplying && !stalled)
-      return [throttled, 'Write less until karst_store_write_debt_bytes falls, or give the store a faster disk', 'disk']
     if (entry !== undefined && isCommitMerge(entry))
       return ["a merge waits for this store's replica of the source region", 'Repair that replica first']
+    // While the queue of the whole store is full, a replica has no entry of its own in it.
+    if (backlog.slowsApplying && !stalled)
+      return [throttled, 'Write less until karst_store_write_debt_bytes falls, or give the store a faster disk', 'disk']
     return [
       stalled ? 'the engine has stopped writes until compaction catches up' : 'the engine is not responding',
       checkDisk,

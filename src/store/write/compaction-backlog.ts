@@ -29,7 +29,8 @@ export const backlogLimits = {
   ingestWait: { bytesMin: 4 << 20, voterMsMax: 10_000, learnerMsMax: 300_000 },
   /**
    * A store cannot reject the entries of the regions that it follows. So it applies more slowly from twice the debt at which it rejects
-   * writes, but not below `debtBytesMin`. The rate reaches `bytesPerSecondMin` at `debtFactorMax` times that debt. All regions share the pauses, so turns are
+   * writes, but not below `debtBytesMin`. The rate reaches `bytesPerSecondMin` at `debtFactorMax` times that debt. All regions
+   * share the pauses, so turns are
    * small. An entry that would cost more than `pauseMsMax` exceeds the rate.
    */
   apply: {
