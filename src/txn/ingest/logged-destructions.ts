@@ -11,7 +11,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { ingestsIn, isDestruction, noIngests } from '../../meta/files/ingest-history.js'
+import { isDestruction, noIngests } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey, isBeforeEnd } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
@@ -106,9 +106,10 @@ export class LoggedDestructions {
     })
   }
 
+  /** Any ingest of the region counts: the history may coalesce two across the range, and the log would then need its rows. */
   #hasIngest(request: Request, afterTs: Ts): boolean {
     const history = this.#ports.store.ingestHistory(request.context.regionId) ?? noIngests
-    return ingestsIn(history, request).some(one => !isDestruction(one) && one.ingestedTs > afterTs)
+    return history.ranges.some(one => !isDestruction(one) && one.ingestedTs > afterTs)
   }
 
   #whenLogged(request: Request, loggedTs: Ts, fail: Done<DestructionOutcome>, then: () => void): void {
