@@ -6162,8 +6162,8 @@ interface SnapshotOptions {
     /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
     readonly readFrom?: ReadFrom;
     /**
-     * Read the data as it was this many milliseconds ago (a stale read). From 2 s on, followers serve such reads locally, even
-     * without a leader or PD: the time then counts from the client's last timestamp, on a monotonic clock.
+     * Read the data as it was this many milliseconds ago (a stale read). From 2 s on, followers serve such reads locally, and
+     * go on for up to that long without a leader or PD. The time then counts from the client's last timestamp, on a monotonic clock.
      */
     readonly agoMs?: number;
 }
