@@ -30,8 +30,7 @@ export const backlogLimits = {
   /**
    * A store cannot reject the entries of the regions that it follows. So it applies more slowly from twice the debt at which it rejects
    * writes, but not below `debtBytesMin`. The rate reaches `bytesPerSecondMin` at `debtFactorMax` times that debt. All regions
-   * share the pauses, so turns are
-   * small. An entry that would cost more than `pauseMsMax` exceeds the rate.
+   * share the pauses, so turns are small. An entry that would cost more than `pauseMsMax` exceeds the rate.
    */
   apply: {
     debtBytesMin: 64 * 2 ** 30,

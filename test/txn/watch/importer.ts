@@ -12,7 +12,7 @@ import type { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import type { RequestContext, Requests, RpcName } from '../../../src/wire/messages.js'
-import { engineKey, play } from '../../pd/cluster-kit.js'
+import { engineKey, play, refusalOf } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
 import { key } from '../stores.js'
 import { Consumer } from '../stream/consumer.js'
@@ -62,10 +62,19 @@ export class Importer {
     })
   }
 
-  async split(name: string): Promise<void> {
-    const { store, context } = await this.leader(name)
+  split(name: string): Promise<void> {
+    return this.splitAll([name])
+  }
+
+  /** @param names  ascending keys of one region */
+  async splitAll(names: readonly string[]): Promise<void> {
+    const { store, context } = await this.leader(names[0]!)
     const result = await new Promise<{ readonly ok: boolean }>(resolve => {
-      this.c.stores.get(store)!.splitRegion(context, [engineKey(name, 'x')], resolve)
+      this.c.stores.get(store)!.splitRegion(
+        context,
+        names.map(name => engineKey(name, 'x')),
+        resolve,
+      )
     })
     if (!result.ok) throw new Error(JSON.stringify(result))
     await this.c.sleep(1_000)
@@ -186,7 +195,8 @@ export function scenario(
   void t.test(name, t =>
     play(t, { members: 1, stores: 3, ...shape }, async c => {
       await c.whole()
-      await c.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+      const pause = (): Promise<string> => refusalOf(c.pd.changeScheduling({ action: 'pause', scheduler: 'all' }))
+      await c.until('the schedulers pause', async () => (await pause()) === '')
       await script(t, new Importer(c))
     }),
   )
