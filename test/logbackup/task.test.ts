@@ -140,7 +140,8 @@ t.test('restarts, splits and a new PD leader cost seconds, and old changes are n
       await put(name, (expected[name] = 'before'))
       await run()
       await put(`${name}2`, (expected[`${name}2`] = 'after'))
-      const tookMs = await log.catchUp(c)
+      // Not `catchUp`: a checkpoint just after the commit is followed by the next only at the pace of an idle cluster.
+      const tookMs = await c.until('the row is restorable', async () => `${name}2` in (await log.rows()))
       t.ok(tookMs < 10_000, `${name}: ${tookMs} ms`)
     }
     t.same(await log.rows(), expected)
