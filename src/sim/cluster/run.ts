@@ -21,7 +21,7 @@ import { describeCluster, drawClusterPlan, withKnobs } from './plan.js'
 import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
-import { describeFreezes, withFreezes } from './faults/freezes.js'
+import { describeFreezes, withFreezes, withPdLease } from './faults/freezes.js'
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
 import {
   createQuietRegions,
@@ -71,7 +71,9 @@ export const planSeeds = 1_000_000_000
 
 function planOf(options: Omit<RunOptions, 'untilMs' | 'print' | 'wallMs'>): ClusterPlan {
   const random = new SimRandom(options.seed % planSeeds, 'cluster')
-  const drawn = drawPlan(random, options)
+  const usual = drawPlan(random, options)
+  // Injected bugs run with the usual knobs, and on the defaults.
+  const drawn = options.drawsKnobs === true ? withPdLease(usual, random.fork('pd-lease-plan')) : usual
   return options.hasStoreLeases === false
     ? withoutStoreLeases(drawn)
     : withStoreLeases(drawn, random.fork('lease-plan'))

@@ -28,13 +28,14 @@ const kinds = ['store', 'host', 'pd', 'pd+host', 'clients', 'servers'] as const
 type Kind = (typeof kinds)[number]
 
 export function withFreezes(plan: ClusterPlan, random: SimRandom): ClusterPlan {
-  if (!random.chance(freezesShare)) {
-    // An upgraded PD keeps its lease, which is safe while no clock stands still. Seeds with the usual knobs keep the defaults.
-    return plan.knobs !== undefined && random.chance(1 / 3) ? { ...plan, pd: { ...plan.pd, confirmBy: 'lease' } } : plan
-  }
+  if (!random.chance(freezesShare)) return plan
   const freezeMs = random.pick([2_000, 8_000])!
   return { ...plan, freezeMs, ...(random.chance(noLeaseShare) && { store: { ...plan.store, leaseMs: 1 } }) }
 }
+
+/** An upgraded PD keeps its lease, which is safe while no clock stands still. */
+export const withPdLease = (plan: ClusterPlan, random: SimRandom): ClusterPlan =>
+  plan.freezeMs === undefined && random.chance(0.25) ? { ...plan, pd: { ...plan.pd, confirmBy: 'lease' } } : plan
 
 export const describeFreezes = ({ freezeMs, store }: ClusterPlan): string =>
   freezeMs === undefined ? '' : `; freezes/${freezeMs}ms${store.leaseMs === 1 ? ' without a lease' : ''}`
