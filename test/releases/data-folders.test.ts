@@ -55,10 +55,7 @@ async function opened(t: Test, home: string): Promise<Cluster> {
 const hasTtl = async (cluster: Cluster): Promise<boolean> =>
   ((await cluster.client().raw.getTtl('ttl')) ?? 0) > ttlSeconds / 10
 
-/** The part `folders` of 0.7.0 is not recorded yet. Its other parts are. */
-const recordedReleases = releases.filter(release => release !== '2f1d7745')
-
-for (const release of recordedReleases) {
+for (const release of releases) {
   t.test(`the folders of ${release} open whole and take writes`, async t => {
     const { home } = await unpacked(t, release)
     if (isSince(release, 'f6f19e09')) renameSync(join(home, 'node-1/slot-1'), join(home, 'store-1'))
@@ -99,9 +96,9 @@ for (const release of recordedReleases) {
   })
 }
 
-for (const release of recordedReleases.filter(one => isSince(one, 'f6f19e09'))) {
+for (const release of releases.filter(one => isSince(one, 'f6f19e09'))) {
   // The tests above open every release's store. The node's own files are checked for the first and the last release that has them.
-  const skip = !isLong && release !== 'f6f19e09' && release !== recordedReleases.at(-1)
+  const skip = !isLong && release !== 'f6f19e09' && release !== releases.at(-1)
   t.test(`a node of ${release} starts with its identity, its rows and its staged files`, { skip }, async t => {
     const { home, nodes } = await unpacked(t, release)
     const recorded = (path: string): Record<string, unknown> =>
