@@ -85,6 +85,9 @@ export function validateMerge(
     return `region ${target.regionId} is not adjacent to region ${source.regionId}`
   const refusal = borderRefusal(source, target, rules === undefined ? {} : { rules })
   if (refusal !== undefined) return refusal
+  // Only the target's leader knows whether every store has applied the split that created it. A store without a replica of the target
+  // gives up its replica of the source, which the late split's child would need for the merge.
+  if (target.term === 0) return `region ${target.regionId} has not reported yet`
   if (!isMoving) return illText(source, rules) ?? illText(target, rules)
   return source.down.length > 0 ? `a replica of region ${source.regionId} does not respond` : illText(target, rules)
 }
@@ -165,7 +168,6 @@ export function targetFor(
     const reason =
       validateMerge(source, target, bounds.rules) ??
       tenantRefusal(source, target, bounds) ??
-      (target.term === 0 ? `region ${target.regionId} has not reported yet` : undefined) ??
       (isTooLarge(target) ? `region ${target.regionId} is too large to be the target` : undefined)
     if (reason !== undefined) reasons.push(reason)
     return reason === undefined

@@ -158,7 +158,7 @@ export class RegionMerger {
     if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
     const mistake = this.#mistake(source, target)
     if (mistake !== undefined || target === undefined) return mistake
-    if (source.term === 0 || target.term === 0) return 'a region has not reported yet'
+    if (source.term === 0) return `region ${source.regionId} has not reported yet`
     const { approximateBytes: bytes } = source
     if (bytes > forcedBytesMax.source && bytes + target.approximateBytes > forcedBytesMax.result) {
       return `a merge into region ${target.regionId} would exceed ${forcedBytesMax.result >> 20} MiB: move the raw keys to another cluster`

@@ -168,6 +168,29 @@ t.test('replicas go to where those of the neighbour are, and then the regions ar
   t.end()
 })
 
+// One store may not have applied the split yet. It would destroy its replica of the source, and then create a target that needs it.
+t.test('no merge goes into a part of a split until its leader has reported all replicas as caught up', t => {
+  const [source, target] = side([1, 10], [2, 10])
+  const model = new Model()
+  const beatOfTarget = heartbeatOf(target!)
+  const { region, leader } = beatOfTarget
+  model.tell(source)
+  model.tree.putRegion(region, leader.peerId)
+  const record = model.tree.byId(regionId(1))!
+  const { regionId: id, epoch } = record.region()
+  const refusals = (): (string | undefined)[] => [
+    model.merger.refusal(record, { kind: 'mergeRegion', regionId: id, epoch, target: region.regionId })?.reason,
+    model.merger.force(record, model.tree.byId(region.regionId), 'a test', model.world.nowMs),
+  ]
+  t.same(refusals(), Array(2).fill('region 2 has not reported yet'))
+  t.same(model.patrol(2 * hour), [])
+  model.tree.putHeartbeat({ ...beatOfTarget, pendingPeers: [region.peers[2]!] })
+  t.same(refusals(), Array(2).fill('a replica of region 2 has not caught up'))
+  model.tree.putHeartbeat(beatOfTarget)
+  t.same(refusals(), [undefined, undefined])
+  t.end()
+})
+
 t.test('each obstacle to a merge is reported', t => {
   const [one, two, three] = side([1, 10], [2, 490], [3, 10]).map(recordOf)
   t.match(validateMerge(one!, three, noRules), /is not adjacent to/)
