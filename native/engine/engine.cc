@@ -61,6 +61,16 @@ constexpr uint64_t kRowsPart = 4;
 /** One part in so many of that is for the newest commit records. */
 constexpr uint64_t kNewestVersionsPart = 8;
 
+/** A shard of the block cache must hold a file's whole filter and index beside its rows, or each lookup reads them again. */
+constexpr uint64_t kShardBytesMin = 4 << 20;
+constexpr int kShardBitsMax = 4;
+
+std::shared_ptr<rocksdb::Cache> NewBlockCache(uint64_t bytes) {
+  int shardBits = kShardBitsMax;
+  while (shardBits > 0 && (bytes >> shardBits) < kShardBytesMin) shardBits--;
+  return rocksdb::NewLRUCache(bytes, shardBits);
+}
+
 const char* const kNever = "1000000000";
 
 const char* const kFamilyNames[kFamilies] = {"default", "lock", "write", "raft"};
@@ -228,7 +238,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   const uint64_t bothBytes = options.blockCacheBytes / kRowsPart;
   const uint64_t rowBytes = options.caches.rows ? bothBytes - bothBytes / kNewestVersionsPart : 0;
   const uint64_t newestBytes = options.caches.newestVersions ? bothBytes / kNewestVersionsPart : 0;
-  const auto cache = rocksdb::NewLRUCache(options.blockCacheBytes - rowBytes - newestBytes, 4);
+  const auto cache = NewBlockCache(options.blockCacheBytes - rowBytes - newestBytes);
   std::unique_ptr<Engine> engine(new Engine(options));
   engine->scale_ = options.scale;
   engine->versions_ = std::make_shared<Versions>(options.knobs);
