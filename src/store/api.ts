@@ -4,6 +4,7 @@ import type { Condition } from '../meta/conditions.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
 import { tsMax, tsZero } from '../common/keys/ts-codec.js'
+import { physicalOf } from '../common/ids.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { IngestHistory } from '../meta/files/ingest-history.js'
 import type { LedSummary } from '../meta/led-regions.js'
@@ -198,6 +199,10 @@ export interface ReadTimes {
 export const confirmedRead: ReadTimes = { ts: tsMax }
 /** For an ingest or a range delete, which changes what is visible at any timestamp. */
 export const beforeBulkWrite: ReadTimes = { commitsAbove: tsZero }
+
+/** Whether a commit just above `ts` could land where an earlier leader still serves reads. */
+export const isBelowFloor = (ts: Ts, { floorMs }: { readonly floorMs: number }): boolean =>
+  floorMs !== 0 && physicalOf(ts) < floorMs
 
 /**
  * How far a lease's horizon may be ahead of a timestamp that PD has issued. It is part of the protocol: a restarted store relies on it

@@ -11,7 +11,7 @@ import { rangeOfKeys, singleKey } from '../common/keys/request-range.js'
 import type { RequestRange } from '../common/keys/request-range.js'
 import type { Priority } from '../common/flow/priority.js'
 import { keyspaceShareOf } from '../common/keys/keyspace-share.js'
-import { peerId, physicalOf } from '../common/ids.js'
+import { peerId } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
 import { endWithin } from '../common/cluster/region.js'
 import { usualWeight, waitingShareOf } from '../common/flow/claim.js'
@@ -26,7 +26,7 @@ import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../mvcc/packed-read.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import { oldShortValueBytesMax, shortValueBytesMax } from '../mvcc/write.js'
-import { beforeBulkWrite, confirmedRead, readFailure } from '../store/api.js'
+import { beforeBulkWrite, confirmedRead, isBelowFloor, readFailure } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
@@ -244,9 +244,8 @@ export class Scheduler {
     const times = held.isConfirmed ? confirmedRead : { ts: latestTsOf(command.action, command.request) }
     store.readAt(command.context, held.range, times, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
-      const { floorMs } = viewed.value
       // A repeated prewrite writes nothing, but its response lets the client commit, so it waits too.
-      if (floorMs > 0 && commitsAbove !== undefined && physicalOf(commitsAbove) < floorMs)
+      if (commitsAbove !== undefined && isBelowFloor(commitsAbove, viewed.value))
         return this.#awaitFloor(command, held, commitsAbove)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
       if (deletes === undefined || this.#deletes.isFenced(command.action.beganAt?.(command.request), reads))

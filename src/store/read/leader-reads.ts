@@ -6,6 +6,7 @@ import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'
+import { isBelowFloor } from '../api.js'
 import type { ReadTimes, RegionView } from '../api.js'
 import type { Peer } from '../peer/peer.js'
 import { leaderFor, staleReadRefusal, stoppedError, stuckError } from '../requests.js'
@@ -43,7 +44,7 @@ export class LeaderReads {
       return done(found)
     }
     const peer = found.value
-    if (times?.commitsAbove !== undefined && peer.floorMs !== 0 && physicalOf(times.commitsAbove) < peer.floorMs) {
+    if (times?.commitsAbove !== undefined && isBelowFloor(times.commitsAbove, peer)) {
       context.trace?.enter(Stage.confirm)
       return shared.horizons.whenPassed(peer, context.timeoutMs || Infinity, isPassed => {
         if (isPassed) this.read(context, range, callback, times)
