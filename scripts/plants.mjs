@@ -16,6 +16,7 @@
 //   find = '''exact text that is there once'''
 //   put = '''what stands there instead'''           absent: nothing
 import { build } from 'esbuild'
+import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -89,6 +90,23 @@ export function plantedFiles(plant) {
     else plant.mistakes.push(`${file} has this text ${parts.length - 1} times, not once: ${find.trim().split('\n')[0]}`)
   }
   return texts
+}
+
+/** A patch is not type-checked, so one that uses a renamed symbol builds, and then throws. @returns what overrides a find, if `facts` show that */
+export function brokenPatch(facts = '') {
+  const error = /[\w$.#]+ is not (defined|a function)\b/.exec(facts)?.[0]
+  return error === undefined ? undefined : { status: 'stale', mistakes: [`the patched code throws: ${error}`] }
+}
+
+let sourcesHash
+
+/** A hash of the sources, the patch and the way to search for it. Docs, tests and the recorded seed are not part of it. */
+export function fingerprintOf({ changes, test, disks, storeLeases, plan, phase }, search) {
+  sourcesHash ??= ['src', 'native'].flatMap(folder => readdirSync(join(root, folder), { recursive: true }).map(path => join(folder, path)))
+    .filter(path => /\.(ts|cc|c|h)$/.test(path)).sort()
+    .reduce((hash, path) => hash.update(`${path}\0`).update(readFileSync(join(root, path))), createHash('sha256')).digest('hex')
+  const text = JSON.stringify([sourcesHash, changes, test, disks, storeLeases, plan.map(String), phase, search])
+  return createHash('sha256').update(text).digest('hex').slice(0, 16)
 }
 
 /** Where a plant can be seen: what sits in raft/ (or in the simulator's own disk) is looked for at raft level first. */

@@ -2,11 +2,12 @@
 // Searches for a seed of the simulator that finds an injected bug. A cluster seed takes seconds, so the likeliest are tried first.
 import { fork } from 'node:child_process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { brokenPatch } from './plants.mjs'
 import { testFlags } from './testing/node-tuning.mjs'
 
 /**
  * @typedef {{ seed: number, untilMs?: number, disksFail: boolean, hasStoreLeases: boolean, lastPhase?: string }} Options
- * @typedef {{ rule?: string, phase?: string, simulatedMs?: number, isAborted?: boolean }} Verdict
+ * @typedef {{ rule?: string, facts?: string, phase?: string, simulatedMs?: number, isAborted?: boolean }} Verdict
  * @typedef {{ level: string, from: number }} Known
  * @typedef {{ disks: boolean, storeLeases: boolean, phase?: string, plan: RegExp[], known?: Known }} Bug
  * @typedef {{ levels: string[], from?: number, seeds: number, disks: boolean, endsAtMs: number }} Search
@@ -149,10 +150,10 @@ export async function searchSeeds(bug, bundle, search, before, onProgress) {
       if (Date.now() > search.endsAtMs) return { status: 'unfinished', ...where }
       const options = optionsOf(bug, seed, search.disks)
       const verdict = await simulator.run(level, options)
-      const { rule, isAborted } = verdict
+      const { rule, facts, isAborted } = verdict
       const cleanRule = rule === undefined ? undefined : (await runClean(level, options, verdict)).rule
       tried[counter] = (tried[counter] ?? 0) + 1
-      if (rule !== undefined) return { status: isAborted ? 'aborted' : 'found', level, seed, rule, cleanRule, tried }
+      if (rule !== undefined) return { status: isAborted ? 'aborted' : 'found', level, seed, rule, cleanRule, tried, ...brokenPatch(facts) }
       onProgress(tried)
     }
     return { status: 'not found', ...where }
@@ -167,7 +168,7 @@ if (process.argv[1] === self) {
   /** @param {{ level: string, options: Options }} request */
   const serve = async ({ level, options }) => {
     const { failure, phase, simulatedMs } = await (await loading).runSeed(level, options)
-    process.send?.({ rule: failure?.rule, phase, simulatedMs })
+    process.send?.({ rule: failure?.rule, facts: failure?.facts, phase, simulatedMs })
   }
   process.on('message', request => void serve(/** @type {Parameters<typeof serve>[0]} */ (request)))
 }

@@ -1,22 +1,24 @@
 // @ts-check
 // Injected bugs that name a `test`: code that no simulation runs, such as the coprocessor's workers.
 import { spawnSync } from 'node:child_process'
-import { cpSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
 import { addonPath } from './install/first-use.mjs'
-import { plantedFiles } from './plants.mjs'
+import { brokenPatch, plantedFiles } from './plants.mjs'
+
+/** @typedef {{ rule: string, facts: string, isAborted: boolean }} Failure */
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const testMsMax = 600_000
-/** @type {Map<string, string | undefined>} How each test fares without a bug. */
+/** @type {Map<string, Failure | undefined>} How each test fares without a bug. */
 const cleanFailures = new Map()
 
 /**
  * @param {string} dist  a build
  * @param {string} test
- * @returns {string | undefined} the name of the first test that fails
+ * @returns {Failure | undefined} the first test that fails. A crash or a timeout of the whole file is no failed assertion.
  */
 function failureOf(dist, test) {
   const env = { ...process.env, KARST_ADDON: addonPath(), TAP_BAIL: '1', TAP_TIMEOUT: String(testMsMax / 1_000) }
@@ -25,34 +27,50 @@ function failureOf(dist, test) {
   if (status === 0) return undefined
   const output = stdout.toString()
   const failedAt = output.search(/^ *not ok /m)
-  if (failedAt < 0) throw new Error(`${test} ended without a failed assertion: ${stderr.toString()}`)
-  return [...output.slice(0, failedAt).matchAll(/# Subtest: (.*)/g)].at(-1)?.[1] ?? test
+  if (failedAt < 0) return { rule: `${test} ended without a failed assertion`, facts: stderr.toString(), isAborted: true }
+  const rule = [...output.slice(0, failedAt).matchAll(/# Subtest: (.*)/g)].at(-1)?.[1] ?? test
+  const facts = output.slice(failedAt)
+  return { rule, facts, isAborted: /^ *not ok \d+ - timeout!/.test(facts) }
+}
+
+/** @param {string} from @param {string} to */
+function linkFolder(from, to) {
+  mkdirSync(to, { recursive: true })
+  for (const entry of readdirSync(from, { withFileTypes: true })) {
+    if (entry.isDirectory()) linkFolder(join(from, entry.name), join(to, entry.name))
+    else if (!entry.name.endsWith('.map')) linkSync(join(from, entry.name), join(to, entry.name))
+  }
 }
 
 /**
- * Copies the build with the bug's changes to TypeScript. A bundle would not do, because worker threads load their own files.
+ * Copies the build as hard links, with the bug's changes to TypeScript. A bundle would not do, because worker threads load their own files.
  * @param {object} plant
- * @param {string} folder  empty, and inside the checkout
+ * @param {string} folder  empty, and inside dist/
  */
 export function copyBuild(plant, folder) {
-  for (const part of ['src', 'test'])
-    cpSync(join(root, 'dist', part), join(folder, part), { recursive: true, filter: path => !path.endsWith('.map') })
-  for (const [file, text] of plantedFiles(plant))
-    if (file.endsWith('.ts')) writeFileSync(join(folder, file.replace(/\.ts$/, '.js')), transformSync(text, { loader: 'ts', target: 'node20' }).code)
+  for (const part of ['src', 'test']) linkFolder(join(root, 'dist', part), join(folder, part))
+  for (const [file, text] of plantedFiles(plant)) {
+    if (!file.endsWith('.ts')) continue
+    const path = join(folder, file.replace(/\.ts$/, '.js'))
+    // Writing through the link would put the bug into the real build.
+    rmSync(path)
+    writeFileSync(path, transformSync(text, { loader: 'ts', target: 'node20' }).code)
+  }
 }
 
 /**
  * Runs the test in a copy of the build.
  * @param {{ test: string }} plant
- * @param {string} folder  empty, and inside the checkout
+ * @param {string} folder  empty, and inside dist/
  * @returns {object} a row of hunt-plants.mjs
  */
 export function huntInTest(plant, folder) {
   const started = performance.now()
   copyBuild(plant, folder)
-  const rule = failureOf(folder, plant.test)
+  const failure = failureOf(folder, plant.test)
   const where = { level: 'test', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
-  if (rule === undefined) return { status: 'not found', ...where }
+  if (failure === undefined) return { status: 'not found', ...where }
+  const { rule, facts, isAborted } = failure
   if (!cleanFailures.has(plant.test)) cleanFailures.set(plant.test, failureOf(join(root, 'dist'), plant.test))
-  return { status: 'found', seed: 1, rule, cleanRule: cleanFailures.get(plant.test), ...where }
+  return { status: isAborted ? 'aborted' : 'found', seed: 1, rule, cleanRule: cleanFailures.get(plant.test)?.rule, ...where, ...brokenPatch(facts) }
 }
