@@ -24,7 +24,8 @@ export const calmLinks: LinkQuality = {
 /** The state of the network between each ordered pair of named nodes: partitions, delays and loss. */
 export class Links {
   quality: LinkQuality = calmLinks
-  readonly #cut = new Set<string>()
+  /** Each cut link, with the owner that `cut` was given. */
+  readonly #cut = new Map<string, object | undefined>()
   readonly #clogged = new Map<string, number>()
   readonly #slowMs = new Map<string, number>()
   readonly #random: SimRandom
@@ -45,8 +46,8 @@ export class Links {
     return this.#cut.size
   }
 
-  cut(from: string, to: string): void {
-    this.#cut.add(`${from}>${to}`)
+  cut(from: string, to: string, owner?: object): void {
+    this.#cut.set(`${from}>${to}`, owner)
   }
 
   /** Delays everything sent on this link until `untilMs`. */
@@ -65,6 +66,12 @@ export class Links {
 
   slowMs(from: string, to: string): number {
     return this.#slowMs.size === 0 ? 0 : (this.#slowMs.get(`${from}>${to}`) ?? 0)
+  }
+
+  /** Opens the links that `owner` has cut, and leaves other partitions in place. */
+  healCutsOf(owner: object): void {
+    for (const [link, cutBy] of this.#cut) if (cutBy === owner) this.#cut.delete(link)
+    this.onOpened?.()
   }
 
   healPartitions(): void {

@@ -21,7 +21,7 @@ import { describeCluster, drawClusterPlan, withKnobs } from './plan.js'
 import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
-import { describeFreezes, withFreezes, withPdLease } from './faults/freezes.js'
+import { describeFreezes, describePdLease, withFreezes, withPdLease } from './faults/freezes.js'
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
 import {
   createQuietRegions,
@@ -65,6 +65,7 @@ const describers = [
   describeOverload,
   describeStoreLeases,
   describeFreezes,
+  describePdLease,
 ]
 /** Seeds that differ by a multiple of this have the same plan, and differ in the times of faults, messages and events. */
 export const planSeeds = 1_000_000_000

@@ -22,6 +22,7 @@ import type { SimEnv, SimNode } from '../sim-env.js'
 import { NoisyLinks } from './faults/noisy-links.js'
 import type { Scene } from './scene.js'
 import { describeSettings, drawStoreSettings } from './timings.js'
+import type { RawExchange } from './checks/served-values.js'
 
 const firstPort = 20_160
 const rawReads = new Set<RpcName>(['RawGet', 'RawBatchGet', 'RawScan'])
@@ -185,8 +186,12 @@ export class StoreHost {
     const { freezes } = this.world
     if (freezes === undefined || !rawReads.has(name)) return handler
     return (request, respond, rpc) => {
-      freezes.onRawRead(this, (request as Requests['RawGet']).context.regionId)
-      handler(request, respond, rpc)
+      const onServed = freezes.onRawRead(this, (request as Requests['RawGet']).context.regionId)
+      const report: typeof respond = result => {
+        if (result.ok) onServed?.({ name, request, response: result.value } as RawExchange)
+        respond(result)
+      }
+      handler(request, report, rpc)
     }
   }
 

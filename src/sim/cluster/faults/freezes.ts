@@ -4,6 +4,7 @@ import type { RegionId } from '../../../common/ids.js'
 import { engineKeyOf } from '../../../rawkv/codec.js'
 import type { RunUntil } from '../../cut.js'
 import { rawKeyOf, txnEngineKeyOf } from '../../gateway/stored-keys.js'
+import type { Links } from '../../links.js'
 import type { SimRandom } from '../../random.js'
 import type { SimNode } from '../../sim-env.js'
 import { counterKey, CounterProber } from '../checks/counter-prober.js'
@@ -11,6 +12,8 @@ import { frozenLeaseSince } from '../checks/oracles.js'
 import type { StoreMachine } from '../checks/oracles.js'
 import type { PdProber } from '../checks/pd-prober.js'
 import type { Prober } from '../checks/prober.js'
+import { servedValues } from '../checks/served-values.js'
+import type { RawExchange } from '../checks/served-values.js'
 import type { ClusterPlan } from '../plan.js'
 import type { Scene } from '../scene.js'
 import type { StoreHost } from '../store-host.js'
@@ -37,6 +40,9 @@ export function withFreezes(plan: ClusterPlan, random: SimRandom): ClusterPlan {
 export const withPdLease = (plan: ClusterPlan, random: SimRandom): ClusterPlan =>
   plan.freezeMs === undefined && random.chance(0.25) ? { ...plan, pd: { ...plan.pd, confirmBy: 'lease' } } : plan
 
+export const describePdLease = ({ pd }: ClusterPlan): string =>
+  pd.confirmBy === 'lease' ? '; PD confirms timestamps by lease' : ''
+
 export const describeFreezes = ({ freezeMs, store }: ClusterPlan): string =>
   freezeMs === undefined ? '' : `; freezes/${freezeMs}ms${store.leaseMs === 1 ? ' without a lease' : ''}`
 
@@ -45,7 +51,7 @@ interface FreezeScene extends Scene {
   readonly pdHosts: readonly { readonly node: SimNode }[]
   readonly clients: readonly { readonly node: SimNode; stir(): void }[]
   readonly watcher: { readonly node: SimNode } | undefined
-  readonly links: { readonly cutCount: number; cut(from: string, to: string): void; healPartitions(): void }
+  readonly links: Links
   readonly prober: Prober
   readonly pdProber: PdProber
   readonly transactions: Transactions
@@ -116,14 +122,22 @@ export class Freezes {
   /**
    * Called when a store begins a raw read. Under a lease from before a freeze, the read may return what was current when the freeze
    * began. No other read may be stale.
+   * @returns what to call if such a read succeeds
    */
-  onRawRead(host: StoreMachine & { readonly leaseMs: number }, regionId: RegionId): void {
+  onRawRead(
+    host: StoreMachine & { readonly leaseMs: number },
+    regionId: RegionId,
+  ): ((exchange: RawExchange) => void) | undefined {
     const sinceMs = frozenLeaseSince(host.node, host.leaseMs)
     const info = sinceMs === undefined ? undefined : host.store?.peers(regionId)[0]
-    if (info?.role !== 'leader') return
+    if (info?.role !== 'leader') return undefined
     const { history, plan } = this.#scene
     const { lines } = this.#begun.findLast(({ atMs }) => atMs <= sinceMs!)!
-    history.backdateReads(lines, key => regionContains(info.region, engineKeyOf(rawKeyOf(plan, key))))
+    const keys = history.keysBeingRead
+      .map(key => [key, rawKeyOf(plan, key)] as const)
+      .filter(([, wire]) => regionContains(info.region, engineKeyOf(wire)))
+    const onServed = history.beginStaleRead(lines)
+    return exchange => onServed(servedValues(exchange, new Map(keys)))
   }
 
   #freeze(kind: Kind, ms: number): void {
@@ -191,13 +205,14 @@ export class Freezes {
   #delayPeers(nodes: readonly SimNode[], ms: number): void {
     const { links, scheduler, storeHosts, pdHosts } = this.#scene
     if (links.cutCount > 0) return
+    const owner = {}
     for (const hosts of [storeHosts, pdHosts]) {
       const group = hosts.map(({ node }) => node)
       for (const to of group.filter(node => nodes.includes(node)))
-        for (const from of group.filter(node => !nodes.includes(node))) links.cut(from.name, to.name)
+        for (const from of group.filter(node => !nodes.includes(node))) links.cut(from.name, to.name, owner)
     }
     scheduler.after(ms, () => {
-      if (!this.#scene.isHealed) links.healPartitions()
+      if (!this.#scene.isHealed) links.healCutsOf(owner)
     })
   }
 }
