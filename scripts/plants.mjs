@@ -6,7 +6,8 @@
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
 //   store-leases = false                            it shows only without leases between stores; the other bugs run on the defaults
 //   plan = ["clients of", "barriers=[1-9]"]         only cluster seeds whose plan matches these regular expressions can show it; may be absent
-//   phase = "safety"                                a cluster seed may end after its faults. "verdict": after the check of its histories
+//   phase = "safety"                                a cluster seed may end after its faults. "verdict": after the check of its histories.
+//                                                   "drill": only the drill of the seed below runs, and a search tries other seeds with that drill
 //   seed = 1697                                     a seed that found it, which is tried first; may be absent
 //   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it,
 //                                                   and "reads": the differential test of the read path
@@ -50,8 +51,9 @@ function readPlant(path) {
   } catch {
     mistake('plan must be a list of regular expressions')
   }
-  if ([undefined, 'safety', 'verdict'].includes(said.phase)) plant.phase = said.phase
-  else mistake('phase must be "safety" or "verdict"')
+  if ([undefined, 'drill', 'safety', 'verdict'].includes(said.phase)) plant.phase = said.phase
+  else mistake('phase must be "drill", "safety" or "verdict"')
+  if (said.phase === 'drill' && said.seed === undefined) mistake('phase "drill" needs a seed that has the drill')
   if (typeof said.test === 'string') plant.test = said.test
   plant.isForModel = said.level === 'model'
   plant.isForReads = said.level === 'reads'
@@ -110,8 +112,9 @@ export function fingerprintOf({ changes, test, disks, storeLeases, plan, phase }
 }
 
 /** Where a plant can be seen: what sits in raft/ (or in the simulator's own disk) is looked for at raft level first. */
-export function levelsOf({ changes, known }) {
+export function levelsOf({ changes, known, phase }) {
   if (known?.level === 'disaster') return ['disaster']
+  if (phase === 'drill') return ['cluster']
   return changes.some(({ file }) => /^src\/(raft|sim)\//.test(file)) ? ['raft', 'cluster'] : ['cluster']
 }
 

@@ -22,6 +22,8 @@ const seedMsMax = 600_000
 const unfitMax = 20_000
 /** Plans that turn a default off. */
 const notDefault = /store leases off|without a lease/
+/** Parts of a plan that cost several times the rest of a run. A run that ends after its faults never reaches degraded machines. */
+const [manyRegions, degradation] = [/quiet-regions=200/, /; then [^;]*/]
 
 /** A build of the simulator in a process of its own, which runs one seed at a time. */
 class Simulator {
@@ -76,30 +78,42 @@ export const optionsOf = (bug, seed, disks) =>
   ({ seed, disksFail: bug.disks || disks, hasStoreLeases: bug.storeLeases, ...(bug.phase && { lastPhase: bug.phase }) })
 
 /**
- * Whether a cluster seed can show the bug, and the distance between seeds that have the same plan.
+ * Whether a cluster seed can show the bug, whether it does so without costly parts that the bug does not need, and the distance between seeds that have the same plan.
  * @param {Bug} bug @param {boolean} disks
- * @returns {Promise<{ fits: (seed: number) => boolean, planSeeds: number }>}
+ * @returns {Promise<{ fits: (seed: number) => boolean, isLean: (seed: number) => boolean, planSeeds: number }>}
  */
 async function plansFor(bug, disks) {
   const { describeSeed, planSeeds } = await import(new URL('cluster/run.js', built).href)
-  /** @param {number} seed */
-  const fits = seed => {
-    const plan = describeSeed(optionsOf(bug, seed, disks))
-    return !(bug.storeLeases && notDefault.test(plan)) && bug.plan.every(pattern => pattern.test(plan))
+  if (bug.phase === 'drill') {
+    // A drill has a cluster of its own, so the seed's plan does not matter.
+    const { lastDrillEach } = await import(new URL('run.js', built).href)
+    /** @param {number} seed */
+    const hasDrill = seed => (seed - (bug.known?.from ?? 0)) % lastDrillEach === 0
+    return { fits: hasDrill, isLean: hasDrill, planSeeds }
   }
-  return { fits, planSeeds }
+  /** @param {string} plan */
+  const matches = plan => !(bug.storeLeases && notDefault.test(plan)) && bug.plan.every(pattern => pattern.test(plan))
+  const costly = bug.phase === 'safety' ? [manyRegions] : [manyRegions, degradation]
+  /** @param {number} seed */
+  const fits = seed => matches(describeSeed(optionsOf(bug, seed, disks)))
+  /** @param {number} seed */
+  const isLean = seed => {
+    const plan = describeSeed(optionsOf(bug, seed, disks))
+    return matches(plan) && !costly.some(part => part.test(plan) && matches(plan.replace(part, '')))
+  }
+  return { fits, isLean, planSeeds }
 }
 
 /**
- * The seeds from `from` on whose plan fits. Before each come two with the plan of the `known` seed, which has shown the bug once.
+ * The lean seeds from `from` on. Before each come two with the plan of the `known` seed, which has shown the bug once, if that is lean.
  * @param {Awaited<ReturnType<typeof plansFor>>} plans @param {number} from @param {number | undefined} known
  * @returns {Generator<number, never>}
  */
-function* candidates({ fits, planSeeds }, from, known) {
-  let sibling = known !== undefined && fits(known) ? known : undefined
+function* candidates({ isLean, planSeeds }, from, known) {
+  let sibling = known !== undefined && isLean(known) ? known : undefined
   for (let seed = from; ; seed++) {
     if (sibling !== undefined) yield* [(sibling += planSeeds), (sibling += planSeeds)]
-    for (const last = seed + unfitMax; !fits(seed); seed++)
+    for (const last = seed + unfitMax; !isLean(seed); seed++)
       if (seed === last) throw new Error(`none of ${unfitMax} seeds has a plan that fits: correct the key plan in the bug's file`)
     yield seed
   }
@@ -126,7 +140,7 @@ async function* runsOf(bug, { levels, from, seeds, disks }, tried) {
 
 /** Runs a seed without the bug, as far as it ran with it. @param {string} level @param {Options} options @param {Verdict} verdict */
 function runClean(level, options, { phase, simulatedMs = 0 }) {
-  const isCut = options.lastPhase !== undefined && phase === 'safety'
+  const isCut = options.lastPhase !== undefined && options.lastPhase !== 'drill' && phase === 'safety'
   const cleanOptions = { ...options, ...(isCut && { untilMs: Math.ceil(simulatedMs) + 1 }) }
   const key = JSON.stringify([level, cleanOptions])
   const verdict = cleanVerdicts.get(key) ?? cleanSimulator.run(level, cleanOptions)

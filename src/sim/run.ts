@@ -37,7 +37,7 @@ const logBackup: Drill = async options => await (await import('./log-backup/run.
 const disaster: Drill = async options => await (await import('./disaster/run.js')).runDisasterDrill(options)
 
 /** Some cluster seeds end with a drill in a world of its own. Each costs nearly as much as the seed, so they are few. */
-const lastDrillEach = 32
+export const lastDrillEach = 32
 const lastDrills = new Map([
   [3, logBackup],
   [11, logBackup],
@@ -58,6 +58,8 @@ async function runWithDrills(level: Level, options: SeedOptions): Promise<Outcom
   const wallMs = (): number => clock.now()
   if (level === 'raft') return await runRaftLevel({ ...options, wallMs })
   if (level === 'disaster') return await disaster({ ...options, wallMs })
+  const onlyDrill = drills.get(options.seed % drillEach) ?? lastDrills.get(options.seed % lastDrillEach)
+  if (options.lastPhase === 'drill' && onlyDrill !== undefined) return await onlyDrill({ ...options, wallMs })
   const drill = await drills.get(options.seed % drillEach)?.({ ...options, wallMs })
   const outcome = drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
   if (outcome.failure !== undefined || options.untilMs !== undefined || options.lastPhase !== undefined) return outcome

@@ -10,6 +10,11 @@ import { seed } from '../seed.js'
 
 const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
 const plants = fileURLToPath(new URL('../../../test/plants', import.meta.url))
+const throwingChange = `[[change]]
+file = "src/raft/raft-log.ts"
+find = "return term > ours ||"
+put = "return renamedSince ||"
+`
 
 interface Hunted {
   readonly name: string
@@ -28,7 +33,7 @@ function hunt(...words: readonly string[]): readonly Hunted[] {
     encoding: 'utf8',
   })
   const lines = stdout.split('\n').filter(line => line !== '')
-  if (lines.length === 0) throw new Error(stderr)
+  if (lines.length === 0 && stderr !== '') throw new Error(stderr)
   return lines.map(line => JSON.parse(line) as Hunted)
 }
 
@@ -65,10 +70,24 @@ t.test(
     const [file, progress] = [join(folder, 'stale.toml'), join(folder, 'progress.json')]
     const text = readFileSync(join(plants, 'P1.toml'), 'utf8')
     writeFileSync(file, text)
-    writeFileSync(progress, JSON.stringify({ P1: { status: 'unfinished', tried: { recorded: 1, raft: 6 } } }))
-    t.match(hunt('--dir', folder, '--record', '--progress', progress), [{ status: 'found', seed: 7 }])
-    t.equal(readFileSync(file, 'utf8'), text.replace(/^seed = \d+$/m, 'seed = 7'))
-    t.match(JSON.parse(readFileSync(progress, 'utf8')), { P1: { status: 'found', seed: 7 } })
+    const search = (...words: string[]) => hunt('--dir', folder, '--record', '--progress', progress, ...words)
+    const saved = () => (JSON.parse(readFileSync(progress, 'utf8')) as { P1: object }).P1
+    t.match(search('--level', 'raft', '--seeds', '0'), [{ status: 'found', seed: 1 }])
+    writeFileSync(
+      progress,
+      JSON.stringify({ P1: { ...saved(), status: 'unfinished', tried: { recorded: 1, raft: 6 } } }),
+    )
+    t.match(search('--level', 'raft'), [{ status: 'found', seed: 7 }])
+    const recorded = text.replace(/^seed = \d+$/m, 'seed = 7')
+    t.equal(readFileSync(file, 'utf8'), recorded)
+    t.match(saved(), { status: 'found', seed: 7 })
+    t.same(search('--level', 'raft'), [], 'recording the seed keeps the result')
+    writeFileSync(file, `${recorded}\n${throwingChange}`)
+    t.match(
+      search('--level', 'raft'),
+      [{ status: 'stale', mistakes: [/renamedSince is not defined/] }],
+      'another patch runs again, and one that uses a missing symbol is no find',
+    )
   },
 )
 
@@ -86,8 +105,9 @@ t.test('cluster level: freezes find each removed fix in seeds from any start', {
 })
 
 t.test('cluster level: those of the drill of resumptions', { skip: !isLong }, async t => {
-  const all = hunt('barriers-forgotten', 'watch-start-off-by-one', 'quiet-region-never-wakes', '--seeds', '0')
-  t.equal(all.length, 3)
+  const names = ['barriers-forgotten', 'barriers-of-a-leader', 'watch-start-off-by-one', 'quiet-region-never-wakes']
+  const all = hunt(...names, '--seeds', '0')
+  t.equal(all.length, names.length)
   for (const { name, oracle, rule, cleanRule } of all) t.same([rule, cleanRule], [oracle, undefined], name)
 })
 

@@ -2,6 +2,7 @@
 import type { KarstClient } from '../../client/client.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
+import { gcRoundMs } from '../../server/pd/gc-worker.js'
 import { OracleFailure } from '../failure.js'
 import type { Outcome } from '../outcome.js'
 import type { RunOptions } from '../raft-level/run.js'
@@ -29,6 +30,7 @@ export const runResumeDrill = (options: RunOptions): Promise<Outcome> =>
         await resumeWatch(client)
         await resumeScan(world, env, client)
         await restartPd(world, env, client)
+        await stallPd(world, env, client)
       },
     },
     options,
@@ -94,8 +96,25 @@ async function restartPd(world: ClusterWorld, env: SimEnv, { pd }: KarstClient):
   host.disk.crash(false)
   host.boot()
   while (world.latestSafePoint() < ts) await pause(env, 100)
+  await checkBarrier(world, env, ts)
+}
+
+async function checkBarrier(world: ClusterWorld, env: SimEnv, ts: bigint): Promise<void> {
   await pause(env, gcLifeTimeMs)
   const safePoint = world.latestSafePoint()
   if (safePoint > ts)
     throw new OracleFailure('the safe point does not pass a barrier', file, `it is ${safePoint}, and the barrier ${ts}`)
+}
+
+/** PD's disk stalls with a new barrier in its log. GC does not know the barrier yet, and proposes a safe point above it. */
+async function stallPd(world: ClusterWorld, env: SimEnv, { pd }: KarstClient): Promise<void> {
+  for (const owner of ['drill', 'other']) await pd.dropGcBarrier(owner)
+  await pause(env, gcLifeTimeMs)
+  // The barrier is set just after a round of GC, and the next round passes it.
+  const before = world.latestSafePoint()
+  while (world.latestSafePoint() === before) await pause(env, 1)
+  const ts = world.latestSafePoint()
+  world.pdHosts[0]!.disk.stuckUntil = world.scheduler.now + 4 * gcRoundMs(gcLifeTimeMs)
+  await pd.setGcBarrier({ owner: 'drill', ts, ttlMs: 60_000, reason: 'a slow reader' })
+  await checkBarrier(world, env, ts)
 }

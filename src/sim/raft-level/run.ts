@@ -24,8 +24,8 @@ export interface RunOptions {
   readonly hasStoreLeases?: boolean
   /** Cluster level: most seeds draw the values of knobs. */
   readonly drawsKnobs?: boolean
-  /** Cluster level: the run ends after the faults, or after the check of the histories. */
-  readonly lastPhase?: 'safety' | 'verdict' | undefined
+  /** Cluster level: the run ends after the faults, or after the check of the histories. `drill`: only the seed's drill runs. */
+  readonly lastPhase?: 'drill' | 'safety' | 'verdict' | undefined
 }
 
 const healMsMax = 60_000
