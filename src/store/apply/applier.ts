@@ -190,6 +190,10 @@ export class Applier {
   get handedBytes(): number {
     return this.#handedBytes
   }
+  /** Identifies the oldest batch that the engine has not confirmed. */
+  get oldestHanded(): object | undefined {
+    return this.#handed[0]
+  }
   /** The number of entries applied since startup. */
   get entriesApplied(): number {
     return this.#counted

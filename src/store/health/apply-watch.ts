@@ -6,12 +6,14 @@ import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
-type Shared = Pick<StoreShared, 'backlog' | 'engine' | 'env' | 'ingests' | 'peers'>
+type Shared = Pick<StoreShared, 'applier' | 'backlog' | 'engine' | 'env' | 'ingests' | 'peers'>
 
 /** A replica is stalled when it has committed entries to apply, and has applied none for this long. */
 const stalledAfterMs = 30_000
 /** The interval between two passes over all replicas. */
 const sampleMs = 5_000
+/** The engine counts as hung when it has confirmed none of its writes for this long. */
+const hungAfterMs = 10_000
 const reasonLengthMax = 400
 const throttled = 'the store applies slowly until compaction catches up'
 
@@ -33,6 +35,9 @@ export class ApplyWatch {
   /** The replicas that were behind their commit index at a sample, and have applied nothing since. Oldest first. */
   readonly #waiting = new Map<Peer, Waiting>()
   #sampledAtMs = -Infinity
+  /** The batch that the engine is writing, and the poll that first saw it. */
+  #batch: object | undefined
+  #batchSinceMs = 0
 
   constructor(shared: Shared) {
     this.#shared = shared
@@ -40,6 +45,9 @@ export class ApplyWatch {
 
   /** @returns whether a stall has begun or ended */
   poll(nowMs: number): boolean {
+    const batch = this.#shared.applier.oldestHanded
+    if (batch !== this.#batch) this.#batchSinceMs = nowMs
+    this.#batch = batch
     let hasChanged = false
     for (const [peer, waiting] of this.#waiting) {
       const isWaiting = isWaitingAt(peer, waiting.index)
@@ -100,7 +108,7 @@ export class ApplyWatch {
   }
 
   #causeOf(peer: Peer): readonly [reason: string, repair: string, source?: 'disk'] {
-    const { backlog, engine, ingests } = this.#shared
+    const { backlog, engine, env, ingests } = this.#shared
     const checkDisk = "Check the store's log and disk"
     if (peer.isStuck) return ['the entry needs rows that are damaged or missing on this store', checkDisk]
     const { isOutOfSpace, stalled } = engine.stats()
@@ -110,18 +118,16 @@ export class ApplyWatch {
       return ['a file to ingest is lost here, and could not be fetched', "Start the region's stores that are down"]
     const obstacle = ingests.obstacleOf(peer)
     if (obstacle !== undefined) return [obstacle, checkDisk]
+    if (stalled) return ['the engine has stopped writes until compaction catches up', checkDisk, 'disk']
+    const isHung = this.#batch !== undefined && env.clock.monotonicMs() - this.#batchSinceMs >= hungAfterMs
+    // The throttle also delays the source of a merge, and the replicas that get no entries while the store's queue is full.
+    if (backlog.slowsApplying && !isHung)
+      return [throttled, 'Write less until karst_store_write_debt_bytes falls, or give the store a faster disk', 'disk']
     const work = peer.applying[0]
     const entry = work?.entries[work.at]
-    if (entry !== undefined && isCommitMerge(entry))
+    if (!isHung && entry !== undefined && isCommitMerge(entry))
       return ["a merge waits for this store's replica of the source region", 'Repair that replica first']
-    // While the queue of the whole store is full, a replica has no entry of its own in it.
-    if (backlog.slowsApplying && !stalled)
-      return [throttled, 'Write less until karst_store_write_debt_bytes falls, or give the store a faster disk', 'disk']
-    return [
-      stalled ? 'the engine has stopped writes until compaction catches up' : 'the engine is not responding',
-      checkDisk,
-      'disk',
-    ]
+    return ['the engine is not responding', checkDisk, 'disk']
   }
 }
 

@@ -11,6 +11,7 @@ import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { WriteDebt } from '../../../src/store/write/write-debt.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
+import type { StalledReplica } from '../../../src/wire/messages.js'
 import { flushed, submitted, temporaryFolder } from '../../engine/helpers.js'
 import { play } from '../../pd/cluster-kit.js'
 import { put } from '../../txn/stores.js'
@@ -120,9 +121,9 @@ t.test('a follower applies slowly while the debt of writes is far above the limi
 })
 
 /** Store 3 follows these regions, and applies at the lowest rate. */
-function slowed(test: Parameters<typeof reporting>[0], keys: readonly string[]): Stores {
+function slowed(test: Parameters<typeof reporting>[0], keys: readonly string[], config = {}): Stores {
   const report = reporting(test)
-  const stores = new Stores(3)
+  const stores = new Stores(3, config)
   for (const id of [...keys.map(key => stores.splitOff(key)), 1]) stores.lead(id, 1)
   report(stores.on(3).engine, { pendingCompactionBytes: 256 * gib })
   stores.world.runFor(1_100)
@@ -148,6 +149,39 @@ t.test('a replica that waits long for its turn names the cause, and is not to be
   const { reason, advice } = stores.on(3).store!.stats().stalledReplicas![0]!
   t.equal(reason, 'the store applies slowly until compaction catches up')
   t.notMatch(advice, /remove-peer/)
+})
+
+/** @returns the reports of store 3, as soon as it has one for the region */
+function stallsUpTo(stores: Stores, id: number): readonly StalledReplica[] {
+  const stalls = (): readonly StalledReplica[] => stores.on(3).store!.stats().stalledReplicas!
+  stores.must('a stall', () => stalls().some(one => one.regionId === id), 45_000)
+  return stalls()
+}
+
+const causesOf = (stalls: readonly StalledReplica[]): string[] => [
+  ...new Set(stalls.map(({ reason, advice }) => `${reason}${advice.includes('remove-peer') ? ': rebuild' : ''}`)),
+]
+
+t.test('so does a replica that gets no entries while the queue of the store is full', async t => {
+  const keys = names('k', 24)
+  const stores = slowed(t, keys, { applyPendingBytesMax: 1 << 20 })
+  for (const key of keys) stores.mustPut(key, 'v'.repeat(512 << 10))
+  t.strictSame(causesOf(stallsUpTo(stores, 1)), ['the store applies slowly until compaction catches up'])
+})
+
+t.test('so does a merge whose source is slowed', async t => {
+  const stores = slowed(t, ['m'])
+  const source = stores.on(1).store!.regionAt(utf8('a'))!.regionId
+  for (const key of names('a', 24)) stores.mustPut(key, 'v'.repeat(512 << 10))
+  stores.merge(source, 1)
+  t.strictSame(causesOf(stallsUpTo(stores, 1)), ['the store applies slowly until compaction catches up'])
+})
+
+t.test('a slowed store whose engine hangs names the engine', async t => {
+  const stores = slowed(t, [])
+  stores.on(3).isStalled = true
+  stores.mustPut('k', 'v')
+  t.strictSame(causesOf(stallsUpTo(stores, 1)), ['the engine is not responding: rebuild'])
 })
 
 t.test('raw and transactional clients are told why the store is busy', t => {
