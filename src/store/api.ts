@@ -270,6 +270,8 @@ export interface RegionObserver {
    * call `ready`. The store waits for a bounded time. The event may still fail, in which case the leadership continues.
    */
   before?(event: BeforeEvent, region: Region, term: Term, ready: () => void): void
+  /** Leader only. @returns why the region must not be merged into another one now */
+  mergeObstacle?(regionId: RegionId): string | undefined
 }
 
 /** The log position of a write. If two have the same index, the one with the higher term has replaced the other. */

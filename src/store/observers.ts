@@ -91,6 +91,10 @@ export class Observers {
     for (const observer of this.#all) observer.onDestroyed?.(regionId)
   }
 
+  mergeObstacle(regionId: RegionId): string | undefined {
+    return this.#all.map(observer => observer.mergeObstacle?.(regionId)).find(reason => reason !== undefined)
+  }
+
   /**
    * Lets the observers replicate their in-memory state before an event.
    * @param go  runs once: synchronously if no observer needs time, and at the latest after `observersMsMax`

@@ -10,7 +10,9 @@ import {
   encodeIngestNote,
   historyWithin,
   ingestedKeyBytesMax,
+  destructionsAfter,
   ingestedRanges,
+  mayAddDestruction,
   ingestsIn,
   isMissed,
   joinedHistory,
@@ -18,7 +20,7 @@ import {
   withNote,
 } from '../../src/meta/files/ingest-history.js'
 import type { IngestHistory } from '../../src/meta/files/ingest-history.js'
-import { tsZero } from '../../src/common/keys/ts-codec.js'
+import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { fc } from '../fast-check.js'
 
 const spanOf = (name: string): { readonly start: Uint8Array; readonly end: Uint8Array } => ({
@@ -54,6 +56,31 @@ t.test('coalescing, splits and merges keep the limits and forget no ingest', t =
   t.doesNotThrow(() => {
     fc.assert(property, { numRuns: 20 })
   })
+  t.end()
+})
+
+t.test('the destructions that a log backup admits stay exact, whatever is ingested later', t => {
+  for (const keyBytes of [0, 1_000, 9_000]) {
+    const nameOf = (at: number): string => `${at}`.padEnd(keyBytes, '-')
+    const destroyed = (history: IngestHistory, at: number): IngestHistory =>
+      withNote(withNote(history, { kind: 'open', ...spanOf(nameOf(at)), oldestTs: tsMax }), {
+        kind: 'close',
+        ingestedTs: ts(BigInt(at)),
+        safePoint: tsZero,
+      })
+    const loggedTs = ts(70n)
+    let [history, at] = [noIngests, 0]
+    while (at < 70 || mayAddDestruction(history, loggedTs)) history = destroyed(history, ++at)
+    const unlogged = destructionsAfter(history, loggedTs)
+    t.same(
+      unlogged.map(({ start, end }) => ({ start, end })),
+      Array.from({ length: at - 70 }, (_, n) => spanOf(nameOf(71 + n))),
+    )
+    for (let n = 0; n < 70; n++) history = ingested(history, nameOf(n), 2, 100 + n)
+    t.same(destructionsAfter(history, loggedTs), unlogged, `${unlogged.length} with keys of ${keyBytes} bytes`)
+    t.ok(history.ranges.length <= ingestedRanges.usual)
+    t.ok(history.ranges.reduce((sum, { start, end }) => sum + start.length + end.length, 0) <= ingestedKeyBytesMax)
+  }
   t.end()
 })
 

@@ -1,6 +1,5 @@
 /** Ranges that go without a look at them: what else is under way there neither brings parts of them back nor points to what is gone. */
 import t from 'tap'
-import { PackedRows } from '../../src/common/encoding/rows.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
@@ -203,27 +202,3 @@ t.test('a commit that has read its lock before is not written after', t => {
   t.equal(namesOf(stores), '')
   t.end()
 })
-
-t.test(
-  'a logged destruction waits for every ingest of its region, which the history may coalesce across it',
-  async t => {
-    const stores = new TxnStores()
-    const { cluster } = stores
-    const loggedTs = stores.now()
-    const rows = PackedRows.of([{ key: key('a'), value: key('a') }])
-    stores.must('KvIngest', { commitTs: loggedTs, rows, deletes: [] })
-    const outcomes: unknown[] = []
-    const request = {
-      context: cluster.context(cluster.region()),
-      start: encodeBytes(key('m')),
-      end: encodeBytes(key('n')),
-    }
-    for (const ts of [loggedTs, stores.now()]) {
-      stores
-        .txnsOf(cluster.leader()!)
-        .destructions.destroy(request, ts, result => outcomes.push(result.ok && result.value))
-      cluster.world.runFor(200)
-    }
-    t.strictSame(outcomes, ['unlogged', 'destroyed'])
-  },
-)

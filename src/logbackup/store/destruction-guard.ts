@@ -44,6 +44,7 @@ const lagging = busy('a range cannot be destroyed until the continuous backup ha
 const stillWritten = busy(
   'a range cannot be destroyed while the continuous backup lacks its changes: an open transaction or an import is writing to it',
 )
+const occupied = busy('a range cannot be destroyed while an import or another destruction occupies its region')
 
 /** @returns undefined if the range may be destroyed at once */
 async function guarded(ports: GuardPorts, request: Request): Promise<Response | undefined> {
@@ -68,22 +69,24 @@ async function guarded(ports: GuardPorts, request: Request): Promise<Response | 
 async function destroyWhenLogged(ports: GuardPorts, request: Request, untilMs: number): Promise<Response> {
   const { env, pd, destructions } = ports
   let unfence: (() => void) | undefined
+  let late = lagging
   try {
     for (let ts = await pd.tso(1); ; ) {
-      const refusal = await awaitCheckpoint(ports, ts, untilMs, unfence === undefined ? lagging : stillWritten)
+      const refusal = await awaitCheckpoint(ports, ts, untilMs, late)
       if (refusal !== undefined) return err(refusal)
       const outcome = await new Promise<Result<DestructionOutcome, ServerError>>(resolve => {
         destructions.destroy(request, ts, resolve)
       })
       if (!outcome.ok) return outcome
       if (outcome.value === 'destroyed') return ok({})
-      if (env.clock.monotonicMs() + pollMs >= untilMs) return err(stillWritten)
+      if (outcome.value !== 'occupied') late = outcome.value === 'unlogged' ? stillWritten : lagging
+      if (env.clock.monotonicMs() + pollMs >= untilMs) return err(outcome.value === 'occupied' ? occupied : late)
       if (outcome.value === 'occupied') {
         await sleep(env, occupiedMs)
         continue
       }
-      unfence ??= destructions.fence(request, await pd.tso(1))
-      // Most of the open transactions end meanwhile.
+      if (outcome.value === 'unlogged') unfence ??= destructions.fence(request, await pd.tso(1))
+      // Most of the open transactions, and the destructions that the region has admitted, end meanwhile.
       await sleep(env, pollMs)
       ts = await pd.tso(1)
     }

@@ -5,6 +5,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { destructionsAfter, noIngests } from '../../meta/files/ingest-history.js'
 import type { PdClient } from '../../pd/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -89,6 +90,13 @@ export class LogBackup implements FlushedCheckpoints {
       onSplit: regions => {
         const parent = regions.at(-1)!
         if (this.#led.has(parent.regionId)) this.#led.set(parent.regionId, parent)
+      },
+      // The target's history could not keep the destructions of many regions exact.
+      mergeObstacle: regionId => {
+        const task = this.state?.task
+        if (task?.name !== continuousTaskName) return undefined
+        const unlogged = destructionsAfter(ports.store.ingestHistory(regionId) ?? noIngests, task.checkpointTs)
+        return unlogged.length > 0 ? 'the continuous backup has not logged a range destruction yet' : undefined
       },
     })
   }

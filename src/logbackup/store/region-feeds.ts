@@ -1,17 +1,18 @@
 import { AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
-import { equalBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { intersection, overlaps } from '../../common/keys/key-range.js'
-import { ingestedRanges } from '../../meta/files/ingest-history.js'
+import { destructionsAfter, ingestedRanges, noIngests } from '../../meta/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { RegionStore } from '../../store/api.js'
+import { without } from '../../txn/ingest/followed-keys.js'
 import type { BulkWrite, ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
 import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
 import type { LoggedChange } from '../format/entries.js'
@@ -283,8 +284,29 @@ export class RegionFeeds {
     await this.#logImage(feed, { range, ts: doneTs, oldestTs: tsZero }, !isPrompt)
     // This comes last, so that no flush has a destruction without the rows that have survived it.
     if (!this.#isLive(feed)) return
-    feed.position.addRow(doneTs)
-    sink.destroy!(range, doneTs)
+    // A destruction that the log lacks has its exact range. Any other range may have been coalesced.
+    const pieces = oldestTs === tsMax ? [range] : this.#undestroyed(feed, range, doneTs)
+    for (const piece of pieces) {
+      feed.position.addRow(doneTs)
+      sink.destroy!(piece, doneTs)
+    }
+  }
+
+  /**
+   * The parts of an ingest's range that were not destroyed after it. The image lacks the rows that the other parts had at `doneTs`. The
+   * ingest has not touched those, or their destruction would have waited for the log.
+   */
+  #undestroyed({ region }: Feed, range: KeyRange, doneTs: Ts): KeyRange[] {
+    const { store } = this.#ports
+    const current = store.regionAt(region.startKey)
+    if (current?.regionId !== region.regionId || current.epoch.version !== region.epoch.version)
+      throw new Error('the region has changed')
+    const later = destructionsAfter(store.ingestHistory(region.regionId) ?? noIngests, doneTs)
+    const pieces = without(
+      range,
+      later.filter(one => overlaps(one, range)),
+    )
+    return pieces.filter(({ start, end }) => compareBytes(start, end) < 0)
   }
 
   /** @param keepsOwnTs  a version above the feed's position is also logged at its own timestamp */

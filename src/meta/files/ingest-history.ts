@@ -43,6 +43,11 @@ export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
 /** The limits of one region's history. Beyond them, ranges are coalesced, but one of each kind is always allowed. */
 export const ingestedRanges = knob('store.ingest-history.ranges', { usual: 64, least: 1, scope: 'cluster' })
 export const ingestedKeyBytesMax = 64 << 10
+/**
+ * The newest destructions are never coalesced, up to these limits. A log backup needs the exact range and time of each one that it has
+ * not logged, and so lets a region have only about half as many of those (`mayAddDestruction`).
+ */
+export const exactDestructions = { countMax: 32, keyBytesMax: 32 << 10 } as const
 
 // --- queries ---------------------------------------------------------------------------------------------------------
 
@@ -63,6 +68,16 @@ export const mayHaveDestruction = (range: IngestedRange): boolean => isDestructi
 /** The ranges that overlap the span, whose `end` may be empty for no bound. */
 export const ingestsIn = ({ ranges }: IngestHistory, span: KeyRange): IngestedRange[] =>
   ranges.filter(one => overlaps(one, span))
+
+/** The destructions that are in progress, or that ended after the timestamp. */
+export const destructionsAfter = ({ ranges }: IngestHistory, afterTs: Ts): IngestedRange[] =>
+  ranges.filter(one => isDestruction(one) && one.ingestedTs > afterTs)
+
+/** Whether all destructions after `loggedTs` stay exact if another one is added, whose keys may have any allowed length. */
+export function mayAddDestruction(history: IngestHistory, loggedTs: Ts): boolean {
+  const unlogged = destructionsAfter(history, loggedTs)
+  return unlogged.length < exactDestructions.countMax / 2 && keyBytesOf(unlogged) <= exactDestructions.keyBytesMax / 4
+}
 
 /** The length of the prefix that two keys share. The shorter it is, the wider is the gap between them. */
 export function sharedBytes(left: Uint8Array, right: Uint8Array): number {
@@ -192,19 +207,30 @@ function kindOf(range: IngestedRange): string {
   return isRecovery(range) ? 'recovery' : isDestruction(range) ? 'destruction' : 'ingest'
 }
 
+function newestDestructions(ranges: readonly IngestedRange[]): IngestedRange[] {
+  const newest = ranges
+    .filter(isDestruction)
+    .sort((one, other) => Number(other.ingestedTs - one.ingestedTs))
+    .slice(0, exactDestructions.countMax)
+  while (keyBytesOf(newest) > exactDestructions.keyBytesMax) newest.pop()
+  return newest
+}
+
 /**
  * Sorts the ranges and coalesces them until they fit the limits. Different kinds are mixed only for the limit on bytes, because the result
  * is as imprecise as the worse of them. A recovery never is: with a later ingest, it would stop the streams that began after it.
  */
 function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly KeyRange[] = []): IngestedRange[] {
+  const exact = new Set(newestDestructions(ranges))
   for (;;) {
     ranges.sort(byStart)
     const isTooLarge = keyBytesOf(ranges) > ingestedKeyBytesMax
     if (ranges.length <= rangesMax && !isTooLarge) return ranges
-    const alike = [...new Set(ranges.map(kindOf))]
-      .map(kind => ranges.filter(one => kindOf(one) === kind))
-      .reduce((most, some) => (some.length > most.length ? some : most))
-    const some = alike.length === 1 && isTooLarge ? ranges.filter(one => !isRecovery(one)) : alike
+    const others = ranges.filter(one => !exact.has(one))
+    const alike = [...new Set(others.map(kindOf))]
+      .map(kind => others.filter(one => kindOf(one) === kind))
+      .reduce((most, some) => (some.length > most.length ? some : most), [])
+    const some = alike.length === 1 && isTooLarge ? others.filter(one => !isRecovery(one)) : alike
     if (some.length < 2) return ranges
     const pair = some.every(one => one.isStamped) ? nearestInTime(some) : oldestNeighbours(some, watched)
     for (const one of pair) ranges.splice(ranges.indexOf(one), 1)

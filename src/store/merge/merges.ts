@@ -119,7 +119,7 @@ export class Merges {
     if (source.isDamaged || target.isDamaged || source.damagedMembers.size > 0) return 'rows of a replica are damaged'
     if (source.floorMs !== 0) return "PD's time has not passed the previous leader's lease"
     if (source.isChanging) return 'a split, merge or membership change is in progress'
-    return unequalText(source.region!, target.region)
+    return unequalText(source.region!, target.region) ?? shared.observers.mergeObstacle(source.regionId)
   }
 
   /** Blocks proposals until all replicas have the whole log. A replica can then lack only PrepareMerge, which CommitMerge includes. */

@@ -11,7 +11,8 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { isDestruction, noIngests } from '../../meta/files/ingest-history.js'
+import { ingestsIn, isDestruction, mayAddDestruction, noIngests } from '../../meta/files/ingest-history.js'
+import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey, isBeforeEnd } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
@@ -28,8 +29,12 @@ import { readNewer } from '../stream/stored-changes.js'
 type Request = Requests['KvDeleteRange']
 type Done<T> = (result: Result<T, ServerError>) => void
 
-/** `unlogged`: wait for a later checkpoint. `occupied`: another destruction or an ingest is under way in the region. */
-export type DestructionOutcome = 'destroyed' | 'unlogged' | 'occupied'
+/**
+ * - `unlogged`: the range has changes after the checkpoint, so wait for a later one.
+ * - `backlogged`: the region has too many destructions after the checkpoint, so wait for a later one.
+ * - `occupied`: another destruction or an ingest is under way in the region.
+ */
+export type DestructionOutcome = 'destroyed' | 'unlogged' | 'backlogged' | 'occupied'
 
 interface Ports {
   readonly env: Env
@@ -106,10 +111,12 @@ export class LoggedDestructions {
     })
   }
 
-  /** Any ingest of the region counts: the history may coalesce two across the range, and the log would then need its rows. */
+  #historyOf({ context }: Request): IngestHistory {
+    return this.#ports.store.ingestHistory(context.regionId) ?? noIngests
+  }
+
   #hasIngest(request: Request, afterTs: Ts): boolean {
-    const history = this.#ports.store.ingestHistory(request.context.regionId) ?? noIngests
-    return history.ranges.some(one => !isDestruction(one) && one.ingestedTs > afterTs)
+    return ingestsIn(this.#historyOf(request), request).some(one => !isDestruction(one) && one.ingestedTs > afterTs)
   }
 
   #whenLogged(request: Request, loggedTs: Ts, fail: Done<DestructionOutcome>, then: () => void): void {
@@ -128,6 +135,7 @@ export class LoggedDestructions {
         })
       })
     if (this.#hasIngest(request, loggedTs)) return fail(ok('unlogged'))
+    if (!mayAddDestruction(this.#historyOf(request), loggedTs)) return fail(ok('backlogged'))
     search(lockPage, request.start, () => search(versionPage(loggedTs), request.start, then))
   }
 }

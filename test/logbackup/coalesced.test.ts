@@ -1,0 +1,157 @@
+/** A region's ingest history coalesces its ranges. A restore is exact all the same, also if the log reads that history late. */
+import type { Test } from 'tap'
+import type { Ts } from '../../src/common/ids.js'
+import { engineKey, refusalOf } from '../pd/cluster-kit.js'
+import { scenario } from '../txn/watch/importer.js'
+import type { Importer } from '../txn/watch/importer.js'
+import { SimLog } from './kit.js'
+
+const rangeOf = (name: string) => ({ start: engineKey(name, 'x'), end: engineKey(`${name}~`, 'x') })
+const numbered = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `${prefix}${String(at).padStart(2, '0')}`)
+
+function logged(name: string, script: (t: Test, one: Importer, log: SimLog) => Promise<void>): void {
+  const log = new SimLog()
+  const shape = { stores: 1, pd: { maxReplicas: 1 }, logBackup: log.host }
+  scenario(name, (t, one) => log.start(one.c).then(() => script(t, one, log)), shape)
+}
+
+/** Writes the rows, and stops the log once it has them. @returns its checkpoint */
+async function stopAfter(one: Importer, log: SimLog, names: readonly string[]): Promise<Ts> {
+  await one.client.transact(txn => {
+    for (const name of names) txn.put(name, '1')
+  })
+  await log.catchUp(one.c)
+  log.bucket.downUntilMs = Infinity
+  return log.checkpoint!.checkpointTs
+}
+
+/** The store loses its batch, so it logs the bulk writes from the history as that is now. */
+async function resumeFromHistory({ c }: Importer, log: SimLog): Promise<void> {
+  c.kill('store-1')
+  log.bucket.downUntilMs = 0
+  await c.startStore('store-1')
+  await log.catchUp(c)
+}
+
+/** Continues a request that has waited for the checkpoint `loggedTs`. @returns whether the range was destroyed */
+async function destroy(one: Importer, name: string, loggedTs: Ts): Promise<boolean> {
+  const { store, context } = await one.leader(name)
+  return await new Promise(resolve => {
+    one.c.txns.get(store)!.destructions.destroy({ context, ...rangeOf(name) }, loggedTs, result => {
+      resolve(result.ok && result.value === 'destroyed')
+    })
+  })
+}
+
+/** Destroys those rows that it can. @returns the rows that were left after each destruction */
+async function destroyEach(one: Importer, names: readonly string[], loggedTs: Ts): Promise<Map<Ts, string[]>> {
+  const [left, points] = [new Set(names.toSorted()), new Map<Ts, string[]>()]
+  for (const name of names)
+    if ((await destroy(one, name, loggedTs)) && left.delete(name)) points.set(await one.now(), [...left])
+  return points
+}
+
+async function wrongPoints(log: SimLog, points: ReadonlyMap<Ts, readonly string[]>): Promise<string[]> {
+  const wrong: string[] = []
+  for (const [ts, expected] of points) {
+    const found = Object.keys(await log.rows(ts))
+    for (const name of found) if (!expected.includes(name)) wrong.push(`${name} is back`)
+    for (const name of expected) if (!found.includes(name)) wrong.push(`${name} is lost`)
+  }
+  return [...new Set(wrong)]
+}
+
+/** The even ones come first, so that a coalesced pair contains a row that is destroyed later. */
+const interleaved = (names: readonly string[]): string[] =>
+  [0, 1].flatMap(rest => names.filter((_, at) => at % 2 === rest))
+
+logged('a destruction succeeds beside a steady import into its region', async (t, one, log) => {
+  await one.client.transact(txn => txn.put('m', '1'))
+  const imports = one.c.load(async round => one.ingest([`z${round}`], await one.now(), 'KvIngest'), 50)
+  t.match(await one.call('KvDeleteRange', 'm', rangeOf('m')), /"ok":true/)
+  t.same((await imports()).errors, [])
+  await log.catchUp(one.c)
+  const rows = await log.rows()
+  t.same([rows['m'], rows['z0']], [undefined, 'ingested'])
+})
+
+logged('old ingests that are coalesced across a later destruction do not take its rows early', async (t, one, log) => {
+  const oldTs = await one.now()
+  const loggedTs = await stopAfter(one, log, ['m'])
+  // GC may have removed deletes of these ingests, so the log takes their ranges for destroyed.
+  one.c.stores.get('store-1')!.onSafePoint(oldTs)
+  for (const name of ['a', 'y']) await one.ingest([name], oldTs, 'KvIngest')
+  const before = await one.now()
+  t.ok(await destroy(one, 'm', loggedTs))
+  const after = await one.now()
+  for (const name of numbered('z', 62)) await one.ingest([name], oldTs, 'KvIngest')
+  await resumeFromHistory(one, log)
+  // The later ingests have versions at `oldTs` too, so they are part of both points.
+  const ingested = Object.fromEntries(['a', 'y', ...numbered('z', 62)].map(name => [name, 'ingested']))
+  t.same(await log.rows(before), { ...ingested, m: '1' })
+  t.same(await log.rows(after), ingested)
+})
+
+logged('more destructions than a history holds', async (t, one, log) => {
+  const names = numbered('k', 70)
+  const points = await destroyEach(one, interleaved(names), await stopAfter(one, log, names))
+  t.ok(points.size >= 16)
+  await resumeFromHistory(one, log)
+  t.same(await wrongPoints(log, points), [])
+})
+
+logged('all of them succeed while the log advances', async (t, one, log) => {
+  const names = numbered('k', 70)
+  await one.client.transact(txn => {
+    for (const name of names) txn.put(name, '1')
+  })
+  await Promise.all(names.map(name => one.client.destroyRange(rangeOf(name))))
+  await log.catchUp(one.c)
+  t.same(await log.rows(), {})
+})
+
+logged(
+  'a destruction that waits for earlier ones blames the log, and keeps no transaction out',
+  async (t, one, log) => {
+    const names = numbered('k', 17)
+    const calls = Promise.all(names.map(name => one.call('KvDeleteRange', name, rangeOf(name))))
+    await one.c.until('the first destruction', async () => (await one.history('k')).ranges.length > 0)
+    log.bucket.downUntilMs = Infinity
+    await one.c.sleep(3_000)
+    await one.client.transact(
+      txn => {
+        for (const name of names) txn.put(name, '1')
+      },
+      { timeoutMs: 1_000 },
+    )
+    t.match(
+      (await calls).filter(response => !response.includes('"ok":true')),
+      [/until the continuous backup has caught up/],
+    )
+  },
+)
+
+logged('destructions in regions that merge', async (t, one, log) => {
+  const { c } = one
+  const prefixes = ['a', 'b', 'c', 'd', 'e']
+  await one.splitAll(prefixes.slice(1))
+  const names = prefixes.flatMap(prefix => interleaved(numbered(prefix, 14)))
+  const points = await destroyEach(one, names, await stopAfter(one, log, names))
+  t.equal(points.size, 70)
+  /** @returns whether all regions have merged in the time */
+  const merge = async (seconds: number): Promise<boolean> => {
+    for (let left = seconds; left > 0; left--) {
+      const [target, source] = (await c.routes()).map(({ region }) => region)
+      if (source === undefined) return true
+      const { regionId, epoch } = source
+      await refusalOf(c.pd.addOperator({ kind: 'mergeRegion', regionId, epoch, target: target!.regionId }))
+      await c.sleep(1_000)
+    }
+    return false
+  }
+  t.notOk(await merge(20), 'the merges wait for the log')
+  await resumeFromHistory(one, log)
+  t.same(await wrongPoints(log, points), [])
+  t.ok(await merge(60))
+})
