@@ -22,9 +22,13 @@ function inNewFolder<T>(parent: string, work: (folder: string) => T): T {
 /** With lists of its own, so that it takes no lock that another apt-get may hold. */
 function unpack(folder: string, to: string): void {
   mkdirSync(join(folder, 'lists/partial'), { recursive: true })
-  const options = [`Dir::State::lists=${folder}/lists`, `Dir::Cache=${folder}`, 'Acquire::Retries=5'].flatMap(
-    option => ['-o', option],
-  )
+  const options = [
+    `Dir::State::lists=${folder}/lists`,
+    `Dir::Cache=${folder}`,
+    // Container images turn this cache off, and each call then parses all lists again.
+    'Dir::Cache::pkgcache=pkgcache.bin',
+    'Acquire::Retries=5',
+  ].flatMap(option => ['-o', option])
   // Its hooks would empty the cache of the whole machine.
   writeFileSync(
     join(folder, 'apt.conf'),
