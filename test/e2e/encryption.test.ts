@@ -19,6 +19,7 @@ import { onCluster } from '../backup/kit.js'
 import { karst, patientElections } from '../cli/kit.js'
 import { temporaryFolder } from '../engine/helpers.js'
 import { answersOf, GrpcClient } from '../gateway/grpc-client.js'
+import { isLong } from '../long.js'
 import { filesWith, newKeyFile } from '../security/encryption/kit.js'
 import { readyMsMax, startProcesses, untilWhole } from './kit.js'
 import type { Running } from './kit.js'
@@ -196,6 +197,7 @@ await t.test(
 
 await t.test(
   'the same search finds them without encryption, until it is turned on and the files are rewritten',
+  { skip: !isLong },
   async t => {
     configure('plaintext')
     const running = await used(t)

@@ -99,7 +99,7 @@ export interface Load {
 /** Usually all writers of a load write together, once in this time. Under `npm run test:long` they run as fast as they can. */
 const burstEveryMs = 100
 
-export const nextBurst = (): Promise<void> => sleep(burstEveryMs - (performance.now() % burstEveryMs))
+const nextBurst = (): Promise<void> => sleep(burstEveryMs - (performance.now() % burstEveryMs))
 
 /** Writers of keys that are written once; Survival knows what became of each. Ends with the test. */
 export function startLoad(

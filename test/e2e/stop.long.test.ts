@@ -3,8 +3,7 @@ import t from 'tap'
 import { leaderNode, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
-import { isLong, rounds } from '../long.js'
-import { nextBurst, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
+import { patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
 
 t.test('a rolling restart under load: the leader first, and no operation fails', async t => {
   const running = await startProcesses(t, { flags: [...patientElections, ...patientStops] })
@@ -25,13 +24,12 @@ t.test('a rolling restart under load: the leader first, and no operation fails',
       } catch (error) {
         reads.wrong.push(error)
       }
-      if (!isLong) await nextBurst()
     }
   })()
   await load.goesOn(101)
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'stop/0'))
   const longest: number[] = []
-  for (const node of [leader, ...cluster.stores.filter(one => one !== leader).slice(0, rounds(1, 2))]) {
+  for (const node of [leader, ...cluster.stores.filter(one => one !== leader)]) {
     const startMs = performance.now()
     const before = load.survival.acknowledged.length
     t.equal(await cluster.stop(node), 0, `store-${node.index} stops with exit code 0`)
