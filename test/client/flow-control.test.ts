@@ -3,6 +3,7 @@ import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import type { TransactOptions } from '../../src/client/txn/txn-options.js'
 import type { GeoPlan } from '../../src/sim/geography.js'
+import { isLong, longOnly } from '../long.js'
 import { burst, closedLoop, countOf, paced, underLoad } from './load-kit.js'
 import { threeZones } from './sim-cluster.js'
 
@@ -21,14 +22,16 @@ const farClient: GeoPlan = { stores: ['a', 'a', 'a'], members: ['a'], paths: [['
 
 const bursts: Record<string, { count: number; requestMs: number; timeoutMs?: number; call: Call }> = {
   'transactions of a get and a put': { count: 2_000, requestMs: 1, call: update() },
-  gets: { count: 700, requestMs: 4.1, call: client => client.snapshot().get('k') },
   'transactions whose steps each take most of the limit': { count: 200, requestMs: 32, call: update() },
   'two-phase commits': { count: 200, requestMs: 12, call: update({ onePc: false, asyncCommit: false }) },
   'pessimistic transactions': { count: 200, requestMs: 20, call: update({ pessimistic: true }) },
-  'blind writes': { count: 300, requestMs: 20, call: (client, at) => client.transact(txn => txn.put(`k${at}`, 'v')) },
   'gets that need nearly all their time': { count: 700, requestMs: 13.5, call: get },
   puts: { count: 500, requestMs: 4.8, timeoutMs: 3_000, call: put },
   scans: { count: 400, requestMs: 16, call: client => client.raw.scan({ prefix: 'k' }).toArray() },
+  ...(isLong && {
+    gets: { count: 700, requestMs: 4.1, call: client => client.snapshot().get('k') },
+    'blind writes': { count: 300, requestMs: 20, call: (client, at) => client.transact(txn => txn.put(`k${at}`, 'v')) },
+  }),
 }
 
 for (const [name, { count, call, ...options }] of Object.entries(bursts)) {
@@ -41,7 +44,7 @@ for (const [name, { count, call, ...options }] of Object.entries(bursts)) {
 
 for (const [name, requests, call] of [
   ['gets', 1, get],
-  ['puts', 1, put],
+  ...longOnly(['puts', 1, put]),
   ['transactions', 2, update({ withinMs: 3_000 })],
 ] as const) {
   t.test(`of too many ${name}, those that fit the time finish, and so does the next burst`, t =>
@@ -110,7 +113,7 @@ for (const [name, upload] of Object.entries(uploads)) {
   )
 }
 
-for (const [name, call] of Object.entries({ gets: get, puts: put, transactions: update() })) {
+for (const [name, call] of Object.entries({ transactions: update(), ...(isLong && { gets: get, puts: put }) })) {
   t.test(`150 ms away with a limit of 1 s, 500 ${name} succeed after light use and an idle minute`, t =>
     underLoad({ requestMs: 0.02, geo: farClient, zone: 'b', timeoutMs: 1_000 }, async (client, cluster) => {
       t.strictSame(await closedLoop(cluster, { workers: 10, ms: 1_000 }, at => call(client, at)), {})

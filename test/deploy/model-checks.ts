@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { configPathOf } from '../../src/deploy/layout.js'
 import type { Service } from '../../src/deploy/layout.js'
 import { status, stop } from '../../src/deploy/operations.js'
+import { isLong } from '../long.js'
 import type { Model } from './model.js'
 
 /** Every service runs the given version on its current settings, and no work is left. */
@@ -19,20 +20,24 @@ export async function assertSettled(model: Model, version: string): Promise<void
   assert.deepEqual([...problems, ...notes], [])
 }
 
-/** Kills the command after each of its effects in turn, and runs it again. @returns the number of effects */
+/**
+ * Kills the command after every third of its effects, or in a long run after each, and runs it again.
+ * @returns the number of its effects, plus one
+ */
 export async function interruptEverywhere(
   prepare: () => Promise<Model>,
   command: (model: Model) => Promise<boolean>,
   check: (model: Model) => Promise<void>,
 ): Promise<number> {
-  for (let effects = 1; ; effects++) {
+  for (let effects = 1; ; effects += isLong ? 1 : 3) {
     const model = await prepare()
     model.effectsLeft = effects
     const isDone = await command(model).catch((error: unknown) => assert.match(String(error), /killed/))
+    const made = effects - model.effectsLeft
     model.effectsLeft = Infinity
     if (isDone !== true) await command(model)
     await check(model)
-    if (isDone === true) return effects
+    if (isDone === true) return made + 1
   }
 }
 

@@ -1,4 +1,4 @@
-/** The commands against modelled hosts: their order, their refusals, and an interruption after every effect. */
+/** The commands against modelled hosts: their order, their refusals, and interruptions between their effects. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { existsSync, rmSync } from 'node:fs'

@@ -16,7 +16,7 @@ import { GcWorker } from '../../src/server/pd/gc-worker.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { SimLog } from '../logbackup/kit.js'
-import { isLong } from '../long.js'
+import { isLong, longOnly } from '../long.js'
 import { engineKey, play } from '../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
 import { slowLinks } from '../pd/conditions-kit.js'
@@ -185,10 +185,7 @@ t.test('one disk is full, another nearly', t =>
   }),
 )
 
-for (const [name, role, delayMs] of [
-  ['store-1', 'leader', 200],
-  ['store-2', 'follower', 50],
-] as const) {
+for (const [name, role, delayMs] of [['store-2', 'follower', 50], ...longOnly(['store-1', 'leader', 200])] as const) {
   t.test(`the slow disk of a ${role} has one name in status, alarm and log within 30 s`, t =>
     watch(t, {}, async (c, expect) => {
       const { raw } = c.client()

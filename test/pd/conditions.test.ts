@@ -14,7 +14,7 @@ import { lagMetrics } from '../../src/pd/lag-metrics.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { folder, karst } from '../cli/kit.js'
-import { rounds } from '../long.js'
+import { isLong, rounds } from '../long.js'
 import { newKeyFile } from '../security/encryption/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { play } from './cluster-kit.js'
@@ -274,9 +274,22 @@ async function onAllStores(t: Test, c: Cluster, kind: ConditionKind): Promise<vo
   if (onAll === 'unlisted' || listed === 'never') t.same(leadershipOf(c)!.health.findings(), [])
 }
 
+/** On all stores, each of these repeats another row: `disconnected`, `disk-full`, `disk-slow`, `disk-hung` or `master-key-lost`. */
+const repeatsOnAll: readonly ConditionKind[] = [
+  'down',
+  'disk-exhausted',
+  'engine-slow',
+  'reads-hung',
+  'certificate-unusable',
+  'certificate-expiring',
+  'rotation-failed',
+  'plaintext-left',
+]
+
 for (const kind of conditionKinds) {
   const { leaders, listed } = cases[kind]
-  if (leaders === 'stay' && listed !== 'once') {
+  const skip = !isLong && repeatsOnAll.includes(kind)
+  if (leaders === 'stay' && listed !== 'once' && !skip) {
     t.test(`${kind} on one store, and then on all: leaders stay`, t =>
       playSpread(t, async c => {
         await onOneStore(t, c, kind)
@@ -285,7 +298,7 @@ for (const kind of conditionKinds) {
     )
   } else {
     t.test(`${kind} on one store: its leaders ${leaders}`, t => playSpread(t, c => onOneStore(t, c, kind)))
-    t.test(`${kind} on all stores`, t => playSpread(t, c => onAllStores(t, c, kind)))
+    t.test(`${kind} on all stores`, { skip }, t => playSpread(t, c => onAllStores(t, c, kind)))
   }
 }
 

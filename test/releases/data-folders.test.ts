@@ -92,7 +92,9 @@ for (const release of releases) {
       ),
       ['raw', 'txn'],
     )
-    if (phases !== undefined) await checkBackups(t, home, cluster, phases)
+    // CI restores backup format 1, and format 2 from its first and its last release.
+    const restoresBackups = isLong || !isSince(release, '30611a33') || release === releases.at(-1)
+    if (phases !== undefined && restoresBackups) await checkBackups(t, home, cluster, phases)
   })
 }
 

@@ -68,7 +68,9 @@ const read = async ({ pdAddresses }: Cluster): Promise<Found> =>
   })
 
 for (const release of releasesSince('30611a33')) {
-  t.test(`the encrypted folders of ${release} open whole, and only with their master key`, async t => {
+  // CI opens the encrypted recordings of the first and the last release, and the plain log of every release.
+  const skip = !isLong && release !== '30611a33' && release !== releases.at(-1)
+  t.test(`the encrypted folders of ${release} open whole, and only with their master key`, { skip }, async t => {
     const { home, recorded, karst, open } = entered(t, release, 'encrypted')
     const { contents, staged } = withoutProgress(recorded.last)
     t.has(contents, { ...expected, txn: [...expected.txn, ['unlogged', 'last']] }, 'the recording has all rows')
@@ -108,7 +110,7 @@ for (const release of releasesSince('30611a33')) {
 
   for (const kind of loggedKinds) {
     const title = `the ${kind === 'encrypted' ? 'encrypted ' : ''}continuous backup of ${release}`
-    t.test(`${title} restores, and this tree continues it`, async t => {
+    t.test(`${title} restores, and this tree continues it`, { skip: skip && kind === 'encrypted' }, async t => {
       const { recorded, karst, open } = entered(t, release, kind)
       const { log, base, points, last } = recorded
       const backup = (command: string, ...args: string[]): Promise<Record<string, unknown>> =>
@@ -136,8 +138,7 @@ for (const release of releasesSince('30611a33')) {
       t.match(await backup('verify'), { name: base, logs: [{ name: log }] })
       // The last restore reads the whole log too.
       const triesEachPoint = isLong || (release === releases.at(-1) && kind !== 'encrypted')
-      const onePoint = kind === 'encrypted' ? [] : points.slice(1, 2)
-      for (const point of triesEachPoint ? points : onePoint) await restores(point)
+      if (triesEachPoint) for (const point of points) await restores(point)
 
       const source = await open()
       const pd = ['--pd', source.pdAddresses.join()]

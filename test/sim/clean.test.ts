@@ -5,7 +5,7 @@ import { SimRandom } from '../../src/sim/random.js'
 import { isLong, rounds } from '../long.js'
 import { mustPass } from './runs.js'
 
-const raftSeeds = rounds(4, 120)
+const raftSeeds = rounds(2, 120)
 const clusterSeeds = { min: rounds(1, 14), max: 14 }
 
 /** Most seeds leave out some kinds of event, so the short suite skips them. */

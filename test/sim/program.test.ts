@@ -66,8 +66,8 @@ t.test(
 )
 
 t.test('the bank that reads inside its transactions stays correct under all faults', async t => {
-  const { seeds, faults, simulatedMs } = await simulate({ seeds: rounds(3, 15) }, bankScenario(bank.transfer))
-  t.equal(seeds, rounds(3, 15))
+  const { seeds, faults, simulatedMs } = await simulate({ seeds: rounds(1, 15) }, bankScenario(bank.transfer))
+  t.equal(seeds, rounds(1, 15))
   t.ok(Object.values(faults).reduce((sum, count) => sum + count, 0) > 2 * seeds, JSON.stringify(faults))
   t.ok(simulatedMs > 1_000 * seeds)
 })
