@@ -105,7 +105,14 @@ t.test('cluster level: freezes find each removed fix in seeds from any start', {
 })
 
 t.test('cluster level: those of the drill of resumptions', { skip: !isLong }, async t => {
-  const names = ['barriers-forgotten', 'barriers-of-a-leader', 'watch-start-off-by-one', 'quiet-region-never-wakes']
+  const names = [
+    'barriers-forgotten',
+    'barriers-of-a-leader',
+    'watch-start-off-by-one',
+    'quiet-region-never-wakes',
+    'batch-without-ttl',
+    'expired-value-read',
+  ]
   const all = hunt(...names, '--seeds', '0')
   t.equal(all.length, names.length)
   for (const { name, oracle, rule, cleanRule } of all) t.same([rule, cleanRule], [oracle, undefined], name)

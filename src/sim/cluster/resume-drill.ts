@@ -31,6 +31,7 @@ export const runResumeDrill = (options: RunOptions): Promise<Outcome> =>
         await resumeScan(world, env, client)
         await restartPd(world, env, client)
         await stallPd(world, env, client)
+        await outliveTtls(env, client)
       },
     },
     options,
@@ -117,4 +118,14 @@ async function stallPd(world: ClusterWorld, env: SimEnv, { pd }: KarstClient): P
   world.pdHosts[0]!.disk.stuckUntil = world.scheduler.now + 4 * gcRoundMs(gcLifeTimeMs)
   await pd.setGcBarrier({ owner: 'drill', ts, ttlMs: 60_000, reason: 'a slow reader' })
   await checkBarrier(world, env, ts)
+}
+
+/** A client returns to its values after their TTL, which is in whole seconds. The workload usually overwrites a value before that. */
+async function outliveTtls(env: SimEnv, { raw }: KarstClient): Promise<void> {
+  await raw.put('single', 'value', { ttlSeconds: 1 })
+  await raw.batchPut([['batched', 'value']], { ttlSeconds: 1 })
+  await pause(env, 2_100)
+  for (const key of ['single', 'batched'])
+    if ((await raw.get(key)) !== undefined)
+      throw new OracleFailure('nobody reads what has expired', file, `${key} is readable 2.1 s after a TTL of 1 s`)
 }
