@@ -11,7 +11,7 @@ import { secondVoterRefusal } from '../core/stores/nodes.js'
 import type { NodeOf } from '../core/stores/nodes.js'
 import { isBegun } from '../core/operators/operator-steps.js'
 import type { OperatorPlan } from '../core/operators/operator-steps.js'
-import type { Operators } from '../core/operators/operators.js'
+import type { Operators, PendingOperator } from '../core/operators/operators.js'
 import type { RegionLabels } from '../core/regions/region-labels.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
@@ -45,6 +45,8 @@ export interface MergerPort {
 
 /** The delay before a failed merge is retried, because each attempt briefly blocks writes. */
 const tryAgainMs = 10_000
+/** An automatic merge that its store has not begun in time gives its slot to another, and is not tried for a while. */
+const notBegun = { afterMs: 30_000, pauseMs: 300_000 }
 /** A region with more requests per second is not merged: it may have been split by load, and would be split again. */
 const requestsMax = 500
 
@@ -195,7 +197,9 @@ export class RegionMerger {
   #reconsider(): Set<RegionId> {
     const { operators, tree, env } = this.#port
     const merging = new Set<RegionId>()
-    for (const { steps, operator } of operators.all()) {
+    const nowMs = env.clock.monotonicMs()
+    for (const pending of operators.all()) {
+      const { steps, operator } = pending
       const merge = steps.at(-1)!
       const source = merge.kind === 'mergeRegion' ? tree.byId(merge.regionId) : undefined
       if (merge.kind !== 'mergeRegion' || source === undefined) continue
@@ -204,7 +208,8 @@ export class RegionMerger {
           ? undefined
           : operators.of(merge.target) !== undefined
             ? `region ${merge.target} has another operator`
-            : this.#mistake(source, tree.byId(merge.target), operator.kind !== 'mergeRegion')
+            : (this.#mistake(source, tree.byId(merge.target), operator.kind !== 'mergeRegion') ??
+              this.#giveUpIfLate(pending, nowMs))
       if (reason === undefined) merging.add(merge.regionId).add(merge.target)
       else {
         operators.cancel(merge.regionId, reason)
@@ -212,6 +217,13 @@ export class RegionMerger {
       }
     }
     return merging
+  }
+
+  #giveUpIfLate({ operator, source, deadlineMs }: PendingOperator, nowMs: number): string | undefined {
+    const waitedMs = nowMs - (deadlineMs - this.#port.operators.config.operatorTimeoutMs)
+    if (source === 'manual' || operator.kind !== 'mergeRegion' || waitedMs < notBegun.afterMs) return undefined
+    this.#triedAtMs.set(operator.regionId, nowMs + notBegun.pauseMs)
+    return 'its store has not begun it'
   }
 
   #findMerges(slots: number, merging: Set<RegionId>, nowMs: number): void {

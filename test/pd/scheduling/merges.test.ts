@@ -178,14 +178,15 @@ t.test('no merge goes into a part of a split until its leader has reported all r
   model.tree.putRegion(region, leader.peerId)
   const record = model.tree.byId(regionId(1))!
   const { regionId: id, epoch } = record.region()
-  const refusals = (): (string | undefined)[] => [
-    model.merger.refusal(record, { kind: 'mergeRegion', regionId: id, epoch, target: region.regionId })?.reason,
+  const refusals = (): unknown[] => [
+    model.merger.refusal(record, { kind: 'mergeRegion', regionId: id, epoch, target: region.regionId }),
     model.merger.force(record, model.tree.byId(region.regionId), 'a test', model.world.nowMs),
   ]
-  t.same(refusals(), Array(2).fill('region 2 has not reported yet'))
+  const both = (reason: string): unknown[] => [{ kind: 'InvalidArgument', reason }, reason]
+  t.same(refusals(), both('region 2 has not reported yet'))
   t.same(model.patrol(2 * hour), [])
   model.tree.putHeartbeat({ ...beatOfTarget, pendingPeers: [region.peers[2]!] })
-  t.same(refusals(), Array(2).fill('a replica of region 2 has not caught up'))
+  t.same(refusals(), both('a replica of region 2 has not caught up'))
   model.tree.putHeartbeat(beatOfTarget)
   t.same(refusals(), [undefined, undefined])
   t.end()
