@@ -1,6 +1,10 @@
 /** A region's ingest history coalesces its ranges. A restore is exact all the same, also if the log reads that history late. */
 import type { Test } from 'tap'
 import type { Ts } from '../../src/common/ids.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
+import { LogBackup } from '../../src/logbackup/store/log-backup.js'
+import { destructionsAfter, ingestsIn, isDestruction, lastIngestTs } from '../../src/meta/files/ingest-history.js'
+import { rounds } from '../long.js'
 import { engineKey, refusalOf } from '../pd/cluster-kit.js'
 import { scenario } from '../txn/watch/importer.js'
 import type { Importer } from '../txn/watch/importer.js'
@@ -8,11 +12,11 @@ import { SimLog } from './kit.js'
 
 const rangeOf = (name: string) => ({ start: engineKey(name, 'x'), end: engineKey(`${name}~`, 'x') })
 const numbered = (prefix: string, count: number): string[] =>
-  Array.from({ length: count }, (_, at) => `${prefix}${String(at).padStart(2, '0')}`)
+  Array.from({ length: count }, (_, at) => `${prefix}${String(at).padStart(3, '0')}`)
 
-function logged(name: string, script: (t: Test, one: Importer, log: SimLog) => Promise<void>): void {
+function logged(name: string, script: (t: Test, one: Importer, log: SimLog) => Promise<void>, pd = {}): void {
   const log = new SimLog()
-  const shape = { stores: 1, pd: { maxReplicas: 1 }, logBackup: log.host }
+  const shape = { stores: 1, pd: { maxReplicas: 1, ...pd }, logBackup: log.host }
   scenario(name, (t, one) => log.start(one.c).then(() => script(t, one, log)), shape)
 }
 
@@ -94,17 +98,17 @@ logged('old ingests that are coalesced across a later destruction do not take it
 })
 
 logged('more destructions than a history holds', async (t, one, log) => {
-  const names = numbered('k', 70)
+  const names = numbered('k', 270)
   const points = await destroyEach(one, interleaved(names), await stopAfter(one, log, names))
-  t.ok(points.size >= 16)
+  t.ok(points.size >= 96)
   await resumeFromHistory(one, log)
   t.same(await wrongPoints(log, points), [])
 })
 
 logged('all of them succeed while the log advances', async (t, one, log) => {
-  const names = numbered('k', 70)
+  const names = numbered('k', rounds(120, 400))
   await one.client.transact(txn => {
-    for (const name of names) txn.put(name, '1')
+    for (const name of names.filter((_, at) => at % 8 === 0)) txn.put(name, '1')
   })
   await Promise.all(names.map(name => one.client.destroyRange(rangeOf(name))))
   await log.catchUp(one.c)
@@ -114,7 +118,7 @@ logged('all of them succeed while the log advances', async (t, one, log) => {
 logged(
   'a destruction that waits for earlier ones blames the log, and keeps no transaction out',
   async (t, one, log) => {
-    const names = numbered('k', 17)
+    const names = numbered('k', 97)
     const calls = Promise.all(names.map(name => one.call('KvDeleteRange', name, rangeOf(name))))
     await one.c.until('the first destruction', async () => (await one.history('k')).ranges.length > 0)
     log.bucket.downUntilMs = Infinity
@@ -154,4 +158,80 @@ logged('destructions in regions that merge', async (t, one, log) => {
   await resumeFromHistory(one, log)
   t.same(await wrongPoints(log, points), [])
   t.ok(await merge(60))
+})
+
+logged('ingests that are coalesced while the log is full are restored from their responses on', async (t, one, log) => {
+  const { c } = one
+  for (const name of numbered('a', 64)) {
+    await one.ingest([name], await one.now(), 'KvIngest')
+    await c.sleep(300)
+  }
+  const oldTs = await one.now()
+  await log.catchUp(c)
+  log.settings.fileBytes = 1_000
+  log.bucket.downUntilMs = Infinity
+  for (const name of numbered('fill', 3)) {
+    await one.client.transact(txn => txn.put(name, 'v'.repeat(2_000)))
+    await c.sleep(250)
+  }
+  const points = new Map<string, Ts>()
+  for (const name of numbered('z', 5)) {
+    await one.ingest([name], oldTs, 'KvIngest')
+    points.set(name, await one.now())
+  }
+  log.bucket.downUntilMs = 0
+  await log.catchUp(c)
+  for (const [name, ts] of points) t.equal((await log.rows(ts))[name], 'ingested', name)
+})
+
+logged('a destruction that an earlier ingest cancels leaves no record', async (t, one, log) => {
+  const loggedTs = await stopAfter(one, log, ['a'])
+  let cancelled = 0
+  for (const [at, name] of numbered('k', 24).entries()) {
+    const oldTs = await one.now()
+    // An ingest that comes second may be refused.
+    const ingest = Promise.allSettled([one.ingest([name], oldTs, 'KvIngest')])
+    await one.c.sleep(at / 4)
+    const isDestroyed = await destroy(one, name, loggedTs)
+    await ingest
+    if (isDestroyed) continue
+    cancelled++
+    const ranges = ingestsIn(await one.history(name), rangeOf(name))
+    const ingestedTs = lastIngestTs(ranges.filter(range => !isDestruction(range)))
+    t.same(destructionsAfter({ ranges, floorTs: tsZero }, ingestedTs), [], name)
+  }
+  t.ok(cancelled > 0)
+})
+
+logged('a store that has not yet asked PD for the task starts no merge of a destruction', async (t, one, log) => {
+  const { c } = one
+  await one.splitAll(['m'])
+  t.ok(await destroy(one, 'x', await stopAfter(one, log, ['x'])))
+  const [target, source] = (await c.routes()).map(({ region }) => region)
+  const { regionId, epoch } = source!
+  c.kill('store-1')
+  t.capture(LogBackup.prototype, 'sync', () => Promise.resolve(false))
+  await c.startStore('store-1')
+  const merge = { kind: 'mergeRegion', regionId, epoch, target: target!.regionId } as const
+  await c.until('the operator', async () => (await refusalOf(c.pd.addOperator(merge))) === '')
+  await c.sleep(10_000)
+  t.equal((await c.routes()).length, 2)
+})
+
+logged(
+  'merges that wait for the log do not hold up the others',
+  async (t, one, log) => {
+    const { c } = one
+    await one.splitAll(['b', 'c', 'x', 'y', 'z'])
+    const loggedTs = await stopAfter(one, log, ['a'])
+    for (const name of ['a', 'b', 'c']) t.ok(await destroy(one, name, loggedTs))
+    await c.pd.changeScheduling({ action: 'resume', scheduler: 'all' })
+    await c.until('the other merges', async () => (await c.routes()).length === 3, 200_000)
+  },
+  { mergeScheduleLimit: 1, splitMergeIntervalMs: 10_000, enableRegionMerge: true },
+)
+
+logged('a destruction that times out in an occupied region says so', async (t, one) => {
+  one.c.txns.get('store-1')!.destructions.destroy = (_request, _loggedTs, done) => done({ ok: true, value: 'occupied' })
+  t.match(await one.call('KvDeleteRange', 'm', rangeOf('m')), /an import or another destruction occupies its region/)
 })

@@ -14,6 +14,7 @@ import {
   ingestedRanges,
   mayAddDestruction,
   ingestsIn,
+  isDestruction,
   isMissed,
   joinedHistory,
   noIngests,
@@ -61,7 +62,7 @@ t.test('coalescing, splits and merges keep the limits and forget no ingest', t =
 
 t.test('the destructions that a log backup admits stay exact, whatever is ingested later', t => {
   for (const keyBytes of [0, 1_000, 9_000]) {
-    const nameOf = (at: number): string => `${at}`.padEnd(keyBytes, '-')
+    const nameOf = (at: number): string => `${at}`.padStart(3, '0').padEnd(keyBytes, '-')
     const destroyed = (history: IngestHistory, at: number): IngestHistory =>
       withNote(withNote(history, { kind: 'open', ...spanOf(nameOf(at)), oldestTs: tsMax }), {
         kind: 'close',
@@ -76,9 +77,10 @@ t.test('the destructions that a log backup admits stay exact, whatever is ingest
       unlogged.map(({ start, end }) => ({ start, end })),
       Array.from({ length: at - 70 }, (_, n) => spanOf(nameOf(71 + n))),
     )
-    for (let n = 0; n < 70; n++) history = ingested(history, nameOf(n), 2, 100 + n)
+    for (let n = 0; n < 70; n++) history = ingested(history, nameOf(n), 2, 1_000 + n)
     t.same(destructionsAfter(history, loggedTs), unlogged, `${unlogged.length} with keys of ${keyBytes} bytes`)
-    t.ok(history.ranges.length <= ingestedRanges.usual)
+    t.ok(history.ranges.filter(one => !isDestruction(one)).length <= ingestedRanges.usual)
+    t.ok(history.ranges.length <= 256)
     t.ok(history.ranges.reduce((sum, { start, end }) => sum + start.length + end.length, 0) <= ingestedKeyBytesMax)
   }
   t.end()

@@ -91,14 +91,18 @@ export class LogBackup implements FlushedCheckpoints {
         const parent = regions.at(-1)!
         if (this.#led.has(parent.regionId)) this.#led.set(parent.regionId, parent)
       },
-      // The target's history could not keep the destructions of many regions exact.
-      mergeObstacle: regionId => {
-        const task = this.state?.task
-        if (task?.name !== continuousTaskName) return undefined
-        const unlogged = destructionsAfter(ports.store.ingestHistory(regionId) ?? noIngests, task.checkpointTs)
-        return unlogged.length > 0 ? 'the continuous backup has not logged a range destruction yet' : undefined
-      },
+      mergeObstacle: regionId => this.#mergeObstacle(regionId),
     })
+  }
+
+  /** The target's history could not keep the destructions of many regions exact. */
+  #mergeObstacle(regionId: RegionId): string | undefined {
+    const task = this.state?.task
+    if (this.state !== undefined && task?.name !== continuousTaskName) return undefined
+    const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
+    if (destructionsAfter(history, task?.checkpointTs ?? tsZero).length === 0) return undefined
+    if (this.state === undefined) void this.sync()
+    return 'the continuous backup may not have logged a range destruction yet'
   }
 
   get #running(): { readonly task: LogTask; readonly run: TaskRun } | undefined {

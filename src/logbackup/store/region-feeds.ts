@@ -5,7 +5,7 @@ import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { intersection, overlaps } from '../../common/keys/key-range.js'
-import { destructionsAfter, ingestedRanges, noIngests } from '../../meta/files/ingest-history.js'
+import { destructionsAfter, exactDestructions, ingestedRanges, noIngests } from '../../meta/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
@@ -59,7 +59,7 @@ interface Feed extends RegionFeed {
   readonly limitTs: Ts
   subscription: Subscription<Feed> | undefined
   resolvedTs: Ts
-  /** It has had a resolved timestamp, so it sees each new ingest under the leader that performs it. */
+  /** It has had a resolved timestamp since its last pause, so it sees each new ingest under the leader that performs it. */
   isFollowing: boolean
   /** The bulk writes whose rows the sink still lacks. They hold the position back. */
   readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean })[]
@@ -72,10 +72,10 @@ const feedKnobs = {
   /** The spans that are remembered of regions that the store no longer leads. Without one, the changes are read again. */
   endedMax: knob('logbackup.ended-spans', { usual: 1_024, least: 0 }),
   imagesAtOnceMax: knob('logbackup.images-at-once', { usual: 2, least: 1 }),
-  /** A feed with more pending bulk writes starts again, and gets them from the region's history. A whole history must fit. */
-  bulkWritesMax: knob('logbackup.pending-bulk-writes', { usual: 256, least: ingestedRanges.usual }),
   ...imageKnobs,
 }
+/** A feed with more pending bulk writes starts again, and gets them from the region's history. A whole history must fit. */
+const bulkWritesMax = ingestedRanges.usual + exactDestructions.countMax
 /** An ingest responds before the timestamp of its end only after this long, or after a leader change (txn/ingest/ingest-recorder.ts). */
 const promptMs = 2_000
 const retryMs = 500
@@ -118,7 +118,10 @@ export class RegionFeeds {
       onChanges: ({ tag: feed }, changes) => {
         for (const { engineKey, startTs, commitTs, isDelete, value } of changes)
           this.#add(feed, { key: engineKey, startTs, commitTs, isDelete, value })
-        if (sink.isFull()) this.#session.pause()
+        if (!sink.isFull()) return
+        this.#session.pause()
+        // The histories may coalesce the ingests that happen meanwhile.
+        for (const one of this.#feeds.values()) one.isFollowing = false
       },
       onCaughtUp: () => {},
       onResolved: (ts, subscriptions) => {
@@ -237,7 +240,7 @@ export class RegionFeeds {
   #onBulkWrite(feed: Feed, write: BulkWrite): void {
     if (write.kind === 'destruction' && this.#ports.sink.destroy === undefined && write.oldestTs > write.doneTs) return
     const isPrompt = feed.isFollowing && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
-    if (feed.bulkWrites.push({ ...write, isPrompt }) > this.#limits.bulkWritesMax) this.#end(feed)
+    if (feed.bulkWrites.push({ ...write, isPrompt }) > bulkWritesMax) this.#end(feed)
     else if (feed.bulkWrites.length === 1) this.#awaitingImage.add(feed)
   }
 

@@ -44,10 +44,11 @@ export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
 export const ingestedRanges = knob('store.ingest-history.ranges', { usual: 64, least: 1, scope: 'cluster' })
 export const ingestedKeyBytesMax = 64 << 10
 /**
- * The newest destructions are never coalesced, up to these limits. A log backup needs the exact range and time of each one that it has
- * not logged, and so lets a region have only about half as many of those (`mayAddDestruction`).
+ * The newest destructions are never coalesced, up to these limits, and do not count as ranges above. A log backup needs the exact range
+ * and time of each one that it has not logged, and so lets a region have only about half as many of those (`mayAddDestruction`).
+ * The log backup of 0.7.0 reads a history of at most 256 ranges.
  */
-export const exactDestructions = { countMax: 32, keyBytesMax: 32 << 10 } as const
+export const exactDestructions = { countMax: 192, keyBytesMax: 32 << 10 } as const
 
 // --- queries ---------------------------------------------------------------------------------------------------------
 
@@ -225,7 +226,7 @@ function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly K
   for (;;) {
     ranges.sort(byStart)
     const isTooLarge = keyBytesOf(ranges) > ingestedKeyBytesMax
-    if (ranges.length <= rangesMax && !isTooLarge) return ranges
+    if (ranges.length - exact.size <= rangesMax && !isTooLarge) return ranges
     const others = ranges.filter(one => !exact.has(one))
     const alike = [...new Set(others.map(kindOf))]
       .map(kind => others.filter(one => kindOf(one) === kind))

@@ -45,6 +45,8 @@ export interface RecordedIngest {
   readonly findsGaps?: boolean
   /** Set for a range destruction, whose `oldestTs` is `tsMax`: the end of its range. */
   readonly destroyedEnd?: Uint8Array
+  /** Whether to give up before the range is opened. The log backup takes the record of a destruction for a fact. */
+  readonly isVoid?: (() => boolean) | undefined
   /**
    * Writes the versions, in this term or not at all. It calls `ended` once it will propose nothing more, with the function that responds
    * to the client.
@@ -268,6 +270,7 @@ export class IngestRecorder implements RegionObserver {
     }
     store.readAt(context, range, beforeBulkWrite, viewed => {
       if (!viewed.ok) return fail(viewed.error)
+      if (ingest.isVoid?.() === true) return fail({ kind: 'StaleCommand' })
       const { term, region } = viewed.value
       const { start, last = start } = range
       const opened = (written: Result<unknown, ServerError>): void => {

@@ -108,6 +108,7 @@ export class IngestRequests {
       range: singleKey(start),
       destroyedEnd: end,
       oldestTs: tsMax,
+      isVoid,
       refuse: done,
       write: (term, ended) => remove(result => ended(() => done(result)), term),
     })
