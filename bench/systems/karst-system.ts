@@ -158,7 +158,10 @@ export class KarstSystem implements System {
         { withinMs: 60_000 },
       )
     })
-    await this.cluster.splitTxns([keyOf(Math.floor(records / 3)), keyOf(Math.floor((records * 2) / 3))])
+    const starts = [0, 1, 2].map(third => keyOf(Math.floor((records * third) / 3)))
+    await this.cluster.splitTxns(starts.slice(1))
+    // Regions that share a leading store also share its batches, so PD's choice would skew a comparison.
+    if (this.cluster.processes !== undefined) await this.cluster.dealLeaders(starts, 'txn')
   }
 
   async #removeTxnRecords(): Promise<void> {
