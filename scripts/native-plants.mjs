@@ -61,8 +61,10 @@ function buildAddon(plant, folder) {
 /** @returns the first seed that fails in the differential test of the native reader, or undefined */
 async function failingSeed(addon) {
   const env = { ...process.env, KARST_ADDON: addon, TAP_BAIL: '1' }
-  const { stdout } = await run(process.execPath, [join(root, 'dist/test/mvcc/native.test.js')], { env, maxBuffer: 1 << 26 }).catch(error => error)
-  return /not ok.*--seed=(\d+)/.exec(stdout)?.[1]
+  const ended = await run(process.execPath, [join(root, 'dist/test/mvcc/native.test.js')], { env, maxBuffer: 1 << 26 }).catch(error => error)
+  const seed = /not ok.*--seed=(\d+)/.exec(ended.stdout)?.[1]
+  if (seed === undefined && ended instanceof Error) throw new Error(`the test of the native reader failed without a seed: ${ended.stderr}`)
+  return seed
 }
 
 let cleanSeed
