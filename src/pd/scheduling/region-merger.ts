@@ -45,8 +45,8 @@ export interface MergerPort {
 
 /** The delay before a failed merge is retried, because each attempt briefly blocks writes. */
 const tryAgainMs = 10_000
-/** An automatic merge that its store has not begun in time gives its slot to another, and is not tried for a while. */
-const notBegun = { afterMs: 30_000, pauseMs: 300_000 }
+/** An automatic merge that its store has not begun in time gives up its slot. For a while, other sources then come first. */
+const notBegun = { afterMs: 30_000, rememberedMs: 3_600_000 }
 /** A region with more requests per second is not merged: it may have been split by load, and would be split again. */
 const requestsMax = 500
 
@@ -67,6 +67,7 @@ export class RegionMerger {
   /** In order of time. */
   readonly #splitAtMs = new Map<RegionId, number>()
   readonly #triedAtMs = new Map<RegionId, number>()
+  readonly #givenUpAtMs = new Map<RegionId, number>()
   readonly #begunAtMs: number
   #after: string | undefined
 
@@ -187,6 +188,7 @@ export class RegionMerger {
       this.#splitAtMs.delete(id)
     }
     for (const [id, atMs] of this.#triedAtMs) if (nowMs - atMs >= tryAgainMs) this.#triedAtMs.delete(id)
+    for (const [id, atMs] of this.#givenUpAtMs) if (nowMs - atMs >= notBegun.rememberedMs) this.#givenUpAtMs.delete(id)
     const isByHand = config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0
     const isOff = !config.enableRegionMerge || isByHand || !this.#port.isPossible()
     if (isOff || isPaused || nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return
@@ -222,7 +224,7 @@ export class RegionMerger {
   #giveUpIfLate({ operator, source, deadlineMs }: PendingOperator, nowMs: number): string | undefined {
     const waitedMs = nowMs - (deadlineMs - this.#port.operators.config.operatorTimeoutMs)
     if (source === 'manual' || operator.kind !== 'mergeRegion' || waitedMs < notBegun.afterMs) return undefined
-    this.#triedAtMs.set(operator.regionId, nowMs + notBegun.pauseMs)
+    this.#givenUpAtMs.set(operator.regionId, nowMs)
     return 'its store has not begun it'
   }
 
@@ -238,7 +240,8 @@ export class RegionMerger {
       this.#after = region.start
       return false
     })
-    for (const source of small) {
+    const givenUpAtMs = ({ regionId }: RegionRecord): number => this.#givenUpAtMs.get(regionId) ?? 0
+    for (const source of small.sort((one, other) => givenUpAtMs(one) - givenUpAtMs(other))) {
       if (slots <= 0) return
       if (!this.#isFree(source, merging) || this.#triedAtMs.has(source.regionId)) continue
       const target = targetFor(source, this.#neighbours(source, merging), this.#port.config, bounds)

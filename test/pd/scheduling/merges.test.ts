@@ -25,7 +25,7 @@ const heartbeatOf = ({ mib, ...shape }: Shape): RegionBeat => ({ ...beat(shape),
 
 /** Regions side by side, `[id, MiB, stores]`, from left to right. */
 function side(...regions: [number, number, number[]?][]): [Shape, ...Shape[]] {
-  const edge = (at: number): string => (at === 0 || at === regions.length ? '' : `k${at}`)
+  const edge = (at: number): string => (at === 0 || at === regions.length ? '' : `k${String(at).padStart(3, '0')}`)
   return regions.map(
     ([id, mib, stores = [1, 2, 3]], at): Shape => ({
       id,
@@ -85,7 +85,7 @@ t.test('a small region merges into the smaller neighbour, a few at a time, and n
   t.same(model.patrol(hour), ['2>3', '4>5'])
   t.same(model.patrol(), ['2>3', '4>5'])
   // The neighbour tells that it is done.
-  model.tell({ ...side([3, 70])[0], start: 'k1', end: 'k3', version: 9 })
+  model.tell({ ...side([3, 70])[0], start: 'k001', end: 'k003', version: 9 })
   t.same(model.patrol(), ['4>5'])
   t.equal(model.operators.outcomes.get('mergeRegion/done'), 1)
   t.end()
@@ -128,7 +128,7 @@ t.test('a merge is cancelled when its region splits or loses a replica, or its n
   const [small, large] = side([1, 10], [2, 100]) as [Shape, Shape]
   const spoilt: Record<string, (model: Model) => void> = {
     'the neighbour is another one': model => {
-      model.tell({ ...small, end: 'k05', version: 7 })
+      model.tell({ ...small, end: 'k0005', version: 7 })
     },
     'a replica is lost': model => {
       model.tell({ ...small, down: [{ peer: peer(13, 3), downSeconds: 40 }] })
@@ -168,6 +168,17 @@ t.test('replicas go to where those of the neighbour are, and then the regions ar
   t.end()
 })
 
+t.test('sources whose merges never begin take turns with all others', t => {
+  const model = new Model()
+  const ids = Array.from({ length: 300 }, (_, at) => at + 1)
+  model.tell(...side(...ids.map((id): [number, number] => [id, 1])))
+  const tried = new Set(model.patrol(2 * hour))
+  for (let round = 0; round < 40; round++) for (const merge of model.patrol(31_000)) tried.add(merge)
+  const regions = new Set([...tried].flatMap(merge => merge.split('>').map(Number)))
+  t.equal(regions.size, ids.length)
+  t.end()
+})
+
 // One store may not have applied the split yet. It would destroy its replica of the source, and then create a target that needs it.
 t.test('no merge goes into a part of a split until its leader has reported all replicas as caught up', t => {
   const [source, target] = side([1, 10], [2, 10])
@@ -198,7 +209,7 @@ t.test('each obstacle to a merge is reported', t => {
   t.match(validateMerge(one!, undefined, noRules), /does not know/)
   t.equal(validateMerge(one!, two, noRules), undefined)
   t.equal(targetFor(one!, [two!], defaultPdConfig, anySize), two)
-  t.match(targetFor(recordOf({ ...side([1, 50])[0], end: 'k1' }), [two!], defaultPdConfig, anySize), /too large/)
+  t.match(targetFor(recordOf({ ...side([1, 50])[0], end: 'k001' }), [two!], defaultPdConfig, anySize), /too large/)
   t.match(targetFor(one!, [two!], defaultPdConfig, { ...anySize, bytes: 1 }), /too large/, 'it would be cut again')
   t.end()
 })
