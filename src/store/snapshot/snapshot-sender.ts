@@ -121,7 +121,9 @@ export class SnapshotSender {
     if (state === undefined || state.visibleIndex < requestIndex) return 'temporarilyUnavailable'
     if (this.#mustWait(peer.peerRef(to))) return 'temporarilyUnavailable'
     if ([...this.#jobs].some(job => job.peer === peer && job.to === to)) return 'temporarilyUnavailable'
-    if (!this.#pace.admits({ canWait: hasLeisure ?? canWait(this.#shared, peer, to) }, this.count))
+    // Jobs that wait for a delegate leave their slots to delegated ones, or two stores could wait for each other.
+    const waiting = hasLeisure === undefined ? 0 : [...this.#jobs].filter(job => !job.isStarted).length
+    if (!this.#pace.admits({ canWait: hasLeisure ?? canWait(this.#shared, peer, to) }, this.count - waiting))
       return 'temporarilyUnavailable'
     // A snapshot copies all versions, so block GC until it is sent.
     const pinned = pins.take(state.region, state.visibleIndex, { readTs: tsZero, forMs: storeLimits.pinMsMax })
@@ -303,6 +305,8 @@ class SendJob implements StandbyJob {
   refusal: ServerError | undefined
   /** Another replica has sent the snapshot instead. */
   isDelegated = false
+  /** This store sends the rows itself. */
+  isStarted = false
 
   constructor(shared: Shared, parts: JobParts, pace: SnapshotPace, done: (failure: string | undefined) => void) {
     this.#limits = knobValues(knobs, shared.env.knobs)
@@ -344,6 +348,7 @@ class SendJob implements StandbyJob {
   }
 
   start(): void {
+    this.isStarted = true
     const { envelope, snapshotId, region, channel } = this.#parts
     const { bytes: totalBytes } = sizeOf(this.#shared.engine, region)
     const request = {
