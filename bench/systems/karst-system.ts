@@ -161,7 +161,7 @@ export class KarstSystem implements System {
     const starts = [0, 1, 2].map(third => keyOf(Math.floor((records * third) / 3)))
     await this.cluster.splitTxns(starts.slice(1))
     // Regions that share a leading store also share its batches, so PD's choice would skew a comparison.
-    if (this.cluster.processes !== undefined) await this.cluster.dealLeaders(starts, 'txn')
+    if (this.cluster.processes !== undefined) await this.cluster.dealLeaders([...new Set(starts)], 'txn')
   }
 
   async #removeTxnRecords(): Promise<void> {
