@@ -225,6 +225,7 @@ export class RegionMerger {
     const waitedMs = nowMs - (deadlineMs - this.#port.operators.config.operatorTimeoutMs)
     if (source === 'manual' || operator.kind !== 'mergeRegion' || waitedMs < notBegun.afterMs) return undefined
     this.#givenUpAtMs.set(operator.regionId, nowMs)
+    this.#triedAtMs.set(operator.regionId, nowMs)
     return 'its store has not begun it'
   }
 

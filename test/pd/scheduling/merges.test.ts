@@ -179,6 +179,13 @@ t.test('sources whose merges never begin take turns with all others', t => {
   t.end()
 })
 
+t.test('a source whose merge was given up is free for other operators for a while', t => {
+  const model = new Model()
+  model.tell(...side([1, 1], [2, 100]))
+  t.same([model.patrol(2 * hour), model.patrol(31_000), model.patrol(11_000)], [['1>2'], [], ['1>2']])
+  t.end()
+})
+
 // One store may not have applied the split yet. It would destroy its replica of the source, and then create a target that needs it.
 t.test('no merge goes into a part of a split until its leader has reported all replicas as caught up', t => {
   const [source, target] = side([1, 10], [2, 10])
