@@ -1,5 +1,5 @@
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
+import { emptyBytes, equalBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { logIndex, regionId, term } from '../../../src/common/ids.js'
 import type { ServerError } from '../../../src/common/errors.js'
 import type { Region } from '../../../src/common/cluster/region.js'
@@ -260,5 +260,40 @@ t.test('the engine applies batches before it confirms them, and the visible stat
   t.equal(state.visibleIndex, 7)
   t.same(order, [6, 7])
   t.ok(applier.isDrained)
+  t.end()
+})
+
+t.test('a crash just after the engine has flushed the rows of an entry does not apply the entry twice', t => {
+  const cluster = new StoreCluster(3)
+  const leader = leaderOf(cluster)
+  const victim = cluster.machines.find(machine => machine !== leader)!
+  const engine = victim.engine!
+  const tryWrite = engine.tryWrite.bind(engine)
+  let isFlushed = false
+  // An engine may flush between any two batches.
+  engine.tryWrite = batch => {
+    const isWritten = tryWrite(batch)
+    if (!isFlushed && equalBytes(engine.get(Cf.Default, utf8('x')) ?? emptyBytes, stored('2'))) {
+      engine.persist()
+      isFlushed = true
+    }
+    return isWritten
+  }
+  engine.flush = () => {}
+  cluster.write(leader, 'x', new BatchWriter().put(Cf.Default, utf8('x'), stored('1')).finish(), cluster.region())
+  cluster.world.runFor(500)
+  // Applied once, this entry leaves 2. Applied again, it leaves 3.
+  const swaps = new BatchWriter()
+    .append(swap('x', '2', '3'), 1)
+    .append(swap('x', '1', '2'), 1)
+    .finish()
+  cluster.write(leader, 'x', swaps, cluster.region())
+  t.ok(cluster.world.until(() => isFlushed, 2_000))
+  cluster.kill(victim)
+  cluster.start(victim)
+  cluster.world.runFor(2_000)
+  t.equal(applied(victim), applied(leader))
+  for (const machine of cluster.machines) t.same(machine.engine!.get(Cf.Default, utf8('x')), stored('2'))
+  t.same(cluster.fatal, [])
   t.end()
 })
