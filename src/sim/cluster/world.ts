@@ -529,7 +529,8 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       )
     }
     // Healing does not correct wall clocks, so a warning about them can be true in quiet times.
-    const isTrue = event === 'store.clocks-disagree' && wallClockSpreadMs(this.nodes) > wallClocksAgreeMs
+    const isAboutClocks = event === 'store.clocks-disagree' || event === 'pd.tso.clock-jumped-forward'
+    const isTrue = isAboutClocks && wallClockSpreadMs(this.nodes) > wallClocksAgreeMs
     if (level !== 'info' && !isTrue) this.complaints.push(`${node.name}: ${event}`)
     if (this.nodes.includes(node) && event !== 'request.slow') this.nemesis.onStep(node, event)
     this.#mergeFaults.onLogged(node, event)
