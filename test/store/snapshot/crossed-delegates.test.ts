@@ -14,7 +14,7 @@ const zones = await Zones.start(
   'a',
 )
 const { cluster, pd } = zones
-const leaders = () => cluster.world.leaders().sort((one, other) => one.region.regionId - other.region.regionId)
+const leaders = () => cluster.world.leaders().toSorted((one, other) => one.region.regionId - other.region.regionId)
 const storesOf = (zone: string) => [0, 1].map(nth => zones.storeId(zone, nth))
 const peerIn = ({ peers }: Region, zone: string) => peers.find(({ storeId }) => storesOf(zone).includes(storeId))!
 const total = (name: string): number =>
