@@ -17,6 +17,7 @@
 #include "read_pool.h"
 #include "reader.h"
 #include "stager.h"
+#include "table_reads.h"
 
 namespace karst {
 
@@ -266,6 +267,17 @@ napi_value Calls(napi_env env, napi_callback_info info) {
   return result;
 }
 
+/** tableReads(): [reads, bytes, readsOnLoop, bytesOnLoop] of this process. */
+napi_value CountedReads(napi_env env, napi_callback_info /*info*/) {
+  napi_value result = nullptr;
+  napi_create_array(env, &result);
+  uint32_t at = 0;
+  for (const auto* count : {&TableReads::reads, &TableReads::bytes, &TableReads::readsOnLoop, &TableReads::bytesOnLoop}) {
+    napi_set_element(env, result, at++, Number(env, static_cast<double>(count->load())));
+  }
+  return result;
+}
+
 /** engineSnapshot(handle): process-wide number > 0, owned by this environment's attachment. */
 napi_value TakeSnapshot(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
@@ -375,6 +387,7 @@ void InitEngine(napi_env env, napi_value exports) {
   Export<ReadLater>(env, exports, "engineReadLater");
   Export<ReadCancel>(env, exports, "engineReadCancel");
   Export<Calls>(env, exports, "engineCalls");
+  Export<CountedReads>(env, exports, "tableReads");
   Export<TakeSnapshot>(env, exports, "engineSnapshot");
   Export<ReleaseSnapshot>(env, exports, "engineRelease");
   Export<Damages>(env, exports, "engineDamages");

@@ -1,5 +1,5 @@
-// The file system that RocksDB sees. It checks table files and bounds their descriptors, protects the live MANIFEST, and hides
-// failures of the info log.
+// The file system that RocksDB sees. It checks table files, counts their reads and bounds their descriptors, protects the live
+// MANIFEST, and hides failures of the info log.
 //
 // RocksDB's own bound, max_open_files, closes table readers. Before 9.1 a cache-only Get of a key in a closed table returns an empty
 // value, and before 8.7 a cache-only scan skips the rest of the level. So every reader stays open, and only descriptors are closed.
@@ -16,6 +16,7 @@
 #include "manifest_log.h"
 #include "rocks_version.h"
 #include "table_check.h"
+#include "table_reads.h"
 #include "with_descriptor.h"
 
 namespace karst {
@@ -85,6 +86,18 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
         : FSRandomAccessFileOwnerWrapper(std::move(file)), files_(files) {}
     ~HeldFile() override { files_->held_--; }
 
+    rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
+                           rocksdb::IODebugContext* debug) const override {
+      TableReads::Count(bytes);
+      return target()->Read(offset, bytes, options, result, scratch, debug);
+    }
+
+    rocksdb::IOStatus MultiRead(rocksdb::FSReadRequest* requests, size_t count, const rocksdb::IOOptions& options,
+                                rocksdb::IODebugContext* debug) override {
+      for (size_t i = 0; i < count; i++) TableReads::Count(requests[i].len);
+      return target()->MultiRead(requests, count, options, debug);
+    }
+
    private:
     TableFiles* const files_;
   };
@@ -97,6 +110,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
 
     rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
                            rocksdb::IODebugContext* debug) const override {
+      TableReads::Count(bytes);
       std::unique_ptr<rocksdb::FSRandomAccessFile> file;
       const rocksdb::IOStatus status = files_->OpenToRead(path_, options_, &file);
       return status.ok() ? file->Read(offset, bytes, options, result, scratch, debug) : status;

@@ -132,6 +132,14 @@ export interface TableBytes {
   readonly largestCompaction: number
 }
 
+/** Reads of table files by all engines of the process, including those of compactions, and the part that blocked the main thread. */
+export interface TableReads {
+  readonly count: number
+  readonly bytes: number
+  readonly countOnLoop: number
+  readonly bytesOnLoop: number
+}
+
 export interface EngineStats {
   readonly diskBytes: number
   /** Like `diskBytes`, without the replaced files that readers still hold. Absent for the in-memory engine. */
@@ -153,6 +161,8 @@ export interface EngineStats {
   readonly rangeCompactions?: { readonly pending: number; readonly failed: number }
   /** Absent for the in-memory engine. */
   readonly tableBytes?: TableBytes
+  /** Absent for the in-memory engine. */
+  readonly tableReads?: TableReads
   /** A compaction of any kind is due or running, or the search of `tidy` or `reclaim` is. */
   readonly isCompacting?: boolean
   /** How often the engine has listed the files of a column family. That blocks flushes and compactions for a moment. */

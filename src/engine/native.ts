@@ -118,6 +118,7 @@ export interface Addon {
     heap: Uint8Array,
   ): Uint8Array
   engineReadCancel(engine: number, read: number): void
+  tableReads(): [count: number, bytes: number, countOnLoop: number, bytesOnLoop: number]
   engineCalls(engine: number): number[]
   engineSnapshot(engine: number): number
   engineRelease(engine: number, snapshot: number): void

@@ -23,6 +23,7 @@ import type {
   SharedSnapshot,
   StagedRows,
   StageDone,
+  TableReads,
   ValuesPage,
 } from './api.js'
 import { DiskProbe } from './disk-probe.js'
@@ -366,6 +367,7 @@ export class RocksEngine implements Engine {
           compactionWritten: compactionWritten!,
           largestCompaction: largestCompaction!,
         },
+        tableReads: tableReads(),
         calls: callsOf(addon.engineCalls(this.#handle), this.reads.left),
       }
     } catch (error) {
@@ -548,6 +550,11 @@ function lengthPrefixed(bytes: Uint8Array): Uint8Array[] {
 
 function callsOf([sumNs, maxNs, ...counts]: readonly number[], reads: number): EngineCalls {
   return { counts, reads, sumMs: sumNs! / 1e6, maxMs: maxNs! / 1e6 }
+}
+
+export function tableReads(): TableReads {
+  const [count, bytes, countOnLoop, bytesOnLoop] = addon.tableReads()
+  return { count, bytes, countOnLoop, bytesOnLoop }
 }
 
 export const takeCancelToken = (): number => addon.cancelToken()

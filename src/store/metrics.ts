@@ -1,7 +1,7 @@
 import { emptyBytes } from '../common/encoding/bytes.js'
 import type { Region } from '../common/cluster/region.js'
 import { tsZero } from '../common/keys/ts-codec.js'
-import type { EngineCalls, RaftLog } from '../engine/api.js'
+import type { EngineCalls, RaftLog, TableReads } from '../engine/api.js'
 import type { PeerInfo, StoreStats } from '../wire/messages.js'
 import type { ApplyPump } from './apply/apply-pump.js'
 import type { ApplyWatch } from './health/apply-watch.js'
@@ -40,6 +40,7 @@ type Shared = Pick<
   | 'peers'
   | 'pins'
   | 'snapshotTimes'
+  | 'startupReads'
   | 'syncLatency'
   | 'traffic'
 >
@@ -134,6 +135,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     ...versions?.metrics(),
     ...shared.pins.metrics(),
     ...callMetrics(stats.calls),
+    ...readMetrics(stats.tableReads, shared.startupReads),
     store_disk_hung_seconds: counters.diskHungMs / 1_000,
     store_disk_available_bytes: disk.reported.availableBytes,
     store_disk_capacity_bytes: disk.reported.capacityBytes,
@@ -207,6 +209,16 @@ export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
     firstIndex: (known?.truncatedIndex ?? 0) + 1,
     lastIndex: Math.max(node.lastIndex, stored?.lastIndex ?? 0),
     leaseValid: peer.canReadLocally(),
+  }
+}
+
+function readMetrics(reads: TableReads | undefined, startup = reads): Readonly<Record<string, number>> {
+  if (reads === undefined || startup === undefined) return {}
+  return {
+    engine_table_reads_total: reads.count,
+    engine_table_read_bytes_total: reads.bytes,
+    engine_table_reads_on_loop_total: reads.countOnLoop - startup.countOnLoop,
+    engine_table_read_bytes_on_loop_total: reads.bytesOnLoop - startup.bytesOnLoop,
   }
 }
 

@@ -7,7 +7,7 @@ import type { Region } from '../common/cluster/region.js'
 import { ConditionTracker } from '../meta/condition-tracker.js'
 import { TrafficMeter } from '../common/cluster/traffic.js'
 import { guardRecordIn } from '../engine/api.js'
-import type { Engine, RaftLog } from '../engine/api.js'
+import type { Engine, RaftLog, TableReads } from '../engine/api.js'
 import { raftTiming } from '../raft/timing.js'
 import type { RaftTiming } from '../raft/timing.js'
 import type { Entry } from '../raft/types.js'
@@ -189,6 +189,8 @@ export class StoreShared {
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
   readonly snapshotTimes = new Histogram()
+  /** The table reads up to the end of recovery, which may block the event loop. */
+  startupReads: TableReads | undefined
   /** The store is transferring its leaders before it stops. */
   isStopping = false
   isStopped = false

@@ -102,6 +102,7 @@ class Store implements StoreApi {
       entries: recovered.entriesReplayed,
       ms: Math.round(env.clock.monotonicMs() - startedMs),
     })
+    this.#shared.startupReads = this.#shared.engine.stats().tableReads
     this.#timers.start()
   }
 

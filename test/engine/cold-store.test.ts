@@ -4,14 +4,13 @@ import t from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { flushed, ingested, key, submitted, temporaryFolder } from './helpers.js'
-import { bytesRead } from './read-bytes.js'
 import { at, rowKey, rowsIn } from './shaped-engine.js'
 
 const noise = randomBytes(15_000 * 100)
@@ -45,14 +44,17 @@ await t.test('GC after a restart reads a small multiple of its data', async t =>
   t.teardown(remove)
   const { diskBytes } = engine.stats()
   engine.setHorizon(at(20))
-  const bytes = await bytesRead(async () => {
-    engine.tidy(0)
-    await idle(engine)
-  })
+  const atStart = tableReads()
+  engine.tidy(0)
+  await idle(engine)
+  const afterGc = tableReads()
+  const bytes = afterGc.bytes - atStart.bytes
+  t.equal(afterGc.countOnLoop, atStart.countOnLoop, 'none on the event loop')
   t.equal(
     engine.scan({ cf: Cf.Write, start: emptyBytes, end: emptyBytes, rowsMax: 1e6, bytesMax: 1e9 }).rows.length,
     15_000,
   )
-  t.ok(bytes <= 4 * diskBytes, `${bytes} bytes read for ${diskBytes} of tables`)
+  t.ok(tableReads().bytesOnLoop > afterGc.bytesOnLoop, 'unlike a blocking scan')
+  t.ok(bytes >= diskBytes / 2 && bytes <= 4 * diskBytes, `${bytes} bytes read for ${diskBytes} of tables`)
   await engine.close()
 })
