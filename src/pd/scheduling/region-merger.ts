@@ -90,10 +90,13 @@ export class RegionMerger {
     if (!this.#port.config.enableRegionMerge) return invalid(offText)
     if (!this.#port.isPossible())
       return { kind: 'Unimplemented', what: 'merging regions, until every node is upgraded' }
-    const mistake = this.#mistake(source, this.#port.tree.byId(target))
+    const record = this.#port.tree.byId(target)
+    const reason = this.#mistake(source, record)
+    if (reason === undefined) return undefined
     const neighbours = this.#port.tree.neighboursOf(source).map(region => region.regionId)
-    const hint = neighbours.includes(target) ? '' : `; its neighbours are ${listText(neighbours)}`
-    return mistake === undefined ? undefined : invalid(mistake + hint)
+    if (!neighbours.includes(target)) return invalid(`${reason}; its neighbours are ${listText(neighbours)}`)
+    // A part of a split reports as soon as it has a leader.
+    return record?.term === 0 ? { kind: 'ServerIsBusy', reason, backoffMs: 100 } : invalid(reason)
   }
 
   #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {

@@ -200,8 +200,9 @@ t.test('no merge goes into a part of a split until its leader has reported all r
     model.merger.refusal(record, { kind: 'mergeRegion', regionId: id, epoch, target: region.regionId }),
     model.merger.force(record, model.tree.byId(region.regionId), 'a test', model.world.nowMs),
   ]
-  const both = (reason: string): unknown[] => [{ kind: 'InvalidArgument', reason }, reason]
-  t.same(refusals(), both('region 2 has not reported yet'))
+  const both = (text: string): unknown[] => [{ kind: 'InvalidArgument', reason: text }, text]
+  const reason = 'region 2 has not reported yet'
+  t.same(refusals(), [{ kind: 'ServerIsBusy', reason, backoffMs: 100 }, reason], 'which clients retry')
   t.same(model.patrol(2 * hour), [])
   model.tree.putHeartbeat({ ...beatOfTarget, pendingPeers: [region.peers[2]!] })
   t.same(refusals(), both('a replica of region 2 has not caught up'))
