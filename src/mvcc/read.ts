@@ -28,7 +28,7 @@ export interface ReadAt {
   readonly isReplicaRead: boolean
   /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
   readonly needCommitTs: boolean
-  /** `ts` is a client's estimate of PD's time, and not one that PD has issued. */
+  /** True: `ts` is a client's estimate of PD's time. False: PD has reached it. Absent: unknown. */
   readonly isEstimated?: boolean | undefined
   /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
   readonly isOnce?: boolean | undefined

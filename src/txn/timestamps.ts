@@ -146,20 +146,23 @@ export class Timestamps implements PdTime, RegionObserver {
   }
 
   /**
-   * Like `whenKnown`, for a snapshot's timestamp. PD must be known to have reached one that a client has estimated: if PD was paused,
+   * Like `whenKnown`, for a snapshot's timestamp. PD must be known to have reached one that a client may have estimated: if PD was paused,
    * its time is behind all estimates, and commits will land below them.
-   * @param isEstimated  clients up to 0.7.0 do not say so. A timestamp that is old when it is first seen counts too.
+   * @param isEstimated  undefined: the client does not know, or is too old to say. TiKV's clients count as saying false, so a timestamp
+   * that is old when it is first seen needs the proof too.
    */
   whenReadable(
     readTs: Ts,
-    isEstimated: boolean,
+    isEstimated: boolean | undefined,
     refuse: (error: Result<never, ServerError>) => void,
     then: () => void,
   ): void {
-    const isSuspect = isEstimated || (readTs > this.#accepted && this.ageMs(readTs) >= estimatedAgeMsMin)
+    const isSuspect = isEstimated !== false || (readTs > this.#accepted && this.ageMs(readTs) >= estimatedAgeMsMin)
     if (!isSuspect || readTs <= this.#issuedToAny) return this.whenKnown(readTs, refuse, then)
-    this.fetch(() => {
+    this.fetch(isKnown => {
       if (readTs <= this.#issuedToAny) this.whenKnown(readTs, refuse, then)
+      // It is above the limit too, so the read fails with InvalidMaxTsUpdate.
+      else if (isKnown && isEstimated === undefined && !this.#accepts(readTs)) then()
       else refuse(err({ kind: 'MaxTimestampNotSynced' }))
     })
   }

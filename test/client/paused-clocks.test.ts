@@ -97,7 +97,9 @@ test('no stale snapshot is served at a time that a paused PD has not reached', {
   t.equal(numberOf(await before.get('a')), 0)
   await cluster.pause(8_000)
   // It would see the later commit in the keys that it reads after the pause, and not in the others.
-  await t.rejects(reader.snapshot(undefined, { agoMs: 2_000 }).get('a'), { code: /Timeout|Unavailable/ })
+  const madeUp = before.ts! + (9_700n << 18n)
+  const reads = [reader.snapshot(madeUp).get('a'), reader.snapshot(undefined, { agoMs: 2_000 }).get('a')]
+  await Promise.all(reads.map(read => t.rejects(read, { code: /Timeout|Unavailable/ })))
   t.equal(numberOf(await reader.snapshot(undefined, { agoMs: 19_000 }).get('a')), 0, 'an older one needs no PD')
   resume()
   await put(writer, 1, 'a', 'b')

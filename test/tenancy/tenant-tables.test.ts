@@ -124,6 +124,7 @@ function requestOf({ name, keys }: NamedRow, { keyspace, first, last, route, now
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
+    isEstimated: false,
     needCommitTs: false,
   }
   const prewrite = prewriteOf(first, last, now)

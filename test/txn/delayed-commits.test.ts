@@ -52,6 +52,7 @@ class Busy extends TxnStores {
       resolvedLocks: [],
       committedLocks: [],
       isReplicaRead: false,
+      isEstimated: false,
       needCommitTs: false,
     }
   }

@@ -16,8 +16,11 @@ const readAt = (ts: Ts, isolation: ReadAt['isolation'] = 'SI'): ReadAt => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
+  isEstimated: false,
   needCommitTs: false,
 })
+/** As clients up to 0.7.0 send it, whether it is an estimate or not. */
+const unmarked = (ts: Ts): ReadAt => ({ ...readAt(ts), isEstimated: undefined })
 const range = { start: encodeBytes(key('a')), end: emptyBytes }
 const keys = [key('row')]
 const status = {
@@ -34,6 +37,7 @@ const ahead = (stores: TxnStores, ms: number): Ts => (stores.now() + (BigInt(ms)
 const requests: Readonly<Record<string, (stores: TxnStores, future: Ts, now: Ts) => Asked<Name>>> = {
   get: (stores, future) => stores.ask('KvGet', { at: readAt(future), keys }),
   'get with RcCheckTs': (stores, future) => stores.ask('KvGet', { at: readAt(future, 'RcCheckTs'), keys }),
+  'unmarked get': (stores, future) => stores.ask('KvGet', { at: unmarked(future), keys }),
   'follower get': (stores, future) =>
     stores.ask(
       'KvGet',
@@ -135,6 +139,33 @@ t.test('current timestamps are served without waiting for PD', t => {
     [],
     'clock drift while PD is silent only delays',
   )
+  t.end()
+})
+
+// The store was paused with PD and resumed first, so a client's estimate from 2 s ago looks like a current timestamp.
+t.test('an unmarked timestamp is served only once PD is known to have reached it', t => {
+  const stores = new TxnStores()
+  const { cluster } = stores
+  cluster.world.runFor(2_000)
+  const follower = cluster.machines.find(machine => machine !== cluster.leader())
+  const sends = (at: ReadAt): Asked<Name>[] => [
+    stores.ask('KvGet', { at, keys }),
+    stores.ask('KvGet', { at, keys }, follower, 5_000, { ...noExtras, readMode: 'replica' }),
+    stores.ask('KvScan', { at, ...range, isReverse: false, rowsMax: 1, keysOnly: false, sampleStep: 0 }),
+    stores.ask('KvReadIndex', { reads: [{ at, keys: [encodeBytes(key('row'))], isRange: false }] }),
+  ]
+  const outcomes = (ts: Ts): (string | undefined)[] => {
+    const sent = sends(unmarked(ts))
+    cluster.world.runFor(100)
+    return sent.map(({ result }) => (result?.ok === true ? 'served' : result?.error.kind))
+  }
+  t.same(outcomes(stores.now()), Array(4).fill('served'))
+  for (const { id } of cluster.machines) stores.withoutPd.add(id)
+  cluster.world.runFor(300)
+  const estimate = ahead(stores, -100)
+  t.same(outcomes(estimate), Array(4).fill('MaxTimestampNotSynced'))
+  stores.withoutPd.clear()
+  t.same(outcomes(estimate), Array(4).fill('served'))
   t.end()
 })
 

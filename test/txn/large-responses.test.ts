@@ -61,6 +61,7 @@ const at = async (): Promise<ReadAt> => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
+  isEstimated: false,
   needCommitTs: false,
 })
 

@@ -49,6 +49,7 @@ t.test('other keys of the request are read, and none counts as absent', t => {
       resolvedLocks: [],
       committedLocks: [],
       isReplicaRead: false,
+      isEstimated: false,
       needCommitTs: false,
     }
     reads.get({ context: {} as RequestContext, at, keys: open }, result => {

@@ -48,7 +48,15 @@ class Halves extends TxnStores {
 }
 
 const getOf = (name: string, ts: Ts): Omit<Requests['KvGet'], 'context'> => ({
-  at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
+  at: {
+    ts,
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    isEstimated: false,
+    needCommitTs: false,
+  },
   keys: [key(name)],
 })
 

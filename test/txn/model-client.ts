@@ -17,6 +17,7 @@ export const readAt = (ts: Ts, resolvedLocks: readonly Ts[] = []): ReadAt => ({
   resolvedLocks,
   committedLocks: [],
   isReplicaRead: false,
+  isEstimated: false,
   needCommitTs: false,
 })
 

@@ -36,9 +36,20 @@ const readAt = (
     resolvedLocks: []
     committedLocks: []
     isReplicaRead: false
+    isEstimated: false
     needCommitTs: false
   }
-} => ({ at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false } })
+} => ({
+  at: {
+    ts,
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    isEstimated: false,
+    needCommitTs: false,
+  },
+})
 
 /** @returns the value, or why there is no answer */
 function get(stores: TxnStores, name: string, ts: Ts): string {

@@ -24,6 +24,7 @@ function namesOf(stores: TxnStores): string {
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
+    isEstimated: false,
     needCommitTs: false,
   }
   const { rows, errors } = stores.must('KvScan', {

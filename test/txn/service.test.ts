@@ -37,6 +37,7 @@ const at = (ts: Ts): ReadAt => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
+  isEstimated: false,
   needCommitTs: false,
 })
 

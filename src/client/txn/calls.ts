@@ -101,6 +101,11 @@ export class TxnCalls {
     return (this.#last + (BigInt(Math.floor(this.nowMs - this.#lastAtMs)) << tsLogicalBits)) as Ts
   }
 
+  /** Whether this timestamp, or a later one, has arrived from PD. */
+  hasReceived(ts: Ts): boolean {
+    return ts <= this.#last
+  }
+
   /** The time since the last timestamp arrived. */
   get sampleAgeMs(): number {
     return this.#last === tsZero ? Infinity : this.nowMs - this.#lastAtMs

@@ -209,7 +209,7 @@ export class SnapshotReads implements Passes {
       committedLocks,
       isReplicaRead: false,
       needCommitTs,
-      isEstimated: this.#isEstimated,
+      isEstimated: this.calls.hasReceived(this.ts) ? false : this.#isEstimated,
     }
   }
 }

@@ -110,6 +110,7 @@ export class FastCoprocessorRequest implements ParsedContext, ScanContext {
         committedLocks: noLocks,
         isReplicaRead: false,
         needCommitTs: false,
+        isEstimated: false,
         ...(this.isOnce && { isOnce: true }),
       },
       codec,

@@ -120,6 +120,7 @@ export const snapshotAt = (ts: Ts): ReadAt => ({
   committedLocks: noLocks,
   isReplicaRead: false,
   needCommitTs: false,
+  isEstimated: false,
 })
 
 /** @param command  a field number of tikvpb.BatchedRequest */

@@ -105,10 +105,11 @@ export class ReadRequests {
       () => request.reads.flatMap(rangesOf),
       () => {
         if (request.obtainsTs === true) return this.#fresh.readIndex(request, respond)
-        const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
-        // The follower has checked the timestamps that are marked as estimates.
-        this.#timestamps.whenReadable(latest, false, respond, () => {
-          this.#reads.readIndex(request, respond)
+        const unproven = request.reads.filter(({ at }) => at.isEstimated !== false)
+        this.#timestamps.whenKnown(latestIn(request.reads), respond, () => {
+          this.#timestamps.whenReadable(latestIn(unproven), undefined, respond, () => {
+            this.#reads.readIndex(request, respond)
+          })
         })
       },
     )
@@ -121,7 +122,7 @@ export class ReadRequests {
   }
 
   #read(at: ReadAt, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
-    this.#timestamps.whenReadable(latestOf(at), at.isEstimated === true, refuse, then)
+    this.#timestamps.whenReadable(latestOf(at), at.isEstimated, refuse, then)
   }
 
   #readsOf({
@@ -140,3 +141,5 @@ const rangesOf = ({ keys, isRange }: ReplicaRead): RangeRead['ranges'] =>
 
 /** Read committed and a read of the latest version do not raise max_ts. */
 const latestOf = ({ isolation, ts }: ReadAt): Ts => (isolation === 'RC' || ts === tsMax ? tsZero : ts)
+const latestIn = (reads: readonly { readonly at: ReadAt }[]): Ts =>
+  reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)

@@ -171,6 +171,7 @@ const at = {
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
+  isEstimated: false,
   needCommitTs: false,
 } as const
 

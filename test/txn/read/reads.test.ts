@@ -55,6 +55,7 @@ const at: ReadAt = {
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
+  isEstimated: false,
   needCommitTs: false,
 }
 const context = {} as RequestContext

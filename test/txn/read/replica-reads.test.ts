@@ -21,6 +21,7 @@ const at = (ts: Ts, more: Partial<ReadAt> = {}): ReadAt => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
+  isEstimated: false,
   needCommitTs: false,
   ...more,
 })

@@ -20,7 +20,15 @@ const get = (stores: TxnStores, name: string, ts: Ts, machine: Machine): Asked<'
   stores.ask(
     'KvGet',
     {
-      at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
+      at: {
+        ts,
+        isolation: 'SI',
+        resolvedLocks: [],
+        committedLocks: [],
+        isReplicaRead: false,
+        isEstimated: false,
+        needCommitTs: false,
+      },
       keys: [key(name)],
     },
     machine,

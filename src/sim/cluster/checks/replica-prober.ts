@@ -149,7 +149,15 @@ export class ReplicaProber {
       {
         context: { regionId, epoch, peerId, timeoutMs, extras: { ...noExtras, readMode } },
         ...range,
-        at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
+        at: {
+          ts,
+          isolation: 'SI',
+          resolvedLocks: [],
+          committedLocks: [],
+          isReplicaRead: false,
+          isEstimated: false,
+          needCommitTs: false,
+        },
         isReverse: false,
         rowsMax: 16,
         keysOnly: false,
