@@ -162,8 +162,8 @@ export interface RegionStore {
   leaderOf(context: RequestContext, range: RequestRange): Result<PeerRef | undefined, ServerError>
   /** The latest term that the local replica has seen. Undefined if there is no local replica. */
   termOf(regionId: RegionId): Term | undefined
-  /** Where versions were ingested into the local replica, as of its applied index. Undefined if there is no initialized replica. */
-  ingestHistory(regionId: RegionId): IngestHistory | undefined
+  /** Where versions were ingested into the local replica, as of its applied index. Empty if there is no initialized replica. */
+  ingestHistory(regionId: RegionId): IngestHistory
   /** The region of the local replica that contains the key. */
   regionAt(engineKey: Uint8Array): Region | undefined
   /** Whether every node supports a feature. Check it before proposing anything that needs the feature. Once true, it stays true. */

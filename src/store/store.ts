@@ -2,6 +2,7 @@ import { contain, failed } from '../common/containment.js'
 import type { ServerError } from '../common/errors.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { RequestRange } from '../common/keys/request-range.js'
+import { noIngests } from '../meta/files/ingest-history.js'
 import type { IngestHistory } from '../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
@@ -188,8 +189,8 @@ class Store implements StoreApi {
   termOf(regionId: RegionId): Term | undefined {
     return this.#shared.peers.get(regionId)?.node.term
   }
-  ingestHistory(regionId: RegionId): IngestHistory | undefined {
-    return this.#shared.peers.get(regionId)?.state?.ingests
+  ingestHistory(regionId: RegionId): IngestHistory {
+    return this.#shared.peers.get(regionId)?.state?.ingests ?? noIngests
   }
   regionAt(engineKey: Uint8Array): Region | undefined {
     return this.#shared.table.at(engineKey)

@@ -12,6 +12,8 @@ import type { Result } from '../../src/common/result.js'
 import { BatchOp, wholeValue } from '../../src/engine/api.js'
 import { Lent } from '../../src/engine/mem-reader.js'
 import { Page } from '../../src/engine/pages.js'
+import { noIngests } from '../../src/meta/files/ingest-history.js'
+import type { IngestHistory } from '../../src/meta/files/ingest-history.js'
 import type {
   Cf,
   EngineReader,
@@ -145,8 +147,8 @@ export class FakeStore implements RegionStore {
   termOf(): undefined {
     return undefined
   }
-  ingestHistory(): undefined {
-    return undefined
+  ingestHistory(): IngestHistory {
+    return noIngests
   }
   regionAt(): undefined {
     return undefined

@@ -4,7 +4,6 @@ import type { ServerError } from '../../common/errors.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { noIngests } from '../../meta/files/ingest-history.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { endWithin, regionContains } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
@@ -258,8 +257,7 @@ function pinned(store: StoreApi, request: ExportRequest, view: RegionView, at?: 
   // GC may have dropped deletes that an incremental export must contain.
   if (readTs !== undefined && readTs < store.safePoint) return err({ kind: 'BelowSafePoint', safeTs: store.safePoint })
   // The rows of such a backup, or its changes since an earlier one, would not fit those of the other regions.
-  const gap =
-    readTs === undefined ? undefined : recoveryGap(store.ingestHistory(region.regionId) ?? noIngests, range, readTs)
+  const gap = readTs === undefined ? undefined : recoveryGap(store.ingestHistory(region.regionId), range, readTs)
   if (gap !== undefined) return err({ kind: 'InvalidArgument', reason: gap.reason })
   const pin = view.pin({ range, forMs: storeLimits.pinMsMax, ...(readTs !== undefined && { readTs }) })
   return pin.ok ? ok({ view, pin: pin.value, range, at }) : pin

@@ -5,7 +5,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
-import { destructionsAfter, noIngests } from '../../meta/files/ingest-history.js'
+import { destructionsAfter } from '../../meta/files/ingest-history.js'
 import type { PdClient } from '../../pd/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -99,7 +99,7 @@ export class LogBackup implements FlushedCheckpoints {
   #mergeObstacle(regionId: RegionId): string | undefined {
     const task = this.state?.task
     if (this.state !== undefined && task?.name !== continuousTaskName) return undefined
-    const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
+    const history = this.#ports.store.ingestHistory(regionId)
     if (destructionsAfter(history, task?.checkpointTs ?? tsZero).length === 0) return undefined
     if (this.state === undefined) void this.sync()
     return 'the continuous backup may not have logged a range destruction yet'

@@ -5,7 +5,7 @@ import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { intersection, overlaps } from '../../common/keys/key-range.js'
-import { destructionsAfter, exactDestructions, ingestedRanges, noIngests } from '../../meta/files/ingest-history.js'
+import { destructionsAfter, exactDestructions, ingestedRanges } from '../../meta/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
@@ -59,8 +59,8 @@ interface Feed extends RegionFeed {
   readonly limitTs: Ts
   subscription: Subscription<Feed> | undefined
   resolvedTs: Ts
-  /** It has had a resolved timestamp since its last pause, so it sees each new ingest under the leader that performs it. */
-  isFollowing: boolean
+  /** The session's pauses before its last resolved timestamp. Until the next pause it sees each ingest under the leader that performs it. */
+  pausesSeen: number | undefined
   /** The bulk writes whose rows the sink still lacks. They hold the position back. */
   readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean })[]
 }
@@ -104,6 +104,7 @@ export class RegionFeeds {
   readonly #awaitingImage = new Set<Feed>()
   #ended: EndedSpan[] = []
   #images = 0
+  #pauses = 0
   #isClosed = false
   /** Why the rows of a bulk write cannot be read, or empty. */
   problem = ''
@@ -121,13 +122,13 @@ export class RegionFeeds {
         if (!sink.isFull()) return
         this.#session.pause()
         // The histories may coalesce the ingests that happen meanwhile.
-        for (const one of this.#feeds.values()) one.isFollowing = false
+        this.#pauses++
       },
       onCaughtUp: () => {},
       onResolved: (ts, subscriptions) => {
         for (const { tag: feed } of subscriptions) {
           feed.resolvedTs = ts
-          feed.isFollowing = true
+          feed.pausesSeen = this.#pauses
           if (feed.bulkWrites.length === 0) advance(feed, ts)
         }
       },
@@ -191,7 +192,7 @@ export class RegionFeeds {
       limitTs: equalBytes(ahead.start, ahead.end) ? tsMax : coveredTs(this.#ended, ahead),
       position: new FeedPosition(ts, flushedTs),
       resolvedTs: ts,
-      isFollowing: false,
+      pausesSeen: undefined,
       subscription: undefined,
       bulkWrites: [],
     }
@@ -239,7 +240,8 @@ export class RegionFeeds {
 
   #onBulkWrite(feed: Feed, write: BulkWrite): void {
     if (write.kind === 'destruction' && this.#ports.sink.destroy === undefined && write.oldestTs > write.doneTs) return
-    const isPrompt = feed.isFollowing && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
+    const isPrompt =
+      feed.pausesSeen === this.#pauses && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
     if (feed.bulkWrites.push({ ...write, isPrompt }) > bulkWritesMax) this.#end(feed)
     else if (feed.bulkWrites.length === 1) this.#awaitingImage.add(feed)
   }
@@ -304,7 +306,7 @@ export class RegionFeeds {
     const current = store.regionAt(region.startKey)
     if (current?.regionId !== region.regionId || current.epoch.version !== region.epoch.version)
       throw new Error('the region has changed')
-    const later = destructionsAfter(store.ingestHistory(region.regionId) ?? noIngests, doneTs)
+    const later = destructionsAfter(store.ingestHistory(region.regionId), doneTs)
     const pieces = without(
       range,
       later.filter(one => overlaps(one, range)),

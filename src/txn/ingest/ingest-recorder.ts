@@ -229,7 +229,7 @@ export class IngestRecorder implements RegionObserver {
   }
 
   #hasOpenRange(regionId: RegionId): boolean {
-    return this.#ports.store.ingestHistory(regionId)?.ranges.some(isOpen) === true
+    return this.#ports.store.ingestHistory(regionId).ranges.some(isOpen)
   }
 
   /** Starts a round without ingests. A round in progress closes all ranges itself. */

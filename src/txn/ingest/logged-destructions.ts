@@ -11,7 +11,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { ingestsIn, isDestruction, mayAddDestruction, noIngests } from '../../meta/files/ingest-history.js'
+import { ingestsIn, isDestruction, mayAddDestruction } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey, isBeforeEnd } from '../../common/keys/key-range.js'
@@ -112,7 +112,7 @@ export class LoggedDestructions {
   }
 
   #historyOf({ context }: Request): IngestHistory {
-    return this.#ports.store.ingestHistory(context.regionId) ?? noIngests
+    return this.#ports.store.ingestHistory(context.regionId)
   }
 
   #hasIngest(request: Request, afterTs: Ts): boolean {

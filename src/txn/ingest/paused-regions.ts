@@ -36,7 +36,7 @@ export class PausedRegions implements RegionObserver {
   }
 
   onLeading({ regionId }: Region): void {
-    if (this.#ports.store.ingestHistory(regionId)?.gcPauseTs !== undefined) this.watch()
+    if (this.#ports.store.ingestHistory(regionId).gcPauseTs !== undefined) this.watch()
   }
 
   /** Polls PD from now on, until no led region is paused. */
@@ -51,7 +51,7 @@ export class PausedRegions implements RegionObserver {
     this.#isWaiting = false
     // The pauses are read before PD is asked. One that begins after its response is later, and outlives the resume note.
     const paused = store.peers(0).flatMap(({ region }) => {
-      const pauseTs = store.ingestHistory(region.regionId)?.gcPauseTs
+      const pauseTs = store.ingestHistory(region.regionId).gcPauseTs
       return pauseTs !== undefined && store.leads(region.regionId) ? { region, pauseTs } : []
     })
     if (paused.length === 0) return

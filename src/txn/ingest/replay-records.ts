@@ -99,10 +99,10 @@ export function deletesOf({ rows }: Replayed, pauseTs: Ts): ReplayedDeletes | un
 }
 
 /** Whether a Put is older than a Delete whose pause has ended, so that GC may have collected it. */
-export function mayRevive({ rows }: Replayed, pauseTs: Ts, history: IngestHistory | undefined): boolean {
+export function mayRevive({ rows }: Replayed, pauseTs: Ts, history: IngestHistory): boolean {
   const isPut = ({ value }: Row): boolean => value[0] === ReplayKind.put || value[0] === ReplayKind.longPut
-  return (history?.deletes ?? [])
-    .filter(deletes => deletes.pauseTs !== pauseTs || deletes.pauseTs !== history?.gcPauseTs)
+  return (history.deletes ?? [])
+    .filter(deletes => deletes.pauseTs !== pauseTs || deletes.pauseTs !== history.gcPauseTs)
     .some(deletes => rows.some(row => isPut(row) && mayHide(deletes, row.key, commitTsOf(row))))
 }
 

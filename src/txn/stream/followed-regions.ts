@@ -113,7 +113,7 @@ export class FollowedRegions implements RegionObserver {
     const { env, store } = this.#ports
     const { regionId } = led.region
     if (!store.supports('ingestHistory')) return
-    const ingests = store.ingestHistory(regionId)?.ranges.filter(one => isOpen(one) && !isDestruction(one)) ?? []
+    const ingests = store.ingestHistory(regionId).ranges.filter(one => isOpen(one) && !isDestruction(one))
     const isIngested = (start: Uint8Array): boolean =>
       ingests.some(one => overlaps(one, { start, end: afterKey(start) }))
     const late = changes.filter(one => one.commitTs <= resolvedTs && !one.isRewritten && !isIngested(one.engineKey))

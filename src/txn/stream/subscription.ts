@@ -3,7 +3,7 @@ import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
-import { isDestruction, isOpen, lastIngestTs, noIngests } from '../../meta/files/ingest-history.js'
+import { isDestruction, isOpen, lastIngestTs } from '../../meta/files/ingest-history.js'
 import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
@@ -199,7 +199,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     if (this.isEnded) return false
     const { store } = this.#parts
     const { position } = this
-    const history = store.ingestHistory(this.regionId) ?? noIngests
+    const history = store.ingestHistory(this.regionId)
     let gap = safePointGap(position, laterTs(store.safePoint, history.floorTs))
     if (history !== this.#history && !this.isProgressOnly) {
       this.#history = history
@@ -227,7 +227,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     if (!this.verify()) return
     const { env, store, scans, limits } = this.#parts
     const { position } = this
-    const history = store.ingestHistory(this.regionId) ?? noIngests
+    const history = store.ingestHistory(this.regionId)
     const suspects = bulkWritesAfter(history, this, position).filter(one => !isDestruction(one))
     if (suspects.length === 0) return this.#clear()
     // One entry closes all open ranges. Those that are opened after it have been checked against this subscription.

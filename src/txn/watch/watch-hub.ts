@@ -3,7 +3,7 @@ import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { singleKey, wholeRegion } from '../../common/keys/request-range.js'
-import { ingestsIn, lastIngestTs, noIngests } from '../../meta/files/ingest-history.js'
+import { ingestsIn, lastIngestTs } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { endWithin } from '../../common/cluster/region.js'
@@ -150,7 +150,7 @@ export class WatchHub implements RegionObserver {
     const tooOld = this.#responses.tooOld(cursor)
     if (tooOld !== undefined) return respond(tooOld)
     const range = { start, end: endWithin(end, led.region) }
-    const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
+    const history = this.#ports.store.ingestHistory(regionId)
     const { timestamps } = this.#ports
     const missed = historyRefusal(history, rewinds, range, position, timestamps) ?? floorRefusal(history, position)
     if (missed !== undefined) return respond(err(missed))
@@ -225,9 +225,9 @@ export class WatchHub implements RegionObserver {
     const { store, resolved } = this.#ports
     const { led, epoch, ingestedTs } = poll
     const history = store.ingestHistory(led.region.regionId)
-    if (history !== before) {
+    // A replica that has been removed has an empty history.
+    if (history !== before || store.termOf(led.region.regionId) === undefined) {
       const isUnaffected =
-        history !== undefined &&
         resolved.isLed(led) &&
         led.region.epoch.version === epoch.version &&
         lastIngestTs(ingestsIn(history, poll)) === ingestedTs &&

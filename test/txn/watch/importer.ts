@@ -50,7 +50,7 @@ export class Importer {
 
   async history(name: string): Promise<IngestHistory> {
     const { store, context } = await this.leader(name)
-    return this.c.stores.get(store)!.ingestHistory(context.regionId)!
+    return this.c.stores.get(store)!.ingestHistory(context.regionId)
   }
 
   async transfer(name: string, to?: string): Promise<void> {

@@ -96,7 +96,7 @@ scenario('the next leader closes a range that a crash left open', async (t, one)
   )
   const { engine } = one.c.machine(store).disk
   while (engine.get(Cf.Write, versionKey(engineKey('k1', 'x'), commitTs)) === undefined) await one.c.sleep(0.05)
-  t.ok(one.c.stores.get(store)!.ingestHistory(context.regionId)!.ranges.some(isOpen))
+  t.ok(one.c.stores.get(store)!.ingestHistory(context.regionId).ranges.some(isOpen))
   one.c.kill(store)
   t.equal(await ingesting, 'unknown')
   await one.c.until('it is closed', async () => !(await one.history('k')).ranges.some(isOpen))
