@@ -4,6 +4,7 @@ import type { Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { LogBackup } from '../../src/logbackup/store/log-backup.js'
 import { destructionsAfter, ingestsIn, isDestruction, lastIngestTs } from '../../src/meta/files/ingest-history.js'
+import { Scheduler } from '../../src/txn/scheduler.js'
 import { rounds } from '../long.js'
 import { engineKey, refusalOf } from '../pd/cluster-kit.js'
 import { scenario } from '../txn/watch/importer.js'
@@ -201,6 +202,24 @@ logged('a destruction that an earlier ingest cancels leaves no record', async (t
     t.same(destructionsAfter({ ranges, floorTs: tsZero }, ingestedTs), [], name)
   }
   t.ok(cancelled > 0)
+})
+
+logged('rows that survive a recorded destruction stay until the log has read them', async (t, one, log) => {
+  const loggedTs = await stopAfter(one, log, ['m1', 'm2', 'm3'])
+  t.ok(await destroy(one, 'm1', loggedTs))
+  const failing = t.capture(Scheduler.prototype, 'deleteRange', (_request, done) => {
+    done({ ok: false, error: { kind: 'StaleCommand' } })
+  })
+  t.notOk(await destroy(one, 'm2', loggedTs))
+  failing.restore()
+  const between = await one.now()
+  for (const name of ['m2', 'm']) t.notOk(await destroy(one, name, loggedTs), name)
+  t.ok(await destroy(one, 'm3', loggedTs))
+  await resumeFromHistory(one, log)
+  await one.client.destroyRange(rangeOf('m'))
+  await log.catchUp(one.c)
+  t.same(await log.rows(between), { m2: '1', m3: '1' })
+  t.same(await log.rows(), {})
 })
 
 logged('a store that has not yet asked PD for the task starts no merge of a destruction', async (t, one, log) => {

@@ -4,8 +4,10 @@
  */
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
+import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { overlaps } from '../../common/keys/key-range.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { PdClient } from '../../pd/api.js'
@@ -31,6 +33,8 @@ export interface GuardPorts {
 }
 
 const waitMsMax = 10_000
+/** Behind an older checkpoint nothing is destroyed, so a stalled log collects no destructions, which keep their regions from merging. */
+const checkpointAgeMsMax = 60_000
 const waitingMax = 1_024
 const pollMs = 200
 const occupiedMs = 20
@@ -51,9 +55,10 @@ async function guarded(ports: GuardPorts, request: Request): Promise<Response | 
   const { env, log, dropped, isV1 } = ports
   const untilMs = env.clock.monotonicMs() + Math.min(waitMsMax, 0.8 * (request.context.timeoutMs || waitMsMax))
   if (!(await log.sync())) return err(noPd)
-  const name = log.state?.task?.name
-  if (name === undefined) return undefined
-  if (name === continuousTaskName) return await destroyWhenLogged(ports, request, untilMs)
+  const task = log.state?.task
+  if (task === undefined) return undefined
+  const { name, checkpointTs } = task
+  if (name === continuousTaskName) return await destroyWhenLogged(ports, request, checkpointTs, untilMs)
   const isLogged = log.ranges.length > 0 && brKeys(isV1(), log.ranges).ranges.some(range => overlaps(range, request))
   if (!isLogged || (await dropped.has(request))) return undefined
   const reason =
@@ -63,22 +68,36 @@ async function guarded(ports: GuardPorts, request: Request): Promise<Response | 
 }
 
 /**
+ * The first attempt uses the present checkpoint. So once one region of a large range has waited for the log, the others need not, and
+ * neither does a retry.
+ *
  * If the range is written while the log catches up, new transactions are kept out of it for the next attempts. That begins only after the
  * log has shown that it advances, so a failing storage delays no write.
  */
-async function destroyWhenLogged(ports: GuardPorts, request: Request, untilMs: number): Promise<Response> {
+async function destroyWhenLogged(
+  ports: GuardPorts,
+  request: Request,
+  checkpointTs: Ts,
+  untilMs: number,
+): Promise<Response> {
   const { env, pd, destructions } = ports
   let unfence: (() => void) | undefined
   let late = lagging
   try {
-    for (let ts = await pd.tso(1); ; ) {
-      const refusal = await awaitCheckpoint(ports, ts, untilMs, late)
-      if (refusal !== undefined) return err(refusal)
+    const requestTs = await pd.tso(1)
+    const isRecent = checkpointTs !== tsZero && physicalOf(requestTs) - physicalOf(checkpointTs) <= checkpointAgeMsMax
+    for (let ts = isRecent ? checkpointTs : requestTs; ; ) {
+      const logged = await awaitCheckpoint(ports, ts, untilMs, late)
+      if (!logged.ok) return logged
       const outcome = await new Promise<Result<DestructionOutcome, ServerError>>(resolve => {
-        destructions.destroy(request, ts, resolve)
+        destructions.destroy(request, logged.value, resolve)
       })
       if (!outcome.ok) return outcome
       if (outcome.value === 'destroyed') return ok({})
+      if (outcome.value !== 'occupied' && logged.value < requestTs) {
+        ts = requestTs
+        continue
+      }
       if (outcome.value !== 'occupied') late = outcome.value === 'unlogged' ? stillWritten : lagging
       if (env.clock.monotonicMs() + pollMs >= untilMs) return err(outcome.value === 'occupied' ? occupied : late)
       if (outcome.value === 'occupied') {
@@ -95,22 +114,22 @@ async function destroyWhenLogged(ports: GuardPorts, request: Request, untilMs: n
   }
 }
 
-/** @returns why the checkpoint has not reached `ts`, which is `late` if the time is up */
+/** @returns the checkpoint, or why it has not reached `ts`, which is `late` if the time is up */
 async function awaitCheckpoint(
   { env, log }: GuardPorts,
   ts: Ts,
   untilMs: number,
   late: ServerError,
-): Promise<ServerError | undefined> {
+): Promise<Result<Ts, ServerError>> {
   log.want(ts)
   for (;;) {
-    if (!(await log.sync())) return noPd
+    if (!(await log.sync())) return err(noPd)
     const { task, isBackingUp } = log.state!
-    if (task?.name !== continuousTaskName) return busy('the log backup task has changed')
+    if (task?.name !== continuousTaskName) return err(busy('the log backup task has changed'))
     if (isBackingUp)
-      return busy('a range cannot be destroyed while `karst backup create` reads a base for the continuous backup')
-    if (task.checkpointTs >= ts) return undefined
-    if (env.clock.monotonicMs() + pollMs >= untilMs) return late
+      return err(busy('a range cannot be destroyed while `karst backup create` reads a base for the continuous backup'))
+    if (task.checkpointTs >= ts) return ok(task.checkpointTs)
+    if (env.clock.monotonicMs() + pollMs >= untilMs) return err(late)
     await sleep(env, pollMs)
   }
 }

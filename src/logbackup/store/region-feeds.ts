@@ -59,7 +59,7 @@ interface Feed extends RegionFeed {
   readonly limitTs: Ts
   subscription: Subscription<Feed> | undefined
   resolvedTs: Ts
-  /** The session's pauses before its last resolved timestamp. Until the next pause it sees each ingest under the leader that performs it. */
+  /** The pauses before its last resolved timestamp. Until the next, it sees each ingest under the leader that performs it. */
   pausesSeen: number | undefined
   /** The bulk writes whose rows the sink still lacks. They hold the position back. */
   readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean })[]
@@ -103,7 +103,7 @@ export class RegionFeeds {
   /** The feeds that have a bulk write, except those whose rows are being read. */
   readonly #awaitingImage = new Set<Feed>()
   #ended: EndedSpan[] = []
-  #images = 0
+  #imageReaders = 0
   #pauses = 0
   #isClosed = false
   /** Why the rows of a bulk write cannot be read, or empty. */
@@ -171,10 +171,15 @@ export class RegionFeeds {
           this.#ended.filter(({ isScan }) => isScan),
         )
     }
-    for (const feed of this.#awaitingImage) {
-      if (this.#images === this.#limits.imagesAtOnceMax) break
-      if (feed.resolvedTs >= feed.bulkWrites[0]!.doneTs) void this.#logBulkWrites(feed)
-    }
+    for (let free = this.#limits.imagesAtOnceMax - this.#imageReaders; free > 0; free--) void this.#readImages()
+  }
+
+  /** Takes one feed after the other. A destruction of many regions holds the checkpoint back until the last one is logged. */
+  async #readImages(): Promise<void> {
+    this.#imageReaders++
+    for (const feed of this.#awaitingImage)
+      if (feed.resolvedTs >= feed.bulkWrites[0]!.doneTs) await this.#logBulkWrites(feed)
+    this.#imageReaders--
   }
 
   /** @param scans  the interrupted scans whose keys it may leave out at first */
@@ -248,7 +253,6 @@ export class RegionFeeds {
 
   async #logBulkWrites(feed: Feed): Promise<void> {
     this.#awaitingImage.delete(feed)
-    this.#images++
     const { bulkWrites } = feed
     try {
       while (this.#isLive(feed) && bulkWrites.length > 0 && feed.resolvedTs >= bulkWrites[0]!.doneTs) {
@@ -265,7 +269,6 @@ export class RegionFeeds {
       this.problem = this.#isLive(feed) ? reason : ''
       this.#end(feed)
     }
-    this.#images--
     if (this.#isLive(feed) && bulkWrites.length > 0) this.#awaitingImage.add(feed)
   }
 

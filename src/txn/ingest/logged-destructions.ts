@@ -4,17 +4,21 @@
  * The log reads changes from the engine some time after their commit, and again after a leader change. A destruction would take that
  * chance away from the keys in its range, while the log still gets the transaction's other keys. So the leader stops the region's commands
  * for a moment, and checks that the range has no version above the log's checkpoint and no lock that may become one.
+ *
+ * An earlier destruction may have been recorded and then have failed. The log reads the rows that have survived it from the engine too,
+ * whatever their age. So where a destruction is above the checkpoint, the range must have no version at all.
  */
 import { endWithin } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
-import { emptyBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { ingestsIn, isDestruction, mayAddDestruction } from '../../meta/files/ingest-history.js'
+import { destructionsAfter, ingestsIn, isDestruction, mayAddDestruction } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
-import { afterKey, isBeforeEnd } from '../../common/keys/key-range.js'
+import { afterKey, intersection, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
@@ -31,7 +35,7 @@ type Done<T> = (result: Result<T, ServerError>) => void
 
 /**
  * - `unlogged`: the range has changes after the checkpoint, so wait for a later one.
- * - `backlogged`: the region has too many destructions after the checkpoint, so wait for a later one.
+ * - `backlogged`: the region has too many destructions after the checkpoint, or one with survivors, so wait for a later one.
  * - `occupied`: another destruction or an ingest is under way in the region.
  */
 export type DestructionOutcome = 'destroyed' | 'unlogged' | 'backlogged' | 'occupied'
@@ -121,21 +125,31 @@ export class LoggedDestructions {
 
   #whenLogged(request: Request, loggedTs: Ts, fail: Done<DestructionOutcome>, then: () => void): void {
     const { env, store } = this.#ports
-    const search = (read: ReadPage, start: Uint8Array, onNone: () => void): void =>
+    const search = (read: ReadPage, span: KeyRange, ifFound: DestructionOutcome, onNone: () => void): void =>
       store.read(request.context, singleKey(request.start), viewed => {
         if (!viewed.ok) return fail(err(viewed.error))
-        const end = endWithin(request.end, viewed.value.region)
-        if (!isBeforeEnd(start, end)) return onNone()
-        read(viewed.value, { start, end }, page => {
+        const end = endWithin(span.end, viewed.value.region)
+        if (!isBeforeEnd(span.start, end)) return onNone()
+        read(viewed.value, { start: span.start, end }, page => {
           if (!page.ok) return fail(page)
           const { isFound, resume } = page.value
-          if (isFound) fail(ok('unlogged'))
+          if (isFound) fail(ok(ifFound))
           else if (resume === undefined) onNone()
-          else env.defer(() => search(read, resume, onNone))
+          else env.defer(() => search(read, { start: resume, end: span.end }, ifFound, onNone))
         })
       })
+    const history = this.#historyOf(request)
+    const unlogged = destructionsAfter(history, loggedTs).filter(one => overlaps(one, request))
+    const searchSurvivors = (from: Uint8Array): void => {
+      const next = unlogged.find(({ end }) => compareBytes(from, end) < 0)
+      const span = next && intersection(next, { start: from, end: request.end })
+      if (next === undefined || span === undefined) then()
+      else search(versionPage(tsZero), span, 'backlogged', () => searchSurvivors(next.end))
+    }
     if (this.#hasIngest(request, loggedTs)) return fail(ok('unlogged'))
-    if (!mayAddDestruction(this.#historyOf(request), loggedTs)) return fail(ok('backlogged'))
-    search(lockPage, request.start, () => search(versionPage(loggedTs), request.start, then))
+    if (!mayAddDestruction(history, loggedTs)) return fail(ok('backlogged'))
+    search(lockPage, request, 'unlogged', () =>
+      search(versionPage(loggedTs), request, 'unlogged', () => searchSurvivors(request.start)),
+    )
   }
 }

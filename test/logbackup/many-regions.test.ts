@@ -1,0 +1,130 @@
+/** A destruction of many regions waits for a continuous backup once, and restores stay exact around it. */
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import type { Ts } from '../../src/common/ids.js'
+import { longOnly, rounds } from '../long.js'
+import { engineKey, refusalOf } from '../pd/cluster-kit.js'
+import { scenario } from '../txn/watch/importer.js'
+import type { Importer } from '../txn/watch/importer.js'
+import { SimLog } from './kit.js'
+
+const oneStore = { stores: 1, pd: { maxReplicas: 1 } }
+const numbered = (count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `k${String(at).padStart(5, '0')}`)
+
+const write = (one: Importer, names: readonly string[]): Promise<void> =>
+  one.client.transact(txn => {
+    for (const name of names) txn.put(name, '1')
+  })
+
+const idle = new SimLog()
+scenario(
+  'neither the destruction nor the log takes longer for each region',
+  async (t, one) => {
+    const { c } = one
+    const names = numbered(rounds(130, 600))
+    await one.splitAll(names)
+    await idle.start(c)
+    await write(one, [...names, 'other'])
+    const [before, fromMs] = [await one.now(), c.now]
+    await one.client.destroyKeys({ prefix: 'k' })
+    const [after, destroyMs] = [await one.now(), c.now - fromMs]
+    const logMs = await idle.catchUp(c)
+    t.ok(destroyMs < 4_000, `destroyed in ${destroyMs} ms`)
+    t.ok(logMs < 6_000, `logged in ${logMs} ms`)
+    t.same(Object.keys(await idle.rows(before)).sort(), [...names, 'other'])
+    t.same(await idle.rows(after), { other: '1' })
+  },
+  { ...oneStore, logBackup: idle.host },
+)
+
+const stalled = new SimLog()
+scenario(
+  'logged rows are destroyed without a wait, also repeatedly, until the log has stalled for a minute',
+  async (t, one) => {
+    const { c, client } = one
+    await stalled.start(c)
+    await write(one, ['a', 'b'])
+    await stalled.catchUp(c)
+    stalled.bucket.downUntilMs = Infinity
+    await write(one, ['other'])
+    for (let left = 3; left > 0; left--) await client.destroyKeys({ prefix: 'a' }, { timeoutMs: 500 })
+    await c.sleep(65_000)
+    const late = client.destroyKeys({ prefix: 'b' }, { only: 'txn', timeoutMs: 2_000 })
+    await t.rejects(late, { message: /until the continuous backup has caught up/ })
+    stalled.bucket.downUntilMs = 0
+    await stalled.catchUp(c)
+    t.same(await stalled.rows(), { b: '1', other: '1' })
+  },
+  { ...oneStore, logBackup: stalled.host },
+)
+
+/** Of the regions `k0` to `k4`, `k1` and `k2` wait for the log. */
+const faults: Record<string, (one: Importer) => Promise<unknown>> = {
+  split: ({ c }) => c.split(engineKey('k2-', 'x'), engineKey('k3-', 'x')),
+  'leader change': one => one.transfer('k4'),
+  merge: ({ c }) =>
+    c.until('the merge', async () => {
+      const [target, source] = await Promise.all(['k0', 'k1'].map(name => c.pd.getRegion(engineKey(name, 'x'))))
+      if (target === undefined || source === undefined) return false
+      const { regionId, epoch } = source.region
+      await refusalOf(c.pd.addOperator({ kind: 'mergeRegion', regionId, epoch, target: target.region.regionId }))
+      return regionId === target.region.regionId
+    }),
+  restart: async one => {
+    const { store } = await one.leader('k3')
+    one.c.kill(store)
+    await one.c.startStore(store)
+  },
+}
+
+/** The keys that the cluster has now, of those that were committed up to the timestamp. */
+async function keysAt({ client }: Importer, ts: Ts): Promise<string[]> {
+  const keys: string[] = []
+  for await (const { key } of client.snapshot(ts).scan({ prefix: '' })) keys.push(fromUtf8(key))
+  return keys
+}
+
+const kinds = Object.keys(faults)
+// A fault needs 50 ms to find the leader, so these delays put it just before the destruction, or into it.
+const variants = [kinds, ...kinds.map(kind => [kind])].flatMap(some => [0, 40, 44, 47, 55].map(ms => ({ some, ms })))
+
+for (const { some, ms } of [{ some: kinds, ms: 42 }, ...longOnly(...variants)]) {
+  const log = new SimLog()
+  scenario(
+    `restores are exact around a destruction with writes, an ingest and, ${ms} ms earlier, a ${some.join(', ')}`,
+    async (t, one) => {
+      const { c } = one
+      const names = ['k0', 'k1', 'k2', 'k3', 'k4']
+      await one.splitAll(names)
+      await log.start(c)
+      await write(one, names)
+      await log.catchUp(c)
+      log.bucket.downUntilMs = c.now + 2_000
+      await one.ingest(['k1-ingested'], await one.now(), 'KvIngest')
+      const points: { readonly ts: Ts; readonly keys: readonly string[] }[] = []
+      const writes = c.load(round => write(one, [`k2-${round}`, `other-${round}`]), 700)
+      const reads = c.load(async () => {
+        const ts = await one.now()
+        points.push({ ts, keys: await keysAt(one, ts) })
+      }, 400)
+      const faulted = Promise.all(some.map(kind => faults[kind]!(one)))
+      await c.sleep(ms)
+      await one.client.destroyKeys({ prefix: 'k' }, { timeoutMs: 60_000 })
+      const after = await one.now()
+      await Promise.all([writes(), faulted])
+      t.same((await reads()).errors, [])
+      await log.catchUp(c)
+      for (const { ts, keys } of points) {
+        const restored = Object.keys(await log.rows(ts))
+        const lost = keys.filter(key => !restored.includes(key))
+        // A read misses the rows that are destroyed while it runs.
+        const added = restored.filter(key => !key.startsWith('k') && !keys.includes(key))
+        t.same({ lost, added }, { lost: [], added: [] })
+      }
+      const left = await keysAt(one, after)
+      t.same(Object.keys(await log.rows(after)).sort(), left)
+      t.notOk([...names, 'k1-ingested'].some(name => left.includes(name)))
+    },
+    { logBackup: log.host },
+  )
+}
