@@ -28,8 +28,10 @@ export interface ReadAt {
   readonly isReplicaRead: boolean
   /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
   readonly needCommitTs: boolean
-  /** True: `ts` is a client's estimate of PD's time. False: PD has reached it. Absent: unknown. */
+  /** `ts` is a client's estimate of PD's time. */
   readonly isEstimated?: boolean | undefined
+  /** The client says that PD has issued `ts`, or a later timestamp. */
+  readonly isIssued?: boolean | undefined
   /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
   readonly isOnce?: boolean | undefined
 }

@@ -8,6 +8,7 @@ import type { Result } from '../common/result.js'
 import { RoundTrip } from '../common/cluster/round-trip.js'
 import { laterTs, tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
+import type { ReadAt } from '../mvcc/read.js'
 import { horizonLeadMsMax } from '../store/api.js'
 import type { PdTime, RegionObserver } from '../store/api.js'
 
@@ -148,21 +149,21 @@ export class Timestamps implements PdTime, RegionObserver {
   /**
    * Like `whenKnown`, for a snapshot's timestamp. PD must be known to have reached one that a client may have estimated: if PD was paused,
    * its time is behind all estimates, and commits will land below them.
-   * @param isEstimated  undefined: the client does not know, or is too old to say. TiKV's clients count as saying false, so a timestamp
-   * that is old when it is first seen needs the proof too.
+   * Only `isIssued` saves that proof, because clients up to 0.7.0 do not mark their estimates. The gateway sets it for all of TiKV's
+   * clients, so a timestamp that is old when it is first seen needs the proof in any case.
    */
   whenReadable(
     readTs: Ts,
-    isEstimated: boolean | undefined,
+    { isIssued, isEstimated }: Pick<ReadAt, 'isIssued' | 'isEstimated'>,
     refuse: (error: Result<never, ServerError>) => void,
     then: () => void,
   ): void {
-    const isSuspect = isEstimated !== false || (readTs > this.#accepted && this.ageMs(readTs) >= estimatedAgeMsMin)
+    const isSuspect = isIssued !== true || (readTs > this.#accepted && this.ageMs(readTs) >= estimatedAgeMsMin)
     if (!isSuspect || readTs <= this.#issuedToAny) return this.whenKnown(readTs, refuse, then)
     this.fetch(isKnown => {
       if (readTs <= this.#issuedToAny) this.whenKnown(readTs, refuse, then)
       // It is above the limit too, so the read fails with InvalidMaxTsUpdate.
-      else if (isKnown && isEstimated === undefined && !this.#accepts(readTs)) then()
+      else if (isKnown && isEstimated !== true && !this.#accepts(readTs)) then()
       else refuse(err({ kind: 'MaxTimestampNotSynced' }))
     })
   }

@@ -132,7 +132,7 @@ t.test('a follower serves a stale read locally, or reports that it is not ready'
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   }
   const read = async (readTs: typeof ts): Promise<unknown> => {

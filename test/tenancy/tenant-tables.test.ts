@@ -124,7 +124,7 @@ function requestOf({ name, keys }: NamedRow, { keyspace, first, last, route, now
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   }
   const prewrite = prewriteOf(first, last, now)

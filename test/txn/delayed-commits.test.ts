@@ -52,7 +52,7 @@ class Busy extends TxnStores {
       resolvedLocks: [],
       committedLocks: [],
       isReplicaRead: false,
-      isEstimated: false,
+      isIssued: true,
       needCommitTs: false,
     }
   }

@@ -62,7 +62,7 @@ test('rows are readable from their timestamp on, and a repeated request changes 
       resolvedLocks: [],
       committedLocks: [],
       isReplicaRead: false,
-      isEstimated: false,
+      isIssued: true,
       needCommitTs: false,
     } as const
     t.same((await client.ask('KvGet', key(''), { at, keys: rows.map(row => row.key) })).rows.unpack(), expected)
@@ -96,7 +96,7 @@ async function valueAt(name: string, ts: Ts): Promise<string | undefined> {
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   } as const
   const [row] = (await client.ask('KvGet', key(name), { at, keys: [key(name)] })).rows.unpack()

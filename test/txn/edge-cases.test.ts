@@ -58,7 +58,7 @@ t.test('so does a 1PC, whose lock is in memory: a reader meets it until its valu
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   }
   const read = { at, keys: [key('row')] }
@@ -353,7 +353,7 @@ t.test(
       resolvedLocks: [],
       committedLocks: [],
       isReplicaRead: false,
-      isEstimated: false,
+      isIssued: true,
       needCommitTs: false,
     }
     t.same(stores.must('KvGet', { at, keys: [key('row')] }).errors, [])

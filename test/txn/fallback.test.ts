@@ -49,7 +49,7 @@ class Race {
   }
 
   read(name: string, at: Ts): string | undefined {
-    const how = { resolvedLocks: [], committedLocks: [], isReplicaRead: false, isEstimated: false, needCommitTs: false }
+    const how = { resolvedLocks: [], committedLocks: [], isReplicaRead: false, isIssued: true, needCommitTs: false }
     const { errors, rows } = this.stores.must('KvGet', { at: { ts: at, isolation: 'SI', ...how }, keys: [key(name)] })
     return errors[0]?.kind ?? rows.unpack().map(row => fromUtf8(row.value))[0]
   }

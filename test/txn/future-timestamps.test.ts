@@ -16,11 +16,11 @@ const readAt = (ts: Ts, isolation: ReadAt['isolation'] = 'SI'): ReadAt => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
-  isEstimated: false,
+  isIssued: true,
   needCommitTs: false,
 })
 /** As clients up to 0.7.0 send it, whether it is an estimate or not. */
-const unmarked = (ts: Ts): ReadAt => ({ ...readAt(ts), isEstimated: undefined })
+const unmarked = (ts: Ts): ReadAt => ({ ...readAt(ts), isIssued: false })
 const range = { start: encodeBytes(key('a')), end: emptyBytes }
 const keys = [key('row')]
 const status = {

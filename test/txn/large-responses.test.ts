@@ -61,7 +61,7 @@ const at = async (): Promise<ReadAt> => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
-  isEstimated: false,
+  isIssued: true,
   needCommitTs: false,
 })
 

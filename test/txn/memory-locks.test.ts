@@ -49,7 +49,7 @@ t.test('other keys of the request are read, and none counts as absent', t => {
       resolvedLocks: [],
       committedLocks: [],
       isReplicaRead: false,
-      isEstimated: false,
+      isIssued: true,
       needCommitTs: false,
     }
     reads.get({ context: {} as RequestContext, at, keys: open }, result => {

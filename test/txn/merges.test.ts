@@ -54,7 +54,7 @@ const getOf = (name: string, ts: Ts): Omit<Requests['KvGet'], 'context'> => ({
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   },
   keys: [key(name)],

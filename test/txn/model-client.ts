@@ -17,7 +17,7 @@ export const readAt = (ts: Ts, resolvedLocks: readonly Ts[] = []): ReadAt => ({
   resolvedLocks,
   committedLocks: [],
   isReplicaRead: false,
-  isEstimated: false,
+  isIssued: true,
   needCommitTs: false,
 })
 

@@ -36,7 +36,7 @@ const readAt = (
     resolvedLocks: []
     committedLocks: []
     isReplicaRead: false
-    isEstimated: false
+    isIssued: true
     needCommitTs: false
   }
 } => ({
@@ -46,7 +46,7 @@ const readAt = (
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   },
 })

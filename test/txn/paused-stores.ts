@@ -19,7 +19,7 @@ export const readOf = (ts: Ts): Omit<Requests['KvGet'], 'context'> => {
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   }
   return { at, keys: [key('row')] }

@@ -24,7 +24,7 @@ function namesOf(stores: TxnStores): string {
     resolvedLocks: [],
     committedLocks: [],
     isReplicaRead: false,
-    isEstimated: false,
+    isIssued: true,
     needCommitTs: false,
   }
   const { rows, errors } = stores.must('KvScan', {

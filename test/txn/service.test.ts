@@ -37,7 +37,7 @@ const at = (ts: Ts): ReadAt => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
-  isEstimated: false,
+  isIssued: true,
   needCommitTs: false,
 })
 

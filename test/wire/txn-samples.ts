@@ -39,6 +39,7 @@ const at: ReadAt = {
   isReplicaRead: true,
   needCommitTs: false,
   isEstimated: false,
+  isIssued: true,
 }
 const bareAt: ReadAt = {
   ts: startTs,
@@ -48,6 +49,7 @@ const bareAt: ReadAt = {
   isReplicaRead: false,
   needCommitTs: true,
   isEstimated: true,
+  isIssued: false,
 }
 const mutations: readonly Mutation[] = [
   {

@@ -209,7 +209,8 @@ export class SnapshotReads implements Passes {
       committedLocks,
       isReplicaRead: false,
       needCommitTs,
-      isEstimated: this.calls.hasReceived(this.ts) ? false : this.#isEstimated,
+      isEstimated: this.#isEstimated,
+      isIssued: this.calls.hasReceived(this.ts),
     }
   }
 }

@@ -110,7 +110,7 @@ export class FastCoprocessorRequest implements ParsedContext, ScanContext {
         committedLocks: noLocks,
         isReplicaRead: false,
         needCommitTs: false,
-        isEstimated: false,
+        isIssued: true,
         ...(this.isOnce && { isOnce: true }),
       },
       codec,

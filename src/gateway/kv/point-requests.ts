@@ -120,7 +120,7 @@ export const snapshotAt = (ts: Ts): ReadAt => ({
   committedLocks: noLocks,
   isReplicaRead: false,
   needCommitTs: false,
-  isEstimated: false,
+  isIssued: true,
 })
 
 /** @param command  a field number of tikvpb.BatchedRequest */

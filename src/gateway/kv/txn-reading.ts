@@ -34,7 +34,7 @@ export const readAt = (context: kvrpcpb.Context | undefined, version: bigint, ne
   committedLocks: (context?.committedLocks ?? []) as readonly Ts[],
   isReplicaRead: context?.replicaRead === true,
   needCommitTs,
-  isEstimated: false,
+  isIssued: true,
 })
 
 export function scanAt(context: kvrpcpb.Context | undefined, version: bigint): ReadAt {

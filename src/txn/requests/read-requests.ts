@@ -105,9 +105,9 @@ export class ReadRequests {
       () => request.reads.flatMap(rangesOf),
       () => {
         if (request.obtainsTs === true) return this.#fresh.readIndex(request, respond)
-        const unproven = request.reads.filter(({ at }) => at.isEstimated !== false)
+        const unproven = request.reads.filter(({ at }) => at.isIssued !== true)
         this.#timestamps.whenKnown(latestIn(request.reads), respond, () => {
-          this.#timestamps.whenReadable(latestIn(unproven), undefined, respond, () => {
+          this.#timestamps.whenReadable(latestIn(unproven), {}, respond, () => {
             this.#reads.readIndex(request, respond)
           })
         })
@@ -122,7 +122,7 @@ export class ReadRequests {
   }
 
   #read(at: ReadAt, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
-    this.#timestamps.whenReadable(latestOf(at), at.isEstimated, refuse, then)
+    this.#timestamps.whenReadable(latestOf(at), at, refuse, then)
   }
 
   #readsOf({

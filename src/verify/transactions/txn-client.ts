@@ -35,7 +35,7 @@ const readAt = (ts: Ts, resolvedLocks: readonly Ts[]): ReadAt => ({
   committedLocks: [],
   isReplicaRead: false,
   needCommitTs: false,
-  isEstimated: false,
+  isIssued: true,
 })
 
 /**

@@ -4498,6 +4498,8 @@ export function writeReadAt(w: FrameWriter, v: ReadAt): number {
   w.setU8(t + 22, v.needCommitTs ? 1 : 0)
   if (v.isEstimated === undefined) w.absent(t, 16)
   else w.setU8(t + 23, v.isEstimated ? 1 : 0)
+  if (v.isIssued === undefined) w.absent(t, 18)
+  else w.setU8(t + 24, v.isIssued ? 1 : 0)
   return t
 }
 
@@ -4511,6 +4513,7 @@ export function readReadAt(r: BodyReader, t: number): ReadAt {
     isReplicaRead: r.fieldU8(t, vt, 12) !== 0,
     needCommitTs: r.fieldU8(t, vt, 14) !== 0,
     isEstimated: r.fieldU8(t, vt, 16) !== 0,
+    isIssued: r.fieldU8(t, vt, 18) !== 0,
   }
 }
 

@@ -2372,7 +2372,7 @@ export const keyErrorLayout: Layout = {
 }
 
 export const readAtLayout: Layout = {
-  name: 'ReadAt', isResponse: false, tableBytes: 24, vtable: [18, 24, 4, 20, 12, 16, 21, 22, 23],
+  name: 'ReadAt', isResponse: false, tableBytes: 28, vtable: [20, 28, 4, 20, 12, 16, 21, 22, 23, 24],
   fields: [
     { path: 'ts', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isolation', slot: 6, bytes: 1, kind: FieldKind.Name, required: false, names: isolationNames, struct: undefined, table: undefined },
@@ -2381,6 +2381,7 @@ export const readAtLayout: Layout = {
     { path: 'isReplicaRead', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'needCommitTs', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isEstimated', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isIssued', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

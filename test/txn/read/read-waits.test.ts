@@ -34,7 +34,7 @@ class Readers extends TxnStores {
       resolvedLocks: [],
       committedLocks: [],
       isReplicaRead: false,
-      isEstimated: false,
+      isIssued: true,
       needCommitTs: false,
     } as const
     return this.ask('KvGet', { at, keys: names.map(key) }, undefined, timeoutMs)

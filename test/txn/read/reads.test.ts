@@ -55,7 +55,7 @@ const at: ReadAt = {
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
-  isEstimated: false,
+  isIssued: true,
   needCommitTs: false,
 }
 const context = {} as RequestContext

@@ -21,7 +21,7 @@ const at = (ts: Ts, more: Partial<ReadAt> = {}): ReadAt => ({
   resolvedLocks: [],
   committedLocks: [],
   isReplicaRead: false,
-  isEstimated: false,
+  isIssued: true,
   needCommitTs: false,
   ...more,
 })

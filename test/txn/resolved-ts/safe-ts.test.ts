@@ -26,7 +26,7 @@ const get = (stores: TxnStores, name: string, ts: Ts, machine: Machine): Asked<'
         resolvedLocks: [],
         committedLocks: [],
         isReplicaRead: false,
-        isEstimated: false,
+        isIssued: true,
         needCommitTs: false,
       },
       keys: [key(name)],

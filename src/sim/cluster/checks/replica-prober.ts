@@ -155,7 +155,7 @@ export class ReplicaProber {
           resolvedLocks: [],
           committedLocks: [],
           isReplicaRead: false,
-          isEstimated: false,
+          isIssued: true,
           needCommitTs: false,
         },
         isReverse: false,
