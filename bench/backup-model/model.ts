@@ -150,7 +150,11 @@ export class ModelLink extends ClusterLink {
   }
 
   /** The check of the location. A store's address is its id. */
-  override async callStore<N extends RpcName>(address: string, _name: N, request: Requests[N]): Promise<RpcResult<N>> {
+  override async callStore<N extends RpcName>(
+    { address }: { readonly address: string },
+    _name: N,
+    request: Requests[N],
+  ): Promise<RpcResult<N>> {
     const { target } = request as Requests['Export']
     if (target !== undefined) await this.storage.write(`${target.tokenPath}-${address}.token`, utf8(target.token))
     return ok({ failure: '' }) as RpcResult<N>

@@ -29,9 +29,10 @@ import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
 import { defaultStoreConfig } from '../store/config.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
+import { anyMember, expecting, storeRef } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { ExportRange, ExportTarget } from '../wire/bulk-messages.js'
-import type { Requests, Responses, RpcName, RpcResult } from '../wire/messages.js'
+import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../wire/messages.js'
 import { isInternal } from './spaces.js'
 
 export interface LinkParts {
@@ -146,11 +147,11 @@ export class ClusterLink {
 
   /** Sends a request to one store, once. undefined: it did not respond. */
   async callStore<N extends RpcName>(
-    address: string,
+    { storeId, address }: Pick<StoreMeta, 'storeId' | 'address'>,
     name: N,
     request: Requests[N],
   ): Promise<RpcResult<N> | undefined> {
-    const channel = this.#parts.openChannel(address)
+    const channel = expecting(storeRef(storeId), this.#parts.openChannel(address))
     const called = await channel.call(name, request, { timeoutMs: Math.min(this.timeoutMs, attemptMs) }).finally(() => {
       channel.close()
     })
@@ -165,11 +166,7 @@ export class ClusterLink {
     waitMs = this.timeoutMs,
   ): Promise<RpcResult<N> | undefined> {
     const { pool } = this.router
-    const channel =
-      pool.ready(storeId) ??
-      (await new Promise<RpcChannel | undefined>(resolve => {
-        pool.connect(storeId, resolve)
-      }))
+    const channel = pool.ready(storeId) ?? (await pool.reach(storeId))
     const called = await channel?.call(name, request, { timeoutMs: waitMs })
     return called?.answered === true ? called.result : undefined
   }
@@ -211,7 +208,7 @@ export class ClusterLink {
     const { timeoutMs, atMs } = this.#deadline()
     while (this.router.nowMs < atMs) {
       const url = (await this.pd.getMembers()).find(({ isLeader }) => isLeader)?.clientUrls[0]
-      const channel = url === undefined ? undefined : this.#parts.openChannel(addressOf(url))
+      const channel = url === undefined ? undefined : expecting(anyMember, this.#parts.openChannel(addressOf(url)))
       const options = { timeoutMs: Math.min(timeoutMs, attemptMs), limitMs: atMs - this.router.nowMs }
       const called = await channel?.call(name, request, options).finally(() => {
         channel.close()

@@ -25,7 +25,7 @@ export async function surveyKeyspaces(
   const stores = (await link.pd.getStores()).filter(({ state }) => state !== 'tombstone')
   const results = await Promise.all(
     stores.map(async ({ storeId, address }) =>
-      skipped.includes(storeId) ? undefined : await link.callStore(address, 'SurveyKeyspaces', request),
+      skipped.includes(storeId) ? undefined : await link.callStore({ storeId, address }, 'SurveyKeyspaces', request),
     ),
   )
   return {
@@ -77,8 +77,8 @@ export async function removeKeyspace(
   // Stores reclaim the space by themselves too, only later. So one that refuses is no failure.
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
   await Promise.all(
-    stores.flatMap(({ address }) =>
-      [txn, raw].map(range => link.callStore(address, 'CompactRange', { ...range, isPoll: false })),
+    stores.flatMap(store =>
+      [txn, raw].map(range => link.callStore(store, 'CompactRange', { ...range, isPoll: false })),
     ),
   )
 }

@@ -92,7 +92,7 @@ export class StoreAccess {
   /** @returns the stores that responded, or the first failure */
   async #probe(stores: readonly StoreMeta[], target: ExportTarget | undefined): Promise<readonly StoreMeta[] | string> {
     const results = await Promise.all(
-      stores.map(store => this.#link.callStore(store.address, this.#use, { target, range: undefined })),
+      stores.map(store => this.#link.callStore(store, this.#use, { target, range: undefined })),
     )
     for (const [at, result] of results.entries()) {
       const failure = result === undefined ? '' : result.ok ? result.value.failure : reasonOf(result.error)

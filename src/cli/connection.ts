@@ -64,7 +64,7 @@ export async function withConnection<T>(
   // Closing the connection rejects every request in flight, and marks a write that was already sent as undetermined.
   if (options.isTotal === true) timers.push(setTimeout(cutOff, timeoutMs + graceMs))
   try {
-    return await run({ ...connection, channel: address => withinTimeLimit(connection.channel(address)) })
+    return await run({ ...connection, channel: (address, node) => withinTimeLimit(connection.channel(address, node)) })
   } catch (error) {
     if (options.isTotal === true) exitSoon().unref()
     if (error instanceof PdUnavailableError && connection.pd.clusterId === 0n) {

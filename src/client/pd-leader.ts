@@ -3,8 +3,9 @@ import { RoundTrip } from '../common/cluster/round-trip.js'
 import { refusesCertificate } from '../common/errors.js'
 import type { DialRefusal } from '../common/errors.js'
 import { memberRefreshMs } from '../pd/api.js'
-import type { CallResult, RpcChannel } from '../transport/api.js'
-import type { Member, Responses, StoreMeta } from '../wire/messages.js'
+import { anyMember, expecting, memberRef } from '../transport/api.js'
+import type { CallResult, NodeRef, RpcChannel } from '../transport/api.js'
+import type { Member, Responses, RpcResult, StoreMeta } from '../wire/messages.js'
 import { Detour } from './routing/detour.js'
 import type { OpenTunnel } from './routing/detour.js'
 
@@ -61,11 +62,20 @@ const warnAgainMs = 30_000
 /** `http://host:port/` → `host:port` */
 export const addressOf = (url: string): string => url.replace(/^[a-z]+:\/\//, '').replace(/\/.*$/, '')
 
+const ownersOf = (members: readonly Member[], address: string): Member[] =>
+  members.filter(({ clientUrls }) => clientUrls.map(addressOf).includes(address))
+
+/** Whom to expect at a client address. One that several members advertise belongs to a load balancer. */
+export function memberAt(members: readonly Member[], address: string): NodeRef {
+  const owners = ownersOf(members, address)
+  return owners.length === 1 ? memberRef(owners[0]!.memberId) : anyMember
+}
+
 /** @returns undefined if a PD member has responded */
 function failureOf(response: CallResult<'GetMembers'>): string | undefined {
   if (!response.answered) return response.failure.reason
   return !response.result.ok && response.result.error.kind === 'Unimplemented'
-    ? "it is a karst store or a peer port of PD: use PD's client port, 2379 by default"
+    ? "it is a peer port of PD: use PD's client port, 2379 by default"
     : undefined
 }
 
@@ -165,7 +175,8 @@ export class PdLeader {
 
   #direct(address: string): RpcChannel {
     let channel = this.#channels.get(address)
-    if (channel === undefined) this.#channels.set(address, (channel = this.#options.channelFor(address)))
+    if (channel === undefined)
+      this.#channels.set(address, (channel = expecting(anyMember, this.#options.channelFor(address))))
     return channel
   }
 
@@ -282,14 +293,29 @@ export class PdLeader {
     done: (named: string | undefined, response: CallResult<'GetMembers'>) => void,
   ): void {
     const timeoutMs = Math.min(this.#options.attemptMs ?? requestMs, requestMs)
-    this.#channel(address).send('GetMembers', {}, { timeoutMs, limitMs: searchMsMax }, response => {
-      done(
-        !this.#isClosed && response.answered && response.result.ok
-          ? this.#learn(address, response.result.value)
-          : undefined,
-        response,
-      )
+    const channel = this.#channel(address)
+    channel.send('GetMembers', {}, { timeoutMs, limitMs: searchMsMax }, response => {
+      if (this.#isClosed || !response.answered) return done(undefined, response)
+      const { result } = response
+      const named = result.ok ? this.#learn(address, result.value) : undefined
+      if (this.#isWrongNode(address, channel.remoteId, result))
+        channel.redial?.('the address should lead to another node')
+      done(named, response)
     })
+  }
+
+  /**
+   * Whether the node at `address` is not the one that belongs there. The handshake cannot decide that: a load balancer leads to any
+   * member, and a new member may have taken the address of an old one. So the node's own list decides. An address that it gives to
+   * no member may lead to any, and one that the leader shares with others should lead to the leader.
+   */
+  #isWrongNode(address: string, remoteId: number | undefined, result: RpcResult<'GetMembers'>): boolean {
+    if (!result.ok) return result.error.kind === 'Unimplemented' || (remoteId === 0 && this.#clusterId !== 0n)
+    const { clusterId, generation, members } = result.value
+    if (clusterId !== this.#clusterId || generation < this.#generation) return true
+    const owners = ownersOf(members, address)
+    const leader = owners.find(({ isLeader }) => isLeader)
+    return owners.length > 0 && !(leader === undefined ? owners : [leader]).some(one => one.memberId === remoteId)
   }
 
   /** Forgets the leader, unless another call has already found a new one. */

@@ -82,6 +82,10 @@ export interface Connection {
   readonly identity?: Identity | undefined
   /** The handler owns the bytes passed to `onMessage` and may keep them. */
   readonly isGiving?: boolean
+  /** Dialled by host name: when the name was resolved, or Infinity until then. The network limits the time of that step. */
+  readonly resolvedAtMs?: number | undefined
+  /** Dialled by host name: makes the next dials try the name's other IP addresses first. */
+  avoid?(): void
   /**
    * Queues one message. The caller may reuse `bytes` as soon as this returns.
    * @returns false if the connection is closed and the message was dropped

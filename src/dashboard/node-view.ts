@@ -3,7 +3,7 @@ import { notFound } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
 import { storeId } from '../common/ids.js'
 import type { Leadership } from '../pd/leadership.js'
-import { attemptOf } from '../transport/api.js'
+import { attemptOf, expecting, storeRef } from '../transport/api.js'
 import { coprocessorRates, outcomesSince, perSecond, quantile } from './activity.js'
 import type { Sample } from './activity.js'
 import type { Disk, NodeStats, NodeView } from './api.js'
@@ -30,7 +30,7 @@ async function storeView(port: DashboardPort, { liveness }: Leadership, id: numb
   if (store === undefined || store.state === 'tombstone')
     throw notFound(`PD knows no store ${id}, or it has been removed`)
   const { address, version, labels } = store
-  const channel = port.openChannel(address)
+  const channel = expecting(storeRef(id), port.openChannel(address))
   const samples = await twice(port, async () => {
     const response = await channel.call('StoreVitals', { slowMax: 0, slowWithinMs: 1 }, attemptOf(responseMsMax))
     return response.answered && response.result.ok ? response.result.value : undefined

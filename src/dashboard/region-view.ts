@@ -7,7 +7,7 @@ import type { PeerRef } from '../common/cluster/region.js'
 import { keyText } from '../pd/core/key-text.js'
 import type { RegionRecord } from '../pd/core/regions/region-record.js'
 import type { Leadership } from '../pd/leadership.js'
-import { attemptOf } from '../transport/api.js'
+import { attemptOf, expecting, storeRef } from '../transport/api.js'
 import type { PeerInfo } from '../wire/messages.js'
 import { keyKinds } from './api.js'
 import type { Located, ReplicaRow } from './api.js'
@@ -48,7 +48,7 @@ async function reportOf(
 ): Promise<Report> {
   const store = pd.state.stores.get(storeId)
   if (store === undefined || store.state === 'tombstone') return 'missing'
-  const channel = openChannel(store.address)
+  const channel = expecting(storeRef(storeId), openChannel(store.address))
   const response = await channel.call('ListPeers', { regionId }, attemptOf(responseMsMax)).finally(() => {
     channel.close()
   })

@@ -7,7 +7,7 @@ import type { Result } from '../common/result.js'
 import type { Leadership } from '../pd/leadership.js'
 import { ownTimestamp } from '../pd/member-node.js'
 import type { MemberNode } from '../pd/member-node.js'
-import { attemptOf } from '../transport/api.js'
+import { attemptOf, expecting, storeRef } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.js'
 import type { StoreVitals } from '../wire/latency-messages.js'
@@ -18,7 +18,7 @@ import type { LockWaitRow, SlowRow, StoreRow, TxnAge } from './api.js'
 import { rounded } from './format.js'
 import { keyLabel } from './key-label.js'
 
-export type StoreChannel = Pick<RpcChannel, 'call' | 'close'>
+export type StoreChannel = Pick<RpcChannel, 'call' | 'close' | 'expects'>
 
 /** Maximum number of rows in each list on the page. */
 export const rowsMax = 8
@@ -66,7 +66,7 @@ export class StoreProbe {
     open: (address: string) => StoreChannel,
   ) {
     this.#clock = clock
-    this.#open = () => open(store.address)
+    this.#open = () => expecting(storeRef(store.storeId), open(store.address))
   }
 
   get slowest(): readonly SlowRow[] {

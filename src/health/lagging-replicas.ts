@@ -12,7 +12,7 @@ import { mapLimited } from '../runtime/network/map-limited.js'
 import type { RegionId } from '../common/ids.js'
 import type { Connection } from '../client/connect/connection.js'
 import type { KnownProblem } from '../meta/problems.js'
-import { attemptOf } from '../transport/api.js'
+import { attemptOf, storeRef } from '../transport/api.js'
 import type { PeerInfo, Requests, StoreMeta } from '../wire/messages.js'
 
 /** Each store's replicas by region id. A store that did not respond is absent. */
@@ -77,7 +77,9 @@ class Sampler {
     const left = stores.filter(({ storeId }) => !this.failures.has(storeId))
     const request = { regionId: 0 as RegionId, ...filter }
     await mapLimited(left, requestsAtOnce, async ({ storeId, address }) => {
-      const call = await this.#connection.channel(address).call('ListPeers', request, attemptOf(requestMsMax))
+      const call = await this.#connection
+        .channel(address, storeRef(storeId))
+        .call('ListPeers', request, attemptOf(requestMsMax))
       if (!call.answered) this.failures.set(storeId, call.failure.reason)
       else if (!call.result.ok) this.failures.set(storeId, errorText(call.result.error))
       else {

@@ -1,4 +1,4 @@
-import { addressOf } from '../client/pd-leader.js'
+import { addressOf, memberAt } from '../client/pd-leader.js'
 import type { Obstacle } from '../common/obstacles.js'
 import { obstaclesOf } from '../common/obstacles.js'
 import { pdVotersOf } from '../common/quorum.js'
@@ -27,7 +27,7 @@ export async function quorumObstacles(
   if (known.length > 0) return known
   const { pd } = connection
   const [members, stores, scheduling] = await Promise.all([pd.getMembers(), pd.getStores(), pd.getScheduling()])
-  const voters = await Promise.all(pdVotersOf(members).map(member => probe(connection, member)))
+  const voters = await Promise.all(pdVotersOf(members).map(member => probe(connection, members, member)))
   const nodes = new Nodes(stores, { hostParents: scheduling.hostParents })
   const texts = pdQuorumObstacles(nodes.of(node.stores[0]!.storeId) ?? node, nodes.all, voters, other =>
     nodeStatuses([other], scheduling, [])[0]!.state === 'maintenance'
@@ -37,10 +37,16 @@ export async function quorumObstacles(
   return obstaclesOf('pd-quorum', texts)
 }
 
-async function probe(connection: Connection, { name, peerUrls, clientUrls, isLeader }: Member): Promise<PdVoter> {
+async function probe(
+  connection: Connection,
+  members: readonly Member[],
+  { name, peerUrls, clientUrls, isLeader }: Member,
+): Promise<PdVoter> {
   const results = await Promise.all(
     (isLeader ? [] : clientUrls).map(url =>
-      connection.channel(addressOf(url)).call('GetMembers', {}, attemptOf(probeMsMax)),
+      connection
+        .channel(addressOf(url), memberAt(members, addressOf(url)))
+        .call('GetMembers', {}, attemptOf(probeMsMax)),
     ),
   )
   const isResponding = results.length === 0 || results.some(result => result.answered)

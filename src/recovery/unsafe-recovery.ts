@@ -9,8 +9,8 @@ import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { planRecovery } from '../pd/core/recovery-plan.js'
 import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../pd/core/recovery-plan.js'
-import { attemptOf } from '../transport/api.js'
-import type { RpcChannel } from '../transport/api.js'
+import { attemptOf, storeRef } from '../transport/api.js'
+import type { NodeRef, RpcChannel } from '../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../wire/messages.js'
 import { fetchRecoveredMs, keptRecoveryMs } from './break-record.js'
 import { RegionPool } from './region-pool.js'
@@ -19,7 +19,7 @@ export interface RecoveryOptions {
   readonly env: Env
   readonly pd: PdClient
   /** Opens a channel to a store, authenticated with the cluster secret. */
-  readonly channel: (address: string) => RpcChannel
+  readonly channel: (address: string, node?: NodeRef) => RpcChannel
   readonly failed: readonly StoreId[]
   /** Whether the caller has aborted; checked between steps. */
   readonly isAborted?: () => boolean
@@ -267,7 +267,9 @@ export class UnsafeRecovery {
     name: N,
     request: Requests[N],
   ): Promise<Responses[N]> {
-    const response = await this.#options.channel(store.address).call(name, request, attemptOf(callMsMax))
+    const response = await this.#options
+      .channel(store.address, storeRef(store.storeId))
+      .call(name, request, attemptOf(callMsMax))
     const who = `store ${store.storeId} at ${store.address}`
     if (!response.answered)
       throw new RecoveryRefusedError(

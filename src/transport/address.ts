@@ -14,3 +14,6 @@ export function parseAddress(address: string): HostAndPort | undefined {
 
 export const formatAddress = ({ host, port }: HostAndPort): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+
+export const stillResolvingText = (address: string): string =>
+  `still resolving ${parseAddress(address)?.host ?? address}: check this host's name servers`

@@ -25,6 +25,8 @@ export interface CallOptions {
    * reports for other calls.
    */
   readonly limitMs?: number | undefined
+  /** `timeoutMs` also runs while the server's name is being resolved. By default it starts afterwards. */
+  readonly countsLookUp?: boolean
   /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
   readonly isBulk?: boolean
   readonly signal?: AbortSignal | undefined
@@ -37,10 +39,32 @@ const attemptLimitMs = 600_000
 /** The options of a call whose timeout only serves to detect a silent server, whatever the distance and the bandwidth. */
 export const attemptOf = (timeoutMs: number): CallOptions => ({ timeoutMs, limitMs: attemptLimitMs })
 
+/** A node as its Hello names it. Without `nodeId`: any node of that role. */
+export interface NodeRef {
+  readonly role: 'store' | 'pd'
+  readonly nodeId?: number
+}
+
+export const storeRef = (nodeId: number): NodeRef => ({ role: 'store', nodeId })
+export const memberRef = (nodeId: number): NodeRef => ({ role: 'pd', nodeId })
+export const anyMember: NodeRef = { role: 'pd' }
+
+/** Sets whom a channel expects, before its first call. @returns the channel */
+export function expecting<C extends Pick<RpcChannel, 'expects'>>(node: NodeRef | undefined, channel: C): C {
+  channel.expects = node
+  return channel
+}
+
 /** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
 export interface RpcChannel {
   readonly address: string
   readonly isConnected: boolean
+  /** The channel refuses any other node before it sends a request, and the next call resolves the name and dials again. */
+  expects?: NodeRef | undefined
+  /** The id in the Hello of the connected node. */
+  readonly remoteId?: number | undefined
+  /** Whether a dial is waiting for the server's name to be resolved. */
+  readonly isResolving?: boolean
   /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
   readonly isSilent?: boolean
   /** When the server last confirmed a segment of a large request, in monotonic time. */
@@ -51,6 +75,11 @@ export interface RpcChannel {
   onSilent?: (() => void) | undefined
   /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
   breakOff?(reason: string): void
+  /**
+   * Like `breakOff`, for a node whose response has shown that it is the wrong one. A connection lasts at least a second and no
+   * backoff follows, so the node stays usable while the address leads to no other.
+   */
+  redial?(reason: string): void
   /** Sends a request. Never rejects. Calls made in one event-loop iteration are sent together. */
   call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>
   /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */

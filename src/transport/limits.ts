@@ -14,7 +14,11 @@ export const transportLimits = {
    */
   pieceBytesMax: 16 << 10,
 
-  /** The time allowed for each step of a dial: TCP, TLS, the WebSocket upgrade, and the other side's Hello. */
+  /** The time allowed for resolving a host name. By default, glibc waits 5 s for each of up to three name servers, twice. */
+  lookUpMsMax: 30_000,
+  /** How long a dial waits for a name that was resolved before. It then uses the earlier addresses. */
+  lookUpAgainMsMax: 200,
+  /** The time allowed for each later step of a dial: TCP, TLS, the WebSocket upgrade, and the other side's Hello. */
   handshakeMsMax: 3_000,
   /** The interval of liveness checks on a connection. */
   tickMs: 1_000,

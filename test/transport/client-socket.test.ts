@@ -6,6 +6,7 @@ import { WebSocketServer } from 'ws'
 import type { WebSocket } from 'ws'
 import type { Env } from '../../src/common/env.js'
 import { DialledSocket } from '../../src/transport/sockets/client-socket.js'
+import { NameResolver } from '../../src/transport/sockets/name-resolver.js'
 
 const env = { random: { below: () => 7 }, defer: setImmediate } as unknown as Env
 
@@ -28,7 +29,7 @@ t.test(
       { onOpen: tell('open'), onClose: tell('close'), onMessage: () => {} },
       () => {},
     )
-    socket.dial({ host: '127.0.0.1', port: (server.address() as AddressInfo).port })
+    socket.dial({ host: '127.0.0.1', port: (server.address() as AddressInfo).port }, new NameResolver(env))
     const [[peer]] = await Promise.all([accepted, once(events, 'open')])
     const received: Buffer[] = []
     const sent: Buffer[] = []

@@ -4,6 +4,7 @@ import type { Connection } from '../../client/connect/connection.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import type { RegionRoute, RequestContext, Requests, Responses } from '../../wire/messages.js'
 import { pause, timeLeftMs } from '../time-limit.js'
+import { storeRef } from '../../transport/api.js'
 
 /** Including the pauses between them, the attempts outlast several elections. */
 export const attempts = 120
@@ -32,7 +33,9 @@ export async function callLeader<
     if (address === undefined) continue
     const { region } = route
     const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(leader.peerId), timeoutMs }
-    const response = await connection.channel(address).call(name, request(context), { timeoutMs })
+    const response = await connection
+      .channel(address, storeRef(leader.storeId))
+      .call(name, request(context), { timeoutMs })
     if (!response.answered) reason = `${address}: ${response.failure.reason}`
     else if (response.result.ok) return response.result.value as Responses[N]
     else if (!transient.has(response.result.error.kind)) {

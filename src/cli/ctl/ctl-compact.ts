@@ -7,6 +7,7 @@ import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
+import { storeRef } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
 import { keyArgument } from '../bytes-text.js'
@@ -80,17 +81,18 @@ async function run(given: CompactOptions, command: Command): Promise<void> {
     const stores =
       given.store === undefined ? known.filter(store => store.state !== 'tombstone') : [mustStore(known, given.store)]
     const trusted =
-      options.clusterSecretFile === undefined ? undefined : openTrusted('compact', options.clusterSecretFile)
+      options.clusterSecretFile === undefined
+        ? undefined
+        : openTrusted('compact', options.clusterSecretFile, connection.pd)
     const results: object[] = []
     try {
       for (const { storeId: store, address } of stores) {
-        const result = await compact(trusted?.open(address) ?? connection.channel(address), range, given.wait).catch(
-          (error: unknown) => {
-            if (!(error instanceof CommandError) || error.code === 'Timeout') throw error
-            process.exitCode = exitCodes.failed
-            return { error: error.message }
-          },
-        )
+        const channel = (trusted?.open ?? connection.channel)(address, storeRef(store))
+        const result = await compact(channel, range, given.wait).catch((error: unknown) => {
+          if (!(error instanceof CommandError) || error.code === 'Timeout') throw error
+          process.exitCode = exitCodes.failed
+          return { error: error.message }
+        })
         results.push({ store, ...result })
         if (!options.json)
           printLine(`store ${store}: ${'error' in result ? `failed: ${result.error}` : sizesText(result)}`)

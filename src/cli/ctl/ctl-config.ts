@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { errorText } from '../../common/error-text.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
+import { storeRef } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
 import { printJson, printLine, printTable, safe } from '../output.js'
@@ -117,12 +118,19 @@ async function onStores(
   const known = await connection.pd.getStores()
   const stores = only === undefined ? known.filter(store => store.state !== 'tombstone') : [mustStore(known, only)]
   if (stores.length === 0) throw new CommandError('NotFound', 'the cluster has no store')
-  const trusted = options.clusterSecretFile === undefined ? undefined : openTrusted('config', options.clusterSecretFile)
+  const trusted =
+    options.clusterSecretFile === undefined
+      ? undefined
+      : openTrusted('config', options.clusterSecretFile, connection.pd)
   try {
     return await Promise.all(
       stores.map(async ({ storeId, address }) => ({
         node: `store ${storeId}`,
-        ...(await configure(trusted?.open(address) ?? connection.channel(address), changes, options.timeout / 2)),
+        ...(await configure(
+          (trusted?.open ?? connection.channel)(address, storeRef(storeId)),
+          changes,
+          options.timeout / 2,
+        )),
       })),
     )
   } finally {

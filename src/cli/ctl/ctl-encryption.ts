@@ -9,7 +9,8 @@ import { withoutScheme } from '../../runtime/network/advertise.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { rewriteBytesPerSecondMin } from '../../security/encryption/report.js'
 import type { EncryptionCommand, EncryptionReport } from '../../security/encryption/report.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { memberRef, storeRef } from '../../transport/api.js'
+import type { NodeRef, RpcChannel } from '../../transport/api.js'
 import { printJson, printLine, printTable, safe } from '../output.js'
 import { pause } from '../time-limit.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
@@ -22,6 +23,7 @@ interface EncryptionOptions {
   readonly wait?: true
 }
 interface Target {
+  readonly ref: NodeRef
   readonly node: string
   readonly address: string
 }
@@ -87,11 +89,15 @@ async function targetsOf({ pd }: Connection, { store, member }: EncryptionOption
   return [
     ...members
       .filter(({ name }) => isAll || name === member)
-      .map(({ name, clientUrls }) => ({ node: `pd ${name}`, address: withoutScheme(clientUrls[0] ?? '') })),
+      .map(({ name, memberId, clientUrls }) => ({
+        node: `pd ${name}`,
+        ref: memberRef(memberId),
+        address: withoutScheme(clientUrls[0] ?? ''),
+      })),
     ...(store === undefined
       ? stores.filter(({ state }) => isAll && state !== 'tombstone')
       : [mustStore(stores, store)]
-    ).map(({ storeId, address }) => ({ node: `store ${storeId}`, address })),
+    ).map(({ storeId, address }) => ({ node: `store ${storeId}`, ref: storeRef(storeId), address })),
   ]
 }
 
@@ -118,10 +124,12 @@ async function run(command: Command, given: EncryptionOptions, first: Encryption
   await onCluster(command, async (connection, options) => {
     const targets = await targetsOf(connection, given)
     const trusted =
-      options.clusterSecretFile === undefined ? undefined : openTrusted('encryption', options.clusterSecretFile)
-    const serve = async ({ node, address }: Target): Promise<Outcome> => {
+      options.clusterSecretFile === undefined
+        ? undefined
+        : openTrusted('encryption', options.clusterSecretFile, connection.pd)
+    const serve = async ({ node, address, ref }: Target): Promise<Outcome> => {
       const call = (sent: EncryptionCommand): ReturnType<typeof send> =>
-        send(trusted?.open(address) ?? connection.channel(address), sent, Math.min(options.timeout / 2, requestMsMax))
+        send((trusted?.open ?? connection.channel)(address, ref), sent, Math.min(options.timeout / 2, requestMsMax))
       let result = await call(first)
       for (let ms = pollMs.first; given.wait && 'rewrite' in result && result.rewrite.state === 'running'; ms *= 1.5) {
         await pause(Math.min(Math.ceil(ms), pollMs.max), 'a rewrite is still running')

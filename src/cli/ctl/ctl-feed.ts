@@ -13,6 +13,7 @@ import { boundText } from '../key-modes.js'
 import { printJson, printLine, printTable } from '../output.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { mustNode } from './ctl-node.js'
+import { storeRef } from '../../transport/api.js'
 
 interface FeedOptions {
   readonly limit: number
@@ -63,7 +64,7 @@ async function fetchList(
   { storeId, address }: StoreMeta,
   subscriptionsMax: number,
 ): Promise<SubscriptionList | undefined> {
-  const channel = connection.channel(address)
+  const channel = connection.channel(address, storeRef(storeId))
   const response = await channel.call('ListSubscriptions', { subscriptionsMax }, { timeoutMs: requestMsMax })
   const result = response.answered ? response.result : { ok: false as const, error: response.failure }
   if (result.ok) return result.value

@@ -17,6 +17,7 @@ import type { RecordOptions } from './ctl-mvcc.js'
 import { bytesJson, showKey } from '../bytes-text.js'
 import { txnCodecOf } from '../key-modes.js'
 import { printJson, printLine, printTable } from '../output.js'
+import { storeRef } from '../../transport/api.js'
 
 /** A key that transactions wait for. */
 interface Wait extends LockQueue {
@@ -119,7 +120,9 @@ async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wa
   const queues = await Promise.all(
     stores.map(async ({ storeId, address }) => {
       const request = { queuesMax: given.limit, waitersMax: shownWaiters }
-      const response = await connection.channel(address).call('ListLockWaits', request, { timeoutMs: requestMsMax })
+      const response = await connection
+        .channel(address, storeRef(storeId))
+        .call('ListLockWaits', request, { timeoutMs: requestMsMax })
       if (response.answered && response.result.ok) return response.result.value.queues
       const reason = !response.answered ? response.failure.reason : response.result.ok ? '' : response.result.error.kind
       process.stderr.write(`could not get lock waits from store ${storeId}: ${reason}\n`)

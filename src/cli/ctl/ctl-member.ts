@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { addressOf } from '../../client/pd-leader.js'
+import { addressOf, memberAt } from '../../client/pd-leader.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { priorityMax, priorityMin } from '../../pd/core/records.js'
@@ -144,10 +144,17 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
     members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)),
   )
   const best = ofLeader?.[1] ?? views.find(members => members.some(member => member.isLeader)) ?? views[0]!
-  return best.map(member => ({
-    member,
-    answers: member.clientUrls.some(url => polled.get(addressOf(url)) !== undefined),
-  }))
+  // Another member may have responded at a member's address.
+  const responds = async (address: string): Promise<boolean> =>
+    polled.get(address) !== undefined &&
+    (await connection.channel(address, memberAt(best, address)).call('GetMembers', {}, attemptOf(requestMsMax)))
+      .answered
+  return await Promise.all(
+    best.map(async member => ({
+      member,
+      answers: (await Promise.all(member.clientUrls.map(addressOf).map(responds))).includes(true),
+    })),
+  )
 }
 
 function printMembers(seen: readonly Seen[], isJson: boolean): void {

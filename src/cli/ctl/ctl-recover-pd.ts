@@ -69,7 +69,7 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
   const { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } = await import(
     '../../recovery/pd-rebuild.js'
   )
-  const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, commandTls(tls))
+  const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, undefined, commandTls(tls))
   // The surveys are not returned, so that the first is freed before the second begins.
   const surveyCluster = async (
     generation: number,

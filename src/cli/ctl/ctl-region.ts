@@ -7,7 +7,7 @@ import { peerOnStore } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError, usageError } from '../../runtime/process/command-error.js'
-import { attemptOf } from '../../transport/api.js'
+import { attemptOf, storeRef } from '../../transport/api.js'
 import type { PeerInfo, RegionRoute } from '../../wire/messages.js'
 import { integerOption } from '../arguments.js'
 import { keyArgument } from '../bytes-text.js'
@@ -108,7 +108,9 @@ async function replicaOf(connection: Connection, { region }: RegionRoute, peer: 
   const response =
     address === undefined
       ? undefined
-      : await connection.channel(address).call('ListPeers', { regionId: region.regionId }, attemptOf(1_000))
+      : await connection
+          .channel(address, storeRef(peer.storeId))
+          .call('ListPeers', { regionId: region.regionId }, attemptOf(1_000))
   const raft = response?.answered === true && response.result.ok ? (response.result.value.peers[0] ?? null) : null
   return { store: peer.storeId, peer: peer.peerId, role: peer.role, raft }
 }

@@ -13,6 +13,7 @@ import { bytesJson } from '../bytes-text.js'
 import { storedKeyText } from '../key-modes.js'
 import { printJson, printLine, printTable } from '../output.js'
 import { msText, waterfallSummary } from '../waterfall.js'
+import { storeRef } from '../../transport/api.js'
 
 type Found = SlowRequest & { readonly storeId: number }
 
@@ -54,7 +55,9 @@ async function fetchSlow(
   request: Requests['StoreVitals'],
 ): Promise<Found[] | undefined> {
   const { storeId, address } = store
-  const response = await connection.channel(address).call('StoreVitals', request, { timeoutMs: requestMsMax })
+  const response = await connection
+    .channel(address, storeRef(storeId))
+    .call('StoreVitals', request, { timeoutMs: requestMsMax })
   const result = response.answered ? response.result : { ok: false as const, error: response.failure }
   if (result.ok) return result.value.slow.map(one => ({ storeId, ...one }))
   process.stderr.write(`could not get slow requests from store ${storeId}: ${result.error.kind}\n`)

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { addressOf } from '../../client/pd-leader.js'
+import { addressOf, memberAt } from '../../client/pd-leader.js'
 import { withSubjects } from '../../common/old-messages.js'
 import { majorityOf, pdVotersOf } from '../../common/quorum.js'
 import { problemRowOf, schedulingPaused } from '../../meta/problems.js'
@@ -8,8 +8,8 @@ import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
-import { attemptOf } from '../../transport/api.js'
-import type { CallFailure } from '../../transport/api.js'
+import { attemptOf, storeRef } from '../../transport/api.js'
+import type { CallFailure, NodeRef } from '../../transport/api.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { timeLeftMs } from '../time-limit.js'
@@ -85,20 +85,21 @@ export function addStatus(ctl: Command): void {
 async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly MemberView[]> {
   const polled = new Map<string, Promise<readonly Member[] | undefined>>()
   const failures: CallFailure[] = []
-  const poll = (address: string): Promise<readonly Member[] | undefined> => {
+  const poll = (address: string, node?: NodeRef): Promise<readonly Member[] | undefined> => {
+    const key = `${address} ${node?.nodeId ?? 'any'}`
     const known =
-      polled.get(address) ??
+      polled.get(key) ??
       connection
-        .channel(address)
+        .channel(address, node)
         .call('GetMembers', {}, attemptOf(requestMsMax))
         .then(response => {
           if (!response.answered) failures.push(response.failure)
           return response.answered && response.result.ok ? response.result.value.members : undefined
         })
-    polled.set(address, known)
+    polled.set(key, known)
     return known
   }
-  const lists = (await Promise.all(addresses.map(poll))).filter(list => list !== undefined)
+  const lists = (await Promise.all(addresses.map(address => poll(address)))).filter(list => list !== undefined)
   // Prefer the list of a member that knows a leader, because it is more likely to be current.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
   if (members === undefined)
@@ -108,7 +109,9 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
       // A single member may not know its own address, so use the addresses that were given.
       const urls =
         member.clientUrls.length > 0 ? member.clientUrls.map(addressOf) : members.length === 1 ? addresses : []
-      const responses = (await Promise.all(urls.map(poll))).filter(list => list !== undefined)
+      const responses = (await Promise.all(urls.map(url => poll(url, memberAt(members, url))))).filter(
+        list => list !== undefined,
+      )
       return {
         ...member,
         answers: responses.length > 0,
@@ -158,7 +161,9 @@ export async function silentStores(
 ): Promise<readonly StoreMeta[]> {
   const polled = stores.filter(store => store.state !== 'tombstone')
   const responses = await Promise.all(
-    polled.map(store => connection.channel(store.address).call('Ping', { sentAtMs: 0 }, attemptOf(requestMsMax))),
+    polled.map(store =>
+      connection.channel(store.address, storeRef(store.storeId)).call('Ping', { sentAtMs: 0 }, attemptOf(requestMsMax)),
+    ),
   )
   for (const [at, response] of responses.entries())
     if (!response.answered) failures?.set(polled[at]!.storeId, response.failure)

@@ -44,7 +44,7 @@ export function addUnsafeRecover(ctl: Command): void {
     .addHelpText('after', help)
     .action(async (flags: Flags, command: Command) => {
       await onCluster(command, async ({ pd }, { json }) => {
-        const { env, open, close } = openTrusted('unsafe-recover', flags.clusterSecretFile)
+        const { env, open, close } = openTrusted('unsafe-recover', flags.clusterSecretFile, pd)
         let isAborted = false
         if (flags.yes)
           for (const signal of ['SIGINT', 'SIGTERM'])
@@ -54,7 +54,7 @@ export function addUnsafeRecover(ctl: Command): void {
         const recovery = new UnsafeRecovery({
           env,
           pd,
-          channel: address => withinTimeLimit(open(address)),
+          channel: (address, node) => withinTimeLimit(open(address, node)),
           failed: flags.stores,
           isAborted: () => isAborted || timeLeftMs() === 0,
           onRecovered: loss => {

@@ -15,8 +15,9 @@ import type { Labels } from '../../meta/labels.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
-import type { RpcChannel } from '../../transport/api.js'
+import type { NodeRef, RpcChannel } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
+import { ChannelCache } from '../../transport/outgoing/channel-cache.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { TlsConfigError, TlsCredentials } from '../../transport/tls/credentials.js'
 import type { TlsOptions } from '../../transport/tls/credentials.js'
@@ -61,8 +62,8 @@ export interface ConnectionOptions {
 export interface Connection {
   readonly client: KarstClient
   readonly pd: PdClient
-  /** Returns the channel to an address. There is one per address, and it is closed with the connection. */
-  channel(address: string): RpcChannel
+  /** Returns the channel to an address, which is closed with the connection. With `node`, it refuses any other node there. */
+  readonly channel: (address: string, node?: NodeRef) => RpcChannel
   /** Like `client.destroyRange`, but accepts any bounds. */
   destroyUnchecked(range: KeyRange, timeoutMs: number): Promise<void>
   /** Closes the connection. Idempotent. */
@@ -78,10 +79,9 @@ export function openConnection(options: ConnectionOptions): Connection {
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
-  // The Hello to PD has no cluster id, because the client learns the id from PD.
   const greet = (): Hello => ({
     protocolVersion,
-    clusterId: 0n,
+    clusterId: pd.clusterId,
     role: secret === undefined ? 'client' : 'pd',
     nodeId: 0,
     forwardedFor,
@@ -97,10 +97,9 @@ export function openConnection(options: ConnectionOptions): Connection {
     channelFor: address => openChannel({ env, address, hello: greet, secret }),
     ...(timeoutMs !== undefined && { deadlineMs: timeoutMs }),
   })
-  const channels = new Map<string, RpcChannel>()
+  const channels = new ChannelCache(open)
   const close = (): void => {
-    for (const channel of channels.values()) channel.close()
-    channels.clear()
+    channels.close()
     // Pending requests need an event-loop turn to learn that their channel is closed.
     setImmediate(() => setImmediate(node.close))
   }
@@ -108,11 +107,7 @@ export function openConnection(options: ConnectionOptions): Connection {
   return {
     client,
     pd,
-    channel: address => {
-      let channel = channels.get(address)
-      if (channel === undefined) channels.set(address, (channel = open(address)))
-      return channel
-    },
+    channel: (address, expected) => channels.to(address, expected),
     destroyUnchecked: (range, limitMs) => KarstClient.destroyUnchecked(client, range, limitMs),
     close: () => {
       client.close()

@@ -1,5 +1,5 @@
 import type { Env } from '../../common/env.js'
-import { attemptOf } from '../../transport/api.js'
+import { attemptOf, expecting } from '../../transport/api.js'
 import type { CallOptions, CallResult, RpcChannel } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
@@ -55,7 +55,7 @@ export class Detour {
   search(): void {
     if (this.channel !== undefined || this.#nowMs < this.#searchAtMs) return
     const { direct, openTunnel, vias } = this.#parts
-    const tunnels = vias().map(via => openTunnel(via, direct.address))
+    const tunnels = vias().map(via => expecting(direct.expects, openTunnel(via, direct.address)))
     if (tunnels.length === 0) return
     const round = this.#round
     const decide = (winner: RpcChannel | undefined): void => {
@@ -135,6 +135,12 @@ class TunnelChannel implements RpcChannel {
   }
   get rttMs(): number {
     return this.#tunnel.rttMs ?? 0
+  }
+  get remoteId(): number | undefined {
+    return this.#tunnel.remoteId
+  }
+  redial(reason: string): void {
+    this.#tunnel.redial?.(reason)
   }
   breakOff(reason: string): void {
     this.#tunnel.breakOff?.(reason)

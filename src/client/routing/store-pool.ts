@@ -5,7 +5,7 @@ import type { StoreId } from '../../common/ids.js'
 import { labelOf, sharedLevels } from '../../meta/labels.js'
 import type { Labels } from '../../meta/labels.js'
 import type { PdClient } from '../../pd/api.js'
-import { attemptOf } from '../../transport/api.js'
+import { attemptOf, expecting, storeRef } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { Detour } from './detour.js'
@@ -30,6 +30,8 @@ export interface StorePoolOptions {
 
 /** How long a dial may make no progress before the store counts as unreachable. */
 const dialMsMax = 1000
+/** Calls try other stores while a name is being resolved. The dial goes on. */
+const pingOptions = { ...attemptOf(dialMsMax), countsLookUp: true }
 /** How long an unreachable store is tried only after all the others. */
 const suspectMs = 500
 const doubtMs = 5_000
@@ -160,6 +162,16 @@ export class StorePool {
     else this.#dial(storeId, link, [done])
   }
 
+  /** Like `connect`, for a caller that needs this very store. It also waits while the store's name is being resolved. */
+  async reach(storeId: StoreId): Promise<RpcChannel | undefined> {
+    for (;;) {
+      const channel = await new Promise<RpcChannel | undefined>(resolve => {
+        this.connect(storeId, resolve)
+      })
+      if (channel !== undefined || this.#links.get(storeId)?.channel.isResolving !== true) return channel
+    }
+  }
+
   #connectToNew(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void {
     this.refresh().then(
       () => (this.#links.has(storeId) ? this.connect(storeId, done) : done(undefined)),
@@ -191,7 +203,7 @@ export class StorePool {
 
   #ping(link: Link, channel: RpcChannel, done: (isUp: boolean) => void): void {
     link.pingedAtMs = this.#nowMs
-    channel.send('Ping', { sentAtMs: link.pingedAtMs }, attemptOf(dialMsMax), response => {
+    channel.send('Ping', { sentAtMs: link.pingedAtMs }, pingOptions, response => {
       if (response.answered && response.result.ok) link.pdRoundTripMs = response.result.value.pdRoundTripMs ?? Infinity
       // While the channel waits to dial again, a ping times out. That must not hide the refusal.
       if (response.answered) link.certificateRefusal = undefined
@@ -344,7 +356,7 @@ export class StorePool {
   }
 
   #open({ storeId, address }: StoreMeta): RpcChannel {
-    const channel = this.#options.openChannel(address)
+    const channel = expecting(storeRef(storeId), this.#options.openChannel(address))
     let isMonitored = false
     channel.onSilent = () => {
       const link = this.#links.get(storeId)

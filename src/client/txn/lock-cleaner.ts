@@ -5,7 +5,6 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 import { allKeys, isBeforeEnd } from '../../common/keys/key-range.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
-import type { RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { ClientParts } from '../client.js'
 import { outcomeError } from '../raw-scan.js'
@@ -161,15 +160,9 @@ export class LockCleaner {
     storeId: StoreId,
     request: Requests['SurveyLocks'],
   ): Promise<Responses['SurveyLocks'] | undefined> => {
-    const channel = await this.#connected(storeId)
+    const channel = await this.#pool.reach(storeId)
     const response = await channel?.call('SurveyLocks', request, { timeoutMs: surveyMsMax })
     return response?.answered === true && response.result.ok ? response.result.value : undefined
-  }
-
-  #connected(storeId: StoreId): Promise<RpcChannel | undefined> {
-    return new Promise(resolve => {
-      this.#pool.connect(storeId, resolve)
-    })
   }
 
   #page(

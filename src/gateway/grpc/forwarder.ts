@@ -1,13 +1,15 @@
 import { connect, constants } from 'node:http2'
 import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2'
-import { connect as connectTcp } from 'node:net'
+import { connect as connectTcp, isIP } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import type { ConnectionOptions, TLSSocket } from 'node:tls'
-import type { Env } from '../../common/env.js'
+import type { Env, Timer } from '../../common/env.js'
 import { overQuota, Quota } from '../../common/flow/quota.js'
 import type { Client } from '../../common/flow/quota.js'
 import type { Identity } from '../../common/roles.js'
+import { NameResolver } from '../../transport/sockets/name-resolver.js'
+import { NamedDial, dialErrorText } from '../../transport/sockets/named-dial.js'
 import { CallError, Status } from './call.js'
 import { endStream } from './http2-call.js'
 import { packFields } from './http2-stream.js'
@@ -46,6 +48,9 @@ const lookUpMs = 1_000
 /** A known address is used at once, and checked again in the background after this long. */
 const knownMs = 10_000
 
+/** How often the name of a session's target is resolved again. */
+const nameCheckMs = 5_000
+
 /** TiKV's connect timeout. A client may forward through a store that is also cut off from the target, and then tries the next. */
 const connectMsMax = 3_000
 /** client-go reopens a failed stream at once, for as long as it runs, so a call to a target that is down must not fail faster. */
@@ -57,6 +62,7 @@ export class Forwarder {
   readonly #lookUp: () => Promise<readonly string[]>
   readonly #keepAliveMs: number
   readonly #tls: ForwarderTls | undefined
+  readonly #names: NameResolver
   readonly #sessions = new Map<string, ClientHttp2Session>()
   #addresses: ReadonlySet<string> = new Set()
   #latest = { atMs: -Infinity, done: Promise.resolve() }
@@ -65,6 +71,7 @@ export class Forwarder {
   constructor(env: Env, lookUp: () => Promise<readonly string[]>, keepAliveMs: number, tls?: ForwarderTls) {
     this.#tls = tls
     this.#env = env
+    this.#names = new NameResolver(env)
     this.#lookUp = lookUp
     this.#keepAliveMs = keepAliveMs
   }
@@ -128,10 +135,21 @@ export class Forwarder {
       Number(address.slice(colon + 1)),
       this.#tls,
     ]
+    let timer: Timer | undefined
+    const awaitSettings = (): void => {
+      timer = this.#env.setTimer(connectMsMax, () => {
+        named?.avoid()
+        session.destroy(new Error(`no response within ${connectMsMax} ms`))
+        socket.destroy()
+      })
+    }
+    const named = isIP(host) === 0 ? new NamedDial(this.#names, this.#env.clock, address, awaitSettings) : undefined
     const socket =
       tls === undefined
-        ? connectTcp({ host, port })
-        : connectTls({ ...tls.dialOptions(host), port, ALPNProtocols: ['h2'] })
+        ? connectTcp({ host, port, ...named?.options })
+        : connectTls({ ...tls.dialOptions(host), port, ...named?.options, ALPNProtocols: ['h2'] })
+    if (named === undefined) awaitSettings()
+    else named.watch(socket)
     if (tls !== undefined) {
       tls.follow?.(socket as TLSSocket)
       socket.once('error', error => {
@@ -160,18 +178,25 @@ export class Forwarder {
         socket.destroy()
       },
     )
-    const dialling = this.#env.setTimer(connectMsMax, () => {
-      session.destroy(new Error(`no response within ${connectMsMax} ms`))
-      socket.destroy()
-    })
+    // gRPC has no Hello that names the store, so the session follows the name. A wrong store refuses requests by their store id.
+    const followName = (): void => {
+      timer = this.#env.setTimer(nameCheckMs, () => {
+        const cancel = this.#names.resolve(host, found => {
+          if (!found.ok || found.value.some(one => one.address === named?.ip)) followName()
+          else session.destroy(new Error(`${host} has moved to another IP address`))
+        })
+        timer = { cancel }
+      })
+    }
     session.once('remoteSettings', () => {
-      dialling.cancel()
+      timer?.cancel()
+      if (named !== undefined) followName()
     })
     // Ignore the session's error, because its streams report it.
     session
       .on('error', () => {})
       .once('close', () => {
-        dialling.cancel()
+        timer?.cancel()
         stopPinging()
         if (this.#sessions.get(address) === session) this.#sessions.delete(address)
       })
@@ -187,7 +212,7 @@ export class Forwarder {
 const unavailable = (address: string, cause: unknown): CallError =>
   new CallError(
     Status.UNAVAILABLE,
-    `cannot forward to ${address}: ${cause instanceof Error ? cause.message : 'the connection was closed'}`,
+    `cannot forward to ${address}: ${cause instanceof Error ? dialErrorText(cause) : 'the connection was closed'}`,
   )
 
 /** Joins a client's stream to one that leads to the target store, with backpressure in both directions. */

@@ -2,7 +2,7 @@ import type { KarstClient } from '../../client/client.js'
 import type { RegistrySource } from '../../meta/registry.js'
 import type { Env } from '../../common/env.js'
 import type { EtcdMember, PdClient } from '../../pd/api.js'
-import type { RpcChannel, RpcHandler } from '../../transport/api.js'
+import type { NodeRef, RpcChannel, RpcHandler } from '../../transport/api.js'
 import type { KeyspaceService } from '../../kvproto/generated/keyspacepb.js'
 import { ServiceMode } from '../../kvproto/generated/pdpb.js'
 import type * as pdpb from '../../kvproto/generated/pdpb.js'
@@ -44,7 +44,7 @@ export interface PdGrpcOptions {
   readonly ownTso?: RpcHandler<'Tso'> | undefined
   readonly pdFor?: TsoSources['pdFor']
   /** Returns a binary-protocol channel to a store. */
-  readonly channel: (address: string) => RpcChannel
+  readonly channel: (address: string, node: NodeRef) => RpcChannel
   /** The port that is served. It decides the key view, and the addresses that clients get. Default: extra. */
   readonly port?: Port
   /** Whether `security.tidb-hosts` lists an IP address. Default: it lists none. */

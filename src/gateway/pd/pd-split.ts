@@ -3,14 +3,15 @@ import type { Env } from '../../common/env.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { KarstClient } from '../../client/client.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { storeRef } from '../../transport/api.js'
+import type { NodeRef, RpcChannel } from '../../transport/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type * as pdpb from '../../kvproto/generated/pdpb.js'
 
 interface SplitPlace {
   readonly env: Env
   readonly client: Pick<KarstClient, 'pd'>
-  readonly channel: (address: string) => RpcChannel
+  readonly channel: (address: string, node: NodeRef) => RpcChannel
 }
 
 type Split = Pick<pdpb.SplitRegionsResponse, 'finishedPercentage' | 'regionsId'> & {
@@ -82,7 +83,7 @@ async function splitAt(
   if (leader === undefined || store === undefined || timeoutMs <= 0) return []
   const { regionId, epoch } = region
   const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: Math.ceil(timeoutMs) }
-  const outcome = await channel(store.address).call(
+  const outcome = await channel(store.address, storeRef(store.storeId)).call(
     'SplitRegion',
     { context, keys },
     { timeoutMs: Math.ceil(timeoutMs) },

@@ -14,6 +14,7 @@ import { protocolVersion } from '../../wire/messages.js'
 import type { Call, Handler } from './call.js'
 import { ApiError, invalid } from '../../common/http/api-error.js'
 import type { Input } from '../../common/http/input.js'
+import { storeRef } from '../../transport/api.js'
 
 const timeoutMs = 10_000
 const pauseMs = 100
@@ -53,6 +54,7 @@ export async function splitRegion(
     address: store.address,
     hello: () => ({ protocolVersion, clusterId, role: 'client', nodeId: 0 }),
   })
+  channel.expects = storeRef(store.storeId)
   const context = { ...placeOf(region), peerId: region.leaderId, timeoutMs }
   const response = await channel.call('SplitRegion', { context, keys: keys.map(keyBytes) }, { timeoutMs })
   channel.close()

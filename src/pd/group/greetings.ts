@@ -4,6 +4,7 @@ import { ConditionTracker } from '../../meta/condition-tracker.js'
 import { knownConditions } from '../../meta/conditions.js'
 import type { Condition } from '../../meta/conditions.js'
 import { ok } from '../../common/result.js'
+import { anyMember, expecting } from '../../transport/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { MemberNode } from '../member-node.js'
@@ -15,10 +16,11 @@ const reachedMs = 30_000
 /** A member without a leader logs that after this long, and then repeatedly. */
 const isolationMs = { first: 15_000, again: 60_000 }
 const silent = 'does not respond'
+const displaced = 'has left its address to another member'
 
 function seenText(response: Responses['GreetMember'] | undefined, expectedId: number, ownId: number): string {
   if (response === undefined) return silent
-  if (response.memberId !== expectedId) return 'has left its address to another member'
+  if (response.memberId !== expectedId) return displaced
   return response.members.some(({ memberId }) => memberId === ownId) ? 'responds' : 'does not list this member'
 }
 
@@ -139,7 +141,7 @@ export class Greetings {
 
   #greet(id: number, request: Requests['GreetMember']): void {
     const { directory, preference, group, env } = this.#node
-    const [url, channel] = [directory.urlOf(id), this.channelTo(id)]
+    const [url, channel] = [directory.urlOf(id), this.#dial(id)]
     if (url === undefined || channel === undefined) return
     const sentAtMs = this.#nowMs
     // A late response counts as an interruption, but is still awaited: it shows that the distance has grown.
@@ -153,6 +155,7 @@ export class Greetings {
       else preference.onLost(id)
       this.#lastSeen.set(id, seenText(value, id, this.#node.memberId))
       if (!response.answered) return directory.failed(id, url)
+      if ((value?.memberId ?? channel.remoteId) !== id) channel.redial?.(`the address should lead to member ${id}`)
       // The member is reachable, but it is still starting or runs an older version.
       if (!response.result.ok) return
       const { memberId, members, isRemoved } = response.result.value
@@ -170,13 +173,18 @@ export class Greetings {
     })
   }
 
-  /** A channel to the member's current best-known address. */
+  /** A channel to the member's current best-known address, unless another member responded there last. */
   channelTo(id: number): RpcChannel | undefined {
+    return this.#lastSeen.get(id) === displaced ? undefined : this.#dial(id)
+  }
+
+  /** The channel accepts any member, because a later one at the address can list the current members. */
+  #dial(id: number): RpcChannel | undefined {
     const url = this.#node.directory.urlOf(id)
     if (this.#channels.get(id)?.url !== url) {
       this.#hangUp(id)
       if (url !== undefined && this.#openChannel !== undefined)
-        this.#channels.set(id, { url, channel: this.#openChannel(url) })
+        this.#channels.set(id, { url, channel: expecting(anyMember, this.#openChannel(url)) })
     }
     return this.#channels.get(id)?.channel
   }

@@ -26,6 +26,8 @@ export interface BootstrapOptions {
 }
 
 const retryMs = 200
+/** A waiting member dials the others again after this many rounds, because their names may have led to the wrong nodes. */
+const redialRounds = 25
 const responseMsMax = 1_000
 const logAgainMs = 10_000
 
@@ -85,7 +87,8 @@ export class MemberBootstrap {
     this.#token = token
     const channels = others.map(address => this.#options.openChannel(address))
     try {
-      for (;;) {
+      for (let round = 1; ; round++) {
+        if (round % redialRounds === 0) for (const channel of channels) channel.redial?.('the members have not agreed')
         const responses = await this.#requestJoin(channels)
         const identity = this.#decide(fresh, responses)
         if (identity !== undefined) return await this.#born(identity)

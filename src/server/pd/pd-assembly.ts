@@ -242,7 +242,7 @@ export class PdAssembly {
   /** A client of this cluster that resolves locks. The caller closes it. */
   readonly openLockCleaner = (): LockCleaner => {
     const { env } = this.#place
-    const hello = (): Hello => ({ ...spoken, clusterId: 0n, role: 'client', nodeId: 0 })
+    const hello = (): Hello => ({ ...spoken, clusterId: this.clusterId, role: 'client', nodeId: 0 })
     const open = (address: string): RpcChannel => openChannel({ env, address, hello })
     const addresses = this.node!.directory.describe(this.memberId).clientUrls
     const pd = createPdClient({ env, addresses, channelFor: open })

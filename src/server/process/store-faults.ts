@@ -39,6 +39,7 @@ export class StoreFaults {
   #guarded(handler: ConnectionHandler, connection: () => Connection): ConnectionHandler {
     return {
       onOpen: () => handler.onOpen?.(),
+      onProgress: pendingBytes => handler.onProgress?.(pendingBytes),
       onDrain: () => handler.onDrain?.(),
       onMessage: bytes => (this.#fault === 'cut' ? connection().close(cutReason) : handler.onMessage(bytes)),
       onClose: (reason, refusal) => {

@@ -14,6 +14,7 @@ import type { RegisteredStore } from './registered-store.js'
 import { StoreDirectory } from './store-directory.js'
 import { StorePdAdapter } from './store-pd.js'
 import { StoreTopology } from './store-topology.js'
+import { anyMember, expecting } from '../../transport/api.js'
 
 /** A store's Raft groups, with their connections to PD and to other stores. */
 export interface Replication {
@@ -79,7 +80,7 @@ function openClock(
   const { env, secret, keeper, pdAddresses } = place
   const sources = new ClockSources({
     pdAddresses: () => [...pdAddresses, ...keeper.pdAddresses],
-    openChannel: address => openChannel({ env, address, hello, secret }),
+    openChannel: address => expecting(anyMember, openChannel({ env, address, hello, secret })),
     timestamp,
     otherStores: () =>
       cluster.stores.filter(one => one.storeId !== ownId && one.state !== 'tombstone').map(one => one.storeId),

@@ -2,6 +2,7 @@ import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
+import { expecting, storeRef } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 
@@ -71,7 +72,7 @@ export class StoreDirectory {
     if (known !== undefined) return known
     const address = this.addressOf(storeId)
     if (address === undefined || this.#isClosed) return undefined
-    const channel = this.#options.openChannel(address, storeId)
+    const channel = expecting(storeRef(storeId), this.#options.openChannel(address, storeId))
     channels.set(storeId, channel)
     return channel
   }

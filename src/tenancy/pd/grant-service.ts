@@ -12,7 +12,7 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import { withoutScheme } from '../../runtime/network/advertise.js'
-import { attemptOf } from '../../transport/api.js'
+import { attemptOf, expecting, memberRef, storeRef } from '../../transport/api.js'
 import type { HandlersOf, RpcChannel } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
 import { checkGrants, tenantRefusal } from '../../security/grant-checks.js'
@@ -61,17 +61,17 @@ async function otherRefusal({ node, open }: GrantPorts, request: Requests['Check
   const others = [
     ...[...node.state.stores.values()]
       .filter(({ state, address }) => state !== 'tombstone' && address !== '')
-      .map(({ storeId, address }) => ({ who: `store ${storeId}`, address })),
+      .map(({ storeId, address }) => ({ who: `store ${storeId}`, ref: storeRef(storeId), address })),
     ...node
       .members()
       .filter(({ memberId }) => memberId !== node.memberId)
-      .flatMap(({ name, clientUrls }) =>
-        clientUrls.slice(0, 1).map(url => ({ who: name, address: withoutScheme(url) })),
+      .flatMap(({ name, memberId, clientUrls }) =>
+        clientUrls.slice(0, 1).map(url => ({ who: name, ref: memberRef(memberId), address: withoutScheme(url) })),
       ),
   ]
   const refusals = await Promise.all(
-    others.map(async ({ who, address }) => {
-      const channel = open(address)
+    others.map(async ({ who, ref, address }) => {
+      const channel = expecting(ref, open(address))
       const called = await channel.call('CheckGrants', request, { ...attemptOf(checkMs), limitMs: 2 * checkMs })
       channel.close()
       // A node of an older release does not know the request. The registry then refuses the change, and names that node.

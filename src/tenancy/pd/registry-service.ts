@@ -17,9 +17,10 @@ import { historyOf } from '../../pd/core/history-breaks.js'
 import type { Leadership, Proposed } from '../../pd/leadership.js'
 import { ownTimestamp } from '../../pd/member-node.js'
 import type { MemberNode } from '../../pd/member-node.js'
-import { attemptOf } from '../../transport/api.js'
+import { attemptOf, storeRef } from '../../transport/api.js'
 import type { HandlersOf, RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses, RpcName } from '../../wire/messages.js'
+import { ChannelCache } from '../../transport/outgoing/channel-cache.js'
 
 type Planned = Result<readonly RegistryChange[], ServerError>
 /** Decides on the changes. No other change is made between its call and their commit. It must not throw. */
@@ -36,9 +37,8 @@ const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, b
 
 export class RegistryService {
   readonly #node: MemberNode
-  readonly #open: (address: string) => RpcChannel
   readonly #loggedTs: () => Ts | undefined
-  readonly #channels = new Map<string, RpcChannel>()
+  readonly #channels: ChannelCache
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
   #calling = 0
@@ -47,7 +47,7 @@ export class RegistryService {
   constructor(node: MemberNode, open: (address: string) => RpcChannel, loggedTs: () => Ts | undefined) {
     this.#loggedTs = loggedTs
     this.#node = node
-    this.#open = open
+    this.#channels = new ChannelCache(open)
   }
 
   /** Commits what the plan returns, and delivers it. A plan without changes only finds out which stores are up to date. */
@@ -156,8 +156,7 @@ export class RegistryService {
       [...state.stores.values()].map(async ({ storeId, address, state: storeState }) => {
         const status = leadership?.liveness.of(storeId, env.clock.monotonicMs())
         if (storeState === 'tombstone' || address === '' || status === 'disconnected' || status === 'down') return
-        const channel = this.#channels.get(address) ?? this.#open(address)
-        this.#channels.set(address, channel)
+        const channel = this.#channels.to(address, storeRef(storeId))
         const called = await channel.call(name, request, attemptOf(confirmMs))
         if (called.answered && called.result.ok) responses.set(storeId, called.result.value)
       }),
@@ -181,7 +180,6 @@ export class RegistryService {
 
   /** Closes the connections to the stores. */
   close(): void {
-    for (const channel of this.#channels.values()) channel.close()
-    this.#channels.clear()
+    this.#channels.close()
   }
 }

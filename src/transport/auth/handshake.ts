@@ -94,6 +94,17 @@ export function helloMismatch(ours: Hello, theirs: Hello): string | undefined {
     : undefined
 }
 
+/** @returns why a node is not the expected one, or undefined */
+export function nodeMismatch(
+  { role, nodeId }: { readonly role: Hello['role']; readonly nodeId?: number },
+  theirs: Hello,
+): string | undefined {
+  if (theirs.role === role && (nodeId === undefined || theirs.nodeId === nodeId)) return undefined
+  if (role === 'pd' && nodeId === undefined)
+    return `it is a karst ${theirs.role}, not a PD member: use PD's client port, 2379 by default`
+  return `this is ${nameOf(theirs)}, not ${role} ${nodeId ?? ''}`.trimEnd()
+}
+
 const isLostPd = (pd: Hello, store: Hello): boolean =>
   pd.role === 'pd' && pd.nodeId !== 0 && store.role === 'store' && (pd.pdGeneration ?? 0) < (store.pdGeneration ?? 0)
 

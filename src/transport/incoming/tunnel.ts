@@ -19,6 +19,7 @@ import { encodeReceipt, hasSegments } from '../../wire/segments.js'
 import { Counters } from '../counters.js'
 import { setDeadline } from '../deadline.js'
 import { transportLimits } from '../limits.js'
+import { stillResolvingText } from '../address.js'
 
 export const tunnelLimits = {
   tunnelsMax: 1_024,
@@ -103,7 +104,8 @@ export class Tunnel implements ConnectionHandler {
     this.#memory = all.bytes.open(client)
     this.#closeClient = closeClient
     this.#timer = setDeadline(all.env, transportLimits.handshakeMsMax, () => {
-      this.onClose('no Hello in time')
+      // The client tries other relays. A slow look-up goes on, and serves its next tunnel through this one.
+      this.onClose(this.#target.resolvedAtMs === Infinity ? stillResolvingText(hello.forwardTo!) : 'no Hello in time')
     })
     this.#target = all.env.network.dial(hello.forwardTo!, this)
   }

@@ -115,6 +115,14 @@ export class Link implements ConnectionHandler {
   get isReady(): boolean {
     return this.#state === 'ready'
   }
+  /** When the host name was resolved: Infinity until then, and -Infinity if the address has no name. */
+  get resolvedAtMs(): number {
+    return this.#connection.resolvedAtMs ?? -Infinity
+  }
+  /** How long the link has been ready; 0 if it is not. */
+  get aliveMs(): number {
+    return this.#state === 'ready' ? Math.max(1, this.#env.clock.monotonicMs() - this.#readyAtMs) : 0
+  }
   get isMidFrame(): boolean {
     return this.#pendingBytes > 0
   }
@@ -132,6 +140,11 @@ export class Link implements ConnectionHandler {
 
   bufferedBytes(): number {
     return this.#connection.bufferedBytes()
+  }
+
+  /** Makes the next dials try the host name's other IP addresses first. */
+  avoid(): void {
+    this.#connection.avoid?.()
   }
 
   /** Closes the link on behalf of its owner, without calling onDown. */
@@ -162,7 +175,11 @@ export class Link implements ConnectionHandler {
 
   #awaitStep(): void {
     this.#timer?.cancel()
-    this.#timer = setDeadline(this.#env, transportLimits.handshakeMsMax, () => this.#fail('no Hello in time'))
+    this.#timer = setDeadline(this.#env, transportLimits.handshakeMsMax, () => {
+      // The look-up has its own time limit.
+      if (this.resolvedAtMs === Infinity) this.#awaitStep()
+      else this.#fail('no Hello in time')
+    })
   }
 
   /** Input that arrives ahead of a late pong shows a backlog that is moving. */
@@ -199,6 +216,8 @@ export class Link implements ConnectionHandler {
   onClose(reason: string, refusal?: DialRefusal): void {
     // Unlike a node that is down, a bad certificate needs an operator.
     if (this.#state === 'dialling' && refusal !== undefined) this.#log.failed('transport.tls-failed', reason)
+    if (this.#state === 'dialling' && this.resolvedAtMs === Infinity)
+      this.#log.failed('transport.lookup-failed', reason)
     this.#down(reason, refusal)
   }
 
@@ -344,7 +363,8 @@ export class Link implements ConnectionHandler {
 
   #down(reason: string, refusal?: DialRefusal): void {
     if (this.#state === 'down') return
-    const aliveMs = this.#state === 'ready' ? Math.max(1, this.#env.clock.monotonicMs() - this.#readyAtMs) : 0
+    const { aliveMs } = this
+    if (aliveMs === 0) this.avoid()
     this.#end()
     this.#owner.onDown(reason, aliveMs, refusal)
   }

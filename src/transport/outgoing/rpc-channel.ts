@@ -8,9 +8,10 @@ import type { FrameError, FrameReader } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import type { Hello, Requests, RpcName } from '../../wire/messages.js'
 import { queueReportOf } from '../../wire/queue-report.js'
-import type { CallFailure, CallOptions, CallResult, RpcChannel } from '../api.js'
+import type { CallFailure, CallOptions, CallResult, NodeRef, RpcChannel } from '../api.js'
 import { AbortWatch } from './abort-watch.js'
 import { Backoff } from './backoff.js'
+import { nodeMismatch } from '../auth/handshake.js'
 import type { ClusterSecret } from '../auth/handshake.js'
 import { senderKnobs, transportLimits } from '../limits.js'
 import { Link } from './link.js'
@@ -20,6 +21,7 @@ import { PeerPath } from '../peers/peer-path.js'
 import type { Compression } from '../segments/compression.js'
 import { Stream, smallBytesMax, streamFor } from '../segments/segment-sender.js'
 import type { Outgoing, SegmentSender } from '../segments/segment-sender.js'
+import { stillResolvingText } from '../address.js'
 
 export interface ChannelOptions {
   readonly env: Env
@@ -53,6 +55,8 @@ interface Call {
   /** Whether the call's deadline has been extended once for an arriving frame, which might have been its response. */
   hadGrace: boolean
   readonly isBulk: boolean
+  /** How far a look-up of the server's name may postpone the deadline. */
+  readonly lookUpSpare: 'none' | 'spareMs' | 'any'
   done: (result: CallResult<RpcName>) => void
   /** The encoded request, while it waits for a connection or is being sent in segments. */
   frame: Uint8Array | undefined
@@ -77,6 +81,7 @@ const answered = (): void => {}
 class Channel implements RpcChannel, LinkOwner {
   readonly address: string
   onSilent: (() => void) | undefined
+  expects: NodeRef | undefined
   readonly #env: Env
   readonly #unpacedBytesMax: number
   readonly #hello: () => Hello
@@ -89,6 +94,7 @@ class Channel implements RpcChannel, LinkOwner {
   readonly #path: PeerPath
   readonly #compression: Compression | undefined
   #link: Link | undefined
+  #remoteId = 0
   #dialTimer: Timer | undefined
   /** The pending calls, in order. Those without a `frame` are sent or in the writer. */
   #calls = new Map<number, Call>()
@@ -119,6 +125,12 @@ class Channel implements RpcChannel, LinkOwner {
 
   get isConnected(): boolean {
     return this.#link !== undefined && this.#link.isReady
+  }
+  get remoteId(): number | undefined {
+    return this.isConnected ? this.#remoteId : undefined
+  }
+  get isResolving(): boolean {
+    return this.#link?.resolvedAtMs === Infinity
   }
   get isSilent(): boolean {
     return this.#link?.isSilent === true && this.#calls.size > 0
@@ -164,6 +176,7 @@ class Channel implements RpcChannel, LinkOwner {
       spareMs: limitMs === undefined ? 0 : limitMs - timeoutMs,
       hadGrace: false,
       isBulk: options.isBulk === true,
+      lookUpSpare: options.countsLookUp === true ? 'none' : limitMs === undefined ? 'any' : 'spareMs',
       done: onResult,
       frame: undefined,
       outgoing: undefined,
@@ -189,6 +202,15 @@ class Channel implements RpcChannel, LinkOwner {
     this.onDown(reason, 1)
   }
 
+  redial(reason: string): void {
+    const link = this.#link
+    if (link === undefined || link.aliveMs < transportLimits.stableMs) return
+    const { aliveMs } = link
+    link.avoid()
+    link.close(reason)
+    this.onDown(reason, aliveMs)
+  }
+
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -208,12 +230,12 @@ class Channel implements RpcChannel, LinkOwner {
 
   // ---- LinkOwner
 
-  /** Any server at the address is acceptable, because requests name their region and a wrong store rejects them. */
-  refuses(_theirs: Hello): undefined {
-    return undefined
+  refuses(theirs: Hello): string | undefined {
+    return this.expects && nodeMismatch(this.expects, theirs)
   }
 
-  onReady(): void {
+  onReady(theirs: Hello): void {
+    this.#remoteId = theirs.nodeId
     for (const call of this.#calls.values()) {
       if (call.frame === undefined) continue
       const segments = this.#segmentsFor(call, call.frame.length)
@@ -426,6 +448,13 @@ class Channel implements RpcChannel, LinkOwner {
     this.#sweepTimer = this.#env.setTimer(Math.min(Math.max(inMs, sweepMsMin), timerMsMax), this.#sweep)
   }
 
+  /** Starts a call's timeout when the server's name has been resolved. */
+  #awaitLookUp(call: Call, nowMs: number): void {
+    const untilMs = Math.min(nowMs, this.#link?.resolvedAtMs ?? -Infinity) + call.timeoutMs
+    if (call.lookUpSpare === 'spareMs') this.#postpone(call, untilMs)
+    else if (call.lookUpSpare === 'any') call.deadlineMs = Math.max(call.deadlineMs, untilMs)
+  }
+
   #extend(call: Call, nowMs: number): void {
     const link = this.#link
     if (link === undefined) return
@@ -456,16 +485,18 @@ class Channel implements RpcChannel, LinkOwner {
     const expired: Call[] = []
     let nextMs = Infinity
     for (const call of this.#calls.values()) {
+      if (call.deadlineMs <= nowMs) this.#awaitLookUp(call, nowMs)
       if (call.deadlineMs <= nowMs && call.spareMs > 0) this.#extend(call, nowMs)
       if (call.deadlineMs <= nowMs) expired.push(call)
       else if (call.deadlineMs < nextMs) nextMs = call.deadlineMs
     }
     this.#sweepAtMs = Infinity
     if (nextMs < Infinity) this.#armSweep(nextMs, nextMs - nowMs)
+    const reason = this.isResolving ? stillResolvingText(this.address) : 'no response in time'
     for (const call of expired) {
       // An earlier call's callback may have ended this one.
       if (this.#calls.get(call.id) !== call) continue
-      call.done(this.#giveUp(call, 'Timeout', 'no response in time'))
+      call.done(this.#giveUp(call, 'Timeout', reason))
     }
   }
 }

@@ -13,7 +13,7 @@ import { encodeSteady, encodeSteadyInParts } from '../../wire/steady-frame.js'
 import { Backoff } from '../outgoing/backoff.js'
 import type { Incarnations } from '../auth/incarnations.js'
 import type { Counters } from '../counters.js'
-import { staleText } from '../auth/handshake.js'
+import { nodeMismatch, staleText } from '../auth/handshake.js'
 import type { ClusterSecret } from '../auth/handshake.js'
 import { senderKnobs, transportLimits } from '../limits.js'
 import type { SenderLimits } from '../limits.js'
@@ -179,9 +179,8 @@ export class RaftTarget implements LinkOwner {
   refuses(theirs: Hello): string | undefined {
     const { incarnations, hello, onSuperseded } = this.#parts
     const ours = hello()
-    if (theirs.role !== ours.role || theirs.nodeId !== this.to) {
-      return `this is ${theirs.role} ${theirs.nodeId}, not ${ours.role} ${this.to}`
-    }
+    const mismatch = nodeMismatch({ role: ours.role, nodeId: this.to }, theirs)
+    if (mismatch !== undefined) return mismatch
     if (theirs.newerIncarnation !== undefined && theirs.newerIncarnation > (ours.incarnation ?? Infinity)) {
       onSuperseded()
       return staleText(ours)

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
-import { connect } from 'node:net'
+import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import type { TLSSocket } from 'node:tls'
@@ -14,6 +14,8 @@ import { maxMessageHeader } from '../memory/large-messages.js'
 import { senderKnobs, transportLimits } from '../limits.js'
 import type { TlsCredentials } from '../tls/credentials.js'
 import { refusalCodeHeader, refusalHeader, serverProblem, tlsProblem } from '../tls/tls-errors.js'
+import type { NameResolver } from './name-resolver.js'
+import { NamedDial, dialErrorText } from './named-dial.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
 import type { MessageSink } from './ws-reader.js'
@@ -45,6 +47,7 @@ export class DialledSocket implements Connection, MessageSink {
   readonly #reader = new MessageReader(this)
   readonly isGiving = true
   #tcp: Socket | undefined
+  #named: NamedDial | undefined
   #isOpen = false
   #isClosing = false
   #pieceBytesMax: number
@@ -64,8 +67,20 @@ export class DialledSocket implements Connection, MessageSink {
     this.#onGone = onGone
   }
 
-  /** Connects without a timeout, because the caller has its own (link.ts). */
-  dial(place: HostAndPort, tls?: TlsCredentials): void {
+  get resolvedAtMs(): number | undefined {
+    return this.#named?.resolvedAtMs
+  }
+
+  avoid(): void {
+    this.#named?.avoid()
+  }
+
+  /** Only the look-up has a timeout here. The caller limits the other steps (link.ts). */
+  dial(place: HostAndPort, names: NameResolver, tls?: TlsCredentials): void {
+    if (isIP(place.host) === 0)
+      this.#named = new NamedDial(names, this.#env.clock, this.remote, () => {
+        this.#progress()
+      })
     const key = Buffer.from(Array.from({ length: 16 }, () => this.#env.random.below(256))).toString('base64')
     const accept = createHash('sha1')
       .update(key + websocketGuid)
@@ -73,6 +88,7 @@ export class DialledSocket implements Connection, MessageSink {
     let isVerified = tls === undefined
     const options = {
       ...place,
+      ...this.#named?.options,
       noDelay: true,
       onread: {
         buffer: () => this.#reader.free,
@@ -90,6 +106,7 @@ export class DialledSocket implements Connection, MessageSink {
         ? connect(options)
         : connectTls({ ...options, ...tls.dialOptions(place.host), rejectUnauthorized: false }).setNoDelay(true)
     this.#tcp = socket
+    this.#named?.watch(socket)
     tls?.follow(socket as TLSSocket)
     if (tls !== undefined)
       socket.on('connect', () => {
@@ -110,7 +127,7 @@ export class DialledSocket implements Connection, MessageSink {
     })
     socket.on('error', error => {
       const problem = tlsProblem(error)
-      this.#noteError(problem ?? error.message, problem === undefined ? undefined : 'Tls')
+      this.#noteError(problem ?? dialErrorText(error), problem === undefined ? undefined : 'Tls')
     })
     socket.on('close', () => {
       this.#onGone()

@@ -2,11 +2,13 @@ import type { Connection, ConnectionHandler, Env, Listener, Network } from '../.
 import { parseAddress } from '../address.js'
 import type { TlsCredentials } from '../tls/credentials.js'
 import { DialledSocket } from './client-socket.js'
+import { NameResolver } from './name-resolver.js'
 
 /** The outgoing half of the real network, which is all that a client needs. */
 export class DialNetwork implements Network {
   readonly #env: Env
   readonly #tls: TlsCredentials | undefined
+  readonly #names: NameResolver
   readonly #sockets = new Set<DialledSocket>()
   #isClosed = false
 
@@ -14,6 +16,7 @@ export class DialNetwork implements Network {
   constructor(env: Env, tls?: TlsCredentials) {
     this.#env = env
     this.#tls = tls
+    this.#names = new NameResolver(env)
   }
 
   listen(address: string): Promise<Listener> {
@@ -28,7 +31,7 @@ export class DialNetwork implements Network {
     if (place === undefined) socket.refuse(this.#isClosed ? 'the network is closed' : `not an address: ${address}`)
     else {
       this.#sockets.add(socket)
-      socket.dial(place, this.#tls)
+      socket.dial(place, this.#names, this.#tls)
     }
     return socket
   }

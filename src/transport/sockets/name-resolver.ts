@@ -1,0 +1,123 @@
+import dns from 'node:dns'
+import type { LookupAddress } from 'node:dns'
+import type { Env } from '../../common/env.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { setDeadline } from '../deadline.js'
+import { transportLimits } from '../limits.js'
+
+/** Finds all addresses of a host name. Calls `done` once, and asynchronously. */
+export type LookUp = (
+  host: string,
+  done: (error: NodeJS.ErrnoException | null, addresses: readonly LookupAddress[]) => void,
+) => void
+
+/** The addresses of a name, or why there are none. */
+export type Resolution = Result<readonly LookupAddress[], string>
+type Waiter = (resolution: Resolution) => void
+
+const systemLookUp: LookUp = (host, done) => {
+  dns.lookup(host, { all: true, hints: dns.ADDRCONFIG }, done)
+}
+
+/** The most names, and the most avoided addresses, that are remembered. The oldest entry is dropped. */
+const rememberedMax = 4_096
+/** A look-up that takes this long is logged, unless the one before it was slow too. */
+const slowMs = 1_000
+
+function remember<T>(map: Map<string, T>, key: string, value: T): void {
+  map.delete(key)
+  map.set(key, value)
+  if (map.size > rememberedMax) map.delete(map.keys().next().value!)
+}
+
+/**
+ * Resolves host names for dials. Every dial looks its name up again, because the name may have moved.
+ *
+ * A look-up blocks a thread of libuv's pool and cannot be cancelled. libuv gives look-ups at most half of the pool, so file I/O goes
+ * on, but the other look-ups queue. So all dials to a name share one look-up, and its result is kept even if they have all given up.
+ * A dial whose look-up is slow or gets no response uses the last result. That is safe, because the dialler checks whom it reaches.
+ */
+export class NameResolver {
+  readonly #env: Env
+  readonly #lookUp: LookUp
+  readonly #pending = new Map<string, Set<Waiter>>()
+  readonly #known = new Map<string, { readonly addresses: readonly LookupAddress[]; readonly wasSlow: boolean }>()
+  /** For each `host:port`, the IP address at which a dial last failed. */
+  readonly #avoided = new Map<string, string>()
+
+  /** The Env may still be under construction, so it is only stored here. */
+  constructor(env: Env, lookUp = systemLookUp) {
+    this.#env = env
+    this.#lookUp = lookUp
+  }
+
+  /** Calls `done` once, and asynchronously. @returns a function that cancels this */
+  resolve(host: string, done: Waiter): () => void {
+    const { lookUpMsMax, lookUpAgainMsMax } = transportLimits
+    const running = this.#pending.get(host)
+    const waiters = running ?? new Set<Waiter>()
+    const last = this.#known.get(host)
+    const timer =
+      last === undefined
+        ? setDeadline(this.#env, lookUpMsMax, () => {
+            finish(err(`cannot resolve ${host} within ${lookUpMsMax} ms: check this host's name servers`))
+          })
+        : setDeadline(this.#env, lookUpAgainMsMax, () => {
+            finish(ok(last.addresses))
+          })
+    const cancel = (): void => {
+      timer.cancel()
+      waiters.delete(finish)
+    }
+    const finish: Waiter = resolution => {
+      cancel()
+      done(resolution)
+    }
+    waiters.add(finish)
+    if (running === undefined) this.#start(host, waiters)
+    return cancel
+  }
+
+  /** Makes the next dials to `address` start with the IP address after this one. */
+  avoid(address: string, ip: string): void {
+    remember(this.#avoided, address, ip)
+  }
+
+  /** @returns the IP addresses in the order in which a dial to `address` should try them */
+  inOrder(address: string, found: readonly LookupAddress[]): LookupAddress[] {
+    const avoided = this.#avoided.get(address)
+    const start = found.findIndex(one => one.address === avoided) + 1
+    return [...found.slice(start), ...found.slice(0, start)]
+  }
+
+  #start(host: string, waiters: Set<Waiter>): void {
+    const startMs = this.#env.clock.monotonicMs()
+    this.#pending.set(host, waiters)
+    this.#lookUp(host, (error, addresses) => {
+      this.#pending.delete(host)
+      const tookMs = Math.round(this.#env.clock.monotonicMs() - startMs)
+      const resolution = error === null ? this.#onFound(host, addresses, tookMs) : this.#onError(host, error)
+      for (const waiter of waiters) waiter(resolution)
+    })
+  }
+
+  #onFound(host: string, addresses: readonly LookupAddress[], tookMs: number): Resolution {
+    if (addresses.length === 0) return err(`cannot resolve ${host}: it has no address`)
+    const wasSlow = tookMs >= slowMs
+    if (wasSlow && this.#known.get(host)?.wasSlow !== true)
+      this.#env.log('warn', 'transport.slow-lookup', { host, tookMs, hint: "check this host's name servers" })
+    remember(this.#known, host, { addresses, wasSlow })
+    return ok(addresses)
+  }
+
+  #onError(host: string, { code, message }: NodeJS.ErrnoException): Resolution {
+    if (code === 'ENOTFOUND') {
+      this.#known.delete(host)
+      return err(`cannot resolve ${host}: the name is not known (${code})`)
+    }
+    const last = this.#known.get(host)
+    if (last !== undefined) return ok(last.addresses)
+    return err(`cannot resolve ${host}: ${code === 'EAI_AGAIN' ? `no name server responds (${code})` : message}`)
+  }
+}
