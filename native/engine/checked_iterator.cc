@@ -1,11 +1,13 @@
 #include "checked_iterator.h"
 
+#include "read_options.h"
 #include "rocks_version.h"
 
 namespace karst {
 namespace {
 
 constexpr bool kForgetsStatus = kRocksVersion < 807;
+constexpr bool kWrapsIterators = kForgetsStatus || kIgnoresCacheTier;
 
 /** Blocks and files that this thread wanted and did not get. Only the difference over one call means something. */
 thread_local uint64_t unread = 0;
@@ -32,7 +34,7 @@ class UnreadCounter final : public rocksdb::Statistics {
 class CheckedIterator final : public rocksdb::Iterator {
  public:
   CheckedIterator(rocksdb::DB* db, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family)
-      : isCachedOnly_(options.read_tier == rocksdb::kBlockCacheTier) {
+      : tier_(options.read_tier) {
     Check([&] { it_.reset(db->NewIterator(options, family)); });
   }
 
@@ -54,34 +56,44 @@ class CheckedIterator final : public rocksdb::Iterator {
   rocksdb::Status status() const override {
     const rocksdb::Status own = it_->status();
     if (!hasMissed_ || (!own.ok() && !own.IsIncomplete())) return own;
-    return isCachedOnly_ ? rocksdb::Status::Incomplete() : rocksdb::Status::Corruption("a block or a file of the range cannot be read");
+    if (tier_ == rocksdb::kBlockCacheTier) return rocksdb::Status::Incomplete();
+    return rocksdb::Status::Corruption("a block or a file of the range cannot be read");
   }
 
  private:
   template <typename Step>
   void Check(Step step) {
+    const CacheTierScope scope(tier_);
     const uint64_t before = unread;
     step();
     hasMissed_ |= unread != before;
   }
 
   std::unique_ptr<rocksdb::Iterator> it_;
-  const bool isCachedOnly_;
+  const rocksdb::ReadTier tier_;
   bool hasMissed_ = false;
 };
+
+std::unique_ptr<rocksdb::Iterator> NewIteratorWith(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family) {
+  if (!kWrapsIterators) return std::unique_ptr<rocksdb::Iterator>(db->NewIterator(options, family));
+  if (kForgetsStatus) options.fill_cache = true;
+  return std::make_unique<CheckedIterator>(db, options, family);
+}
 
 }  // namespace
 
 std::shared_ptr<rocksdb::Statistics> NewUnreadCounter() { return kForgetsStatus ? std::make_shared<UnreadCounter>() : nullptr; }
 
 std::unique_ptr<rocksdb::Iterator> NewCheckedIterator(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family) {
-  if (!kForgetsStatus) return std::unique_ptr<rocksdb::Iterator>(db->NewIterator(options, family));
-  options.fill_cache = true;
-  return std::make_unique<CheckedIterator>(db, options, family);
+  return NewIteratorWith(db, ForScan(std::move(options)), family);
+}
+
+std::unique_ptr<rocksdb::Iterator> NewVersionsIterator(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family) {
+  return NewIteratorWith(db, ForLookup(std::move(options)), family);
 }
 
 void CheckTogether(rocksdb::Iterator& checked, const std::function<void(rocksdb::Iterator&)>& steps) {
-  if (kForgetsStatus) static_cast<CheckedIterator&>(checked).Run(steps);
+  if (kWrapsIterators) static_cast<CheckedIterator&>(checked).Run(steps);
   else steps(checked);
 }
 

@@ -18,6 +18,9 @@ std::shared_ptr<rocksdb::Statistics> NewUnreadCounter();
 /** In place of DB::NewIterator. Where it checks, it fills the cache whatever the options say, and after a failure it stays failed. */
 std::unique_ptr<rocksdb::Iterator> NewCheckedIterator(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family);
 
+/** The same for CF write, where each Seek finds the versions of one key and skips the files without it. It must never move backwards. */
+std::unique_ptr<rocksdb::Iterator> NewVersionsIterator(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family);
+
 /**
  * Runs many steps on the iterator inside `checked`, which is from NewCheckedIterator, and checks them once. What they saw is void if
  * `checked` has failed afterwards.

@@ -61,7 +61,10 @@ constexpr uint64_t kRowsPart = 4;
 /** One part in so many of that is for the newest commit records. */
 constexpr uint64_t kNewestVersionsPart = 8;
 
-/** A shard of the block cache must hold a file's whole filter and index beside its rows, or each lookup reads them again. */
+/**
+ * A block that is larger than its shard of the cache is read again for each lookup. RocksDB would choose shards from 512 KiB, which is
+ * too small for large values, and for the whole filters in the tables of earlier releases.
+ */
 constexpr uint64_t kShardBytesMin = 4 << 20;
 constexpr int kShardBitsMax = 4;
 
@@ -70,6 +73,9 @@ std::shared_ptr<rocksdb::Cache> NewBlockCache(uint64_t bytes) {
   while (shardBits > 0 && (bytes >> shardBits) < kShardBytesMin) shardBits--;
   return rocksdb::NewLRUCache(bytes, shardBits);
 }
+
+/** Smaller regions share their files. */
+constexpr uint64_t kBorderFileBytesMin = kBaseFileBytes / 2;
 
 const char* const kNever = "1000000000";
 
@@ -104,8 +110,39 @@ rocksdb::DBOptions DbOptions(const EngineOptions& options) {
   return db;
 }
 
+rocksdb::BlockBasedTableOptions TableOptions(const EngineOptions& options, size_t family, const std::shared_ptr<rocksdb::Cache>& cache) {
+  rocksdb::BlockBasedTableOptions table;
+  table.block_cache = cache;
+  const uint64_t blockBytes = std::clamp<uint64_t>(kBaseFileBytes / options.scale / 16, 1 << 10, 16 << 10);  // less only if scaled down
+  table.block_size = std::min(blockBytes, options.knobs.blockBytes);
+  if (options.fillsCacheOnFlush) table.prepopulate_block_cache = rocksdb::BlockBasedTableOptions::PrepopulateBlockCache::kFlushOnly;
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
+  // The filters and indexes of a full store exceed its cache. A lookup reads one partition of each.
+  table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+  table.partition_filters = true;
+  table.metadata_block_size = std::min(blockBytes / 4, options.knobs.partitionBytes);
+  // Nothing is pinned, because with long keys even the top levels outgrow any cache. They have a high priority in it, and every lookup
+  // in a file uses them, so they are evicted last.
+  table.cache_index_and_filter_blocks = true;
+  table.cache_index_and_filter_blocks_with_high_priority = true;
+  table.pin_top_level_index_and_filter = false;
+  // Tables travel to nodes with RocksDB 7.8, and table_check.cc parses them. Later versions have other defaults.
+  table.format_version = 5;
+  table.checksum = rocksdb::kXXH3;
+#if KARST_ROCKS_VERSION >= 1101
+  table.uniform_cv_threshold = -1;  // otherwise index blocks get a flag that earlier versions take for damage
+#endif
+  // With exact index keys, the approximate size of a single key is that of the block it ends: store/gc/reclaimer.ts finds large values so.
+  if (family == kFamilyDefault) table.index_shortening = rocksdb::BlockBasedTableOptions::IndexShorteningMode::kNoShortening;
+  if (family == kFamilyWrite) {
+    table.whole_key_filtering = false;
+    table.block_restart_interval = 4;  // values ride in these rows: each step from a restart point misses the processor's cache
+  }
+  return table;
+}
+
 rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t family, const std::shared_ptr<rocksdb::Cache>& cache,
-                                           const std::shared_ptr<Versions>& versions) {
+                                           const std::shared_ptr<Versions>& versions, const std::shared_ptr<RegionBorders>& borders) {
   rocksdb::ColumnFamilyOptions cf;
   cf.write_buffer_size = options.memtableBytes;  // the manager's total acts first; this is the ceiling for one family
   cf.max_write_buffer_number = kMemtablesMax;
@@ -116,8 +153,11 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   cf.max_compaction_bytes = kCompactionBytesMax / options.scale;
   cf.sst_partitioner_factory = NewStepPartitionerFactory();
   cf.target_file_size_multiplier = 2;  // every file keeps a reader open, and most are in the lowest level
-  cf.max_bytes_for_level_base = (128 << 20) / options.scale;
+  cf.max_bytes_for_level_base = kSmallBaseLevelBytes / options.scale;
   if (family == kFamilyDefault || family == kFamilyWrite) {
+    cf.max_bytes_for_level_base = options.baseLevelBytes / options.scale;
+    cf.bottommost_compression = family == kFamilyDefault ? options.defaultCompression : options.writeCompression;
+    cf.sst_partitioner_factory = NewBorderPartitionerFactory(borders, kBorderFileBytesMin / options.scale, cf.sst_partitioner_factory);
     // Each replica that comes or goes leaves a tiny file over all keys, and compacting those rewrites a whole level. Full memtables
     // reach max_bytes_for_level_base first, which starts a compaction as well.
     cf.level0_file_num_compaction_trigger = 12;
@@ -129,26 +169,9 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   cf.hard_pending_compaction_bytes_limit = 0;
   cf.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
                               rocksdb::kLZ4Compression, rocksdb::kLZ4Compression, rocksdb::kLZ4Compression};
-  rocksdb::BlockBasedTableOptions table;
-  table.block_cache = cache;
-  table.block_size = std::clamp<uint64_t>(cf.target_file_size_base / 16, 1 << 10, 16 << 10);  // less only in a scaled-down engine
-  table.cache_index_and_filter_blocks = true;
-  table.pin_l0_filter_and_index_blocks_in_cache = true;
-  if (options.fillsCacheOnFlush) table.prepopulate_block_cache = rocksdb::BlockBasedTableOptions::PrepopulateBlockCache::kFlushOnly;
-  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
-  // Tables travel to nodes with RocksDB 7.8, and table_check.cc parses them. Later versions have other defaults.
-  table.format_version = 5;
-  table.checksum = rocksdb::kXXH3;
-#if KARST_ROCKS_VERSION >= 1101
-  table.uniform_cv_threshold = -1;  // otherwise index blocks get a flag that earlier versions take for damage
-#endif
-  // With exact index keys, the approximate size of a single key is that of the block it ends: store/reclaimer.ts finds large values so.
-  if (family == kFamilyDefault) table.index_shortening = rocksdb::BlockBasedTableOptions::IndexShorteningMode::kNoShortening;
   if (family == kFamilyWrite) {
     cf.prefix_extractor = std::make_shared<WithoutTimestamp>();
-    cf.memtable_prefix_bloom_size_ratio = 0.05;
-    table.whole_key_filtering = false;
-    table.block_restart_interval = 4;  // values ride in these rows: each step from a restart point misses the processor's cache
+    cf.memtable_prefix_bloom_size_ratio = 1.0 / 64;  // 10 bits for a row that takes 80 bytes
     cf.compaction_filter_factory = NewVersionFilterFactory(versions);
   }
   cf.table_properties_collector_factories = {rocksdb::NewCompactOnDeletionCollectorFactory(kDeletionWindow, kDeletionsInWindow)};
@@ -163,7 +186,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   }
   // With a filter, RocksDB rewrites every file after 30 days. That collects the last old versions, but gains nothing here.
   if (family == kFamilyDefault) cf.periodic_compaction_seconds = 0;
-  cf.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  cf.table_factory.reset(rocksdb::NewBlockBasedTableFactory(TableOptions(options, family, cache)));
   return cf;
 }
 
@@ -245,7 +268,9 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->scans_ = std::make_shared<ScanMemory>(*engine->versions_, options.knobs, options.scale);
   engine->writes_->SetListener(engine->scans_.get());
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
-  for (size_t i = 0; i < kFamilies; i++) families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_));
+  for (size_t i = 0; i < kFamilies; i++) {
+    families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_, engine->borders_));
+  }
   engine->insertions_ = std::make_shared<InsertionLogs>();
   families[kFamilyWrite].options.memtable_factory = NewTreeMemtables(engine->insertions_);
   engine->rows_ = std::make_unique<RowCache>(rowBytes, options.knobs);
@@ -310,6 +335,19 @@ uint64_t Engine::Level0Files() const {
   uint64_t most = 0;
   for (auto* family : families_) most = std::max(most, Level0FilesOf(db_.get(), family));
   return most;
+}
+
+rocksdb::Status Engine::SetBaseLevel(uint64_t bytes) {
+  // SetOptions queues behind writers, which a full disk can stall indefinitely.
+  if (damage_->IsOutOfSpace()) return rocksdb::Status::TryAgain();
+  // Deletions of files set options too, and before 9.11 one of two concurrent changes can be lost.
+  const std::lock_guard<std::mutex> lock(fileDeletionMutex_);
+  rocksdb::Status result;
+  for (const size_t family : {kFamilyDefault, kFamilyWrite}) {
+    const rocksdb::Status status = db_->SetOptions(families_[family], {{"max_bytes_for_level_base", std::to_string(Scaled(bytes))}});
+    if (!status.ok()) result = status;
+  }
+  return result;
 }
 
 rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end) {

@@ -21,6 +21,7 @@
 #include "../common/errors.h"
 #include "../mvcc/live_locks.h"
 #include "knobs.h"
+#include "region_borders.h"
 #include "rocks_version.h"
 #include "row_cache.h"
 #include "table_counters.h"
@@ -38,6 +39,8 @@ constexpr size_t kTimestampBytes = 8;
 constexpr int kMemtablesMax = 4;
 /** The size of files in the first two levels below level 0. */
 constexpr uint64_t kBaseFileBytes = 16 << 20;
+/** The base level of CF lock and CF raft. */
+constexpr uint64_t kSmallBaseLevelBytes = 128 << 20;
 /** The input that one compaction should not exceed. */
 constexpr uint64_t kCompactionBytesMax = 25 * kBaseFileBytes;
 
@@ -48,6 +51,11 @@ struct EngineOptions {
   uint64_t memtableBytes = 32u << 20;
   uint64_t blockCacheBytes = 64u << 20;
   int backgroundJobs = 2;
+  /** The limit on the first level below level 0, in CF default and CF write. */
+  uint64_t baseLevelBytes = kSmallBaseLevelBytes;
+  /** Of the last level of CF default and of CF write. */
+  rocksdb::CompressionType defaultCompression = rocksdb::kZSTD;
+  rocksdb::CompressionType writeCompression = rocksdb::kZSTD;
   /** Whether a flush puts the blocks that it writes into the block cache. */
   bool fillsCacheOnFlush = true;
   /** Whether the engine opens although RocksDB cannot read some of its tables. They are then reported as damaged. */
@@ -131,6 +139,9 @@ class Engine {
   /** Starts a flush of all families without waiting for it. TryAgain while writes are stopped. */
   rocksdb::Status StartFlush();
 
+  /** Changes EngineOptions::baseLevelBytes. TryAgain on a full disk. Waits for the disk and for writers: never on a JS thread. */
+  rocksdb::Status SetBaseLevel(uint64_t bytes);
+
   /** Moves files with rows of [start, end) in, of all families or of none; durable at once. Waits for the disk: never on a JS thread. */
   rocksdb::Status Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end);
   uint64_t NextStagedFile() { return ++stagedFiles_; }
@@ -139,6 +150,7 @@ class Engine {
   const EngineKnobs& knobs() const { return knobs_; }
   const EngineCaches& caches() const { return caches_; }
   FileTrees& files() const { return *files_; }
+  RegionBorders& borders() const { return *borders_; }
   /** Held around every deletion of table files that karst requests: see discard::WithFilesReserved. */
   std::mutex& fileDeletionMutex() const { return fileDeletionMutex_; }
   TableCounters& counters() const { return *counters_; }
@@ -195,6 +207,7 @@ class Engine {
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();
   const std::shared_ptr<TableCounters> counters_ = std::make_shared<TableCounters>();
   const std::shared_ptr<FileTrees> files_ = std::make_shared<FileTrees>();
+  const std::shared_ptr<RegionBorders> borders_ = std::make_shared<RegionBorders>();
   const std::shared_ptr<WriteTracker> writes_ = std::make_shared<WriteTracker>();
   uint64_t scale_ = 1;
   std::unique_ptr<Healer> healer_;

@@ -63,12 +63,18 @@ Failure SessionOf(napi_env env, int32_t handle, EngineSession** session) {
   return {};
 }
 
+/** @param position  in `compressions` of src/engine/table-layout.ts */
+rocksdb::CompressionType CompressionOf(int32_t position) {
+  if (position == 0) return rocksdb::kNoCompression;
+  return position == 1 ? rocksdb::kLZ4Compression : rocksdb::kZSTD;
+}
+
 /**
  * engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged, scale, knobs,
- * caches, keyRing, fillsCacheOnFlush, opensDamaged): handle. Disk.
+ * caches, keyRing, fillsCacheOnFlush, opensDamaged, baseLevelBytes, defaultCompression, writeCompression): handle. Disk.
  */
 napi_value EngineOpen(napi_env env, napi_callback_info info) {
-  Args<13> args(env, info);
+  Args<16> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   EngineOptions options;
@@ -84,6 +90,9 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   options.encrypted = EncryptedFilesOf(env, args.Raw(10));
   options.fillsCacheOnFlush = args.Int(11) != 0;
   options.opensDamaged = args.Int(12) != 0;
+  options.baseLevelBytes = args.U64(13);
+  options.defaultCompression = CompressionOf(args.Int(14));
+  options.writeCompression = CompressionOf(args.Int(15));
   std::shared_ptr<EngineSession> session;
   if (Failure failure = EngineSession::Open(env, options, args.Raw(4), &session); !failure.ok()) return Throw(env, failure);
   session->compactor = std::make_unique<Compactor>(session->engine());

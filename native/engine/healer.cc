@@ -12,6 +12,8 @@ constexpr std::chrono::milliseconds kFirstPause{500};
 constexpr std::chrono::milliseconds kPauseMax{10000};
 /** In effect no limit. It holds only for the moment that it takes to start a flush. */
 constexpr int kMemtablesWhileHealing = 1 << 20;
+/** This much beyond the unflushed rows is enough free space, even if the memtables could hold more. */
+constexpr uint64_t kSpareBytes = 64 << 20;
 
 }  // namespace
 
@@ -30,8 +32,10 @@ void Healer::Wake() {
 }
 
 bool Healer::HasRoom() const {
+  uint64_t unflushedBytes = 0;
+  db_->GetAggregatedIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &unflushedBytes);
   uint64_t freeBytes = 0;
-  return db_->GetEnv()->GetFreeSpace(path_, &freeBytes).ok() && freeBytes >= roomBytes_;
+  return db_->GetEnv()->GetFreeSpace(path_, &freeBytes).ok() && freeBytes >= std::min(roomBytes_, unflushedBytes + kSpareBytes);
 }
 
 void Healer::Run() {

@@ -45,6 +45,8 @@ constexpr std::array<KnobField, sizeof(EngineKnobs) / sizeof(uint64_t)> kKnobFie
     {"rangeTombstonesMax", &EngineKnobs::rangeTombstonesMax},
     {"stagedBatchBytes", &EngineKnobs::stagedBatchBytes},
     {"smallIngestBytes", &EngineKnobs::smallIngestBytes},
+    {"blockBytes", &EngineKnobs::blockBytes},
+    {"partitionBytes", &EngineKnobs::partitionBytes},
 }};
 static_assert(kKnobFields.back().first != nullptr, "every knob needs a row");
 

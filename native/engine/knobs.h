@@ -51,6 +51,9 @@ struct EngineKnobs {
   uint64_t rangeTombstonesMax = 0;
   uint64_t stagedBatchBytes = 0;
   uint64_t smallIngestBytes = 0;
+
+  uint64_t blockBytes = 0;
+  uint64_t partitionBytes = 0;
 };
 
 /** The caches that decide what a read returns. An operator can turn each of them off. */

@@ -6,6 +6,17 @@
 #include "range_tombstones.h"
 
 namespace karst {
+namespace {
+
+/** Whether a file of the last level was written by an earlier release, or with another compression than the family has now. */
+bool HasOldLayout(const rocksdb::TableProperties& table, rocksdb::CompressionType compression) {
+  if (compression == rocksdb::kDisableCompressionOption) return false;
+  if (table.index_partitions == 0) return true;
+  if (compression == rocksdb::kNoCompression) return table.compression_name != "NoCompression";
+  return table.compression_name != (compression == rocksdb::kZSTD ? "ZSTD" : "LZ4");
+}
+
+}  // namespace
 
 RangeCompaction::RangeCompaction(Engine* engine, size_t family, KeyRange range)
     : engine_(engine), family_(family), range_(std::move(range)) {
@@ -94,10 +105,12 @@ rocksdb::Status RangeCompaction::AddGuards(const StepPlanner& planner, const Com
 }
 
 rocksdb::Status RangeCompaction::RewriteBottom(const StepPlanner& planner, const TableFile* first) {
-  // Only old versions and tombstones are worth a rewrite, and not in a file that has just been written.
-  const auto mayShrink = [this](const TableFile& file) {
+  const rocksdb::CompressionType compression = engine_->db()->GetOptions(engine_->families()[family_]).bottommost_compression;
+  // Only old versions, tombstones and an old layout are worth a rewrite, and not in a file that has just been written.
+  const auto mayShrink = [&](const TableFile& file) {
     const bool hasTombstones = file.properties != nullptr && file.properties->num_deletions > 0;
-    return file.number <= newestFile_ && (family_ == kFamilyWrite || hasTombstones);
+    const bool isOld = file.properties != nullptr && HasOldLayout(*file.properties, compression);
+    return file.number <= newestFile_ && (family_ == kFamilyWrite || hasTombstones || isOld);
   };
   const TableFile* const end = planner.tree().Level(level_).end();
   while (first != end && IsWanted(*first) && !mayShrink(*first)) ++first;

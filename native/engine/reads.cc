@@ -5,6 +5,7 @@
 
 #include "../common/bytes.h"
 #include "checked_iterator.h"
+#include "read_options.h"
 
 namespace karst {
 namespace {
@@ -132,7 +133,7 @@ bool ReadManyRows(const Engine& engine, RowCache& rows, const rocksdb::ReadOptio
       break;
     } else {
       rocksdb::PinnableSlice& value = read[next++];
-      statuses[i] = engine.db()->Get(options, engine.Family(kFamilyDefault), keys[i], &value);
+      statuses[i] = GetRow(engine.db(), options, engine.Family(kFamilyDefault), keys[i], &value);
       if (!statuses[i].ok() && !statuses[i].IsNotFound()) break;
       if (!statuses[i].ok()) continue;
       values[i] = value;
@@ -149,7 +150,6 @@ bool ReadManyRows(const Engine& engine, RowCache& rows, const rocksdb::ReadOptio
 }  // namespace
 
 void RangeIterator::Place(const Engine& engine, rocksdb::ColumnFamilyHandle* family, rocksdb::ReadOptions options) {
-  options.total_order_seek = true;
   if (!end.empty()) {
     endSlice = end;
     options.iterate_upper_bound = &endSlice;
@@ -178,7 +178,7 @@ Failure ReadOne(const Engine& engine, rocksdb::ReadOptions& options, rocksdb::Co
     if (*answer != RowCache::kUnknown) return {};
   }
   rocksdb::PinnableSlice value;
-  const rocksdb::Status status = engine.db()->Get(options, family, key, &value);
+  const rocksdb::Status status = GetRow(engine.db(), options, family, key, &value);
   if (status.ok()) {
     // Before the answer takes the key's place in the arena.
     if (rows != nullptr) rows->Remember(version, {{key, value}});
@@ -220,6 +220,7 @@ Failure ReadMany(const Engine& engine, rocksdb::ReadOptions& options, rocksdb::C
     if (Failure failure; rows != nullptr && ReadManyRows(engine, *rows, options, keys, bytesMax, sink, answer, &failure)) return failure;
     const std::vector<rocksdb::ColumnFamilyHandle*> families(keys.size(), family);
     std::vector<std::string> values;
+    const CacheTierScope scope(options.read_tier);
     const std::vector<rocksdb::Status> statuses = engine.db()->MultiGet(options, families, keys, &values);
     return PutValues(values, statuses, bytesMax, sink, answer);
   }
@@ -229,7 +230,7 @@ Failure ReadMany(const Engine& engine, rocksdb::ReadOptions& options, rocksdb::C
   // It goes by sorted keys, we by the order that was asked: the first key may be behind its limit.
   if (!keys.empty() && statuses[0].IsAborted()) {
     values[0].Reset();
-    statuses[0] = engine.db()->Get(options, family, keys[0], &values[0]);
+    statuses[0] = GetRow(engine.db(), options, family, keys[0], &values[0]);
   }
   return PutValues(values, statuses, bytesMax, sink, answer);
 }

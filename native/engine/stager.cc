@@ -4,10 +4,12 @@
 #include <rocksdb/sst_file_writer.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "../common/args.h"
 #include "../common/bytes.h"
+#include "reads.h"
 #include "write_batch.h"
 
 namespace karst {
@@ -48,6 +50,19 @@ Status DropRowFiles(const Engine& engine, const Slice& start, const Slice& end) 
     Status status = rocksdb::DeleteFilesInRange(engine.db(), engine.Family(family), &start, end.empty() ? nullptr : &end, false);
     if (!status.ok()) return status;
   }
+  return Status::OK();
+}
+
+Status SetBorders(const Engine& engine, const std::string& packed, size_t count) {
+  std::vector<Slice> keys;
+  if (!KeysOf(reinterpret_cast<const uint8_t*>(packed.data()), packed.size(), count, &keys).ok()) {
+    return Status::InvalidArgument("the borders are not packed keys");
+  }
+  RegionBorders::Keys borders;
+  borders.reserve(keys.size());
+  for (const Slice& key : keys) borders.push_back(key.ToString());
+  if (!std::is_sorted(borders.begin(), borders.end())) return Status::InvalidArgument("the borders are out of order");
+  engine.borders().Set(std::move(borders));
   return Status::OK();
 }
 
@@ -195,6 +210,8 @@ void Stager::Loop() {
 
 Status Stager::Run(Job& job) {
   if (job.kind == Job::kDropFiles) return DropRowFiles(*engine_, job.first, job.second);
+  if (job.kind == Job::kBorders) return SetBorders(*engine_, job.first, job.id);
+  if (job.kind == Job::kBaseLevel) return engine_->SetBaseLevel(job.id);
   if (job.kind == Job::kBegin) {
     staged_[job.id] = std::make_unique<StagedRows>(engine_, std::move(job.first), std::move(job.second));
     return Status::OK();

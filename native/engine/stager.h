@@ -1,4 +1,5 @@
 // Sorted rows from elsewhere become SST files beside the DB, and then part of it. One thread per session, started at first need.
+// It also makes the other changes to the set of files that may wait for the disk.
 #pragma once
 #include <node_api.h>
 
@@ -24,11 +25,11 @@ class StagedRows;
 class Stager {
  public:
   struct Job {
-    enum Kind : int32_t { kBegin = 0, kAdd = 1, kSeal = 2, kIngest = 3, kDiscard = 4, kDropFiles = 5 };
+    enum Kind : int32_t { kBegin = 0, kAdd = 1, kSeal = 2, kIngest = 3, kDiscard = 4, kDropFiles = 5, kBorders = 6, kBaseLevel = 7 };
     int32_t kind;
-    /** Of the staged rows; the caller chooses it. */
+    /** Of the staged rows; the caller chooses it. kBorders: the number of keys. kBaseLevel: its bytes. */
     uint64_t id;
-    /** kBegin, kDropFiles: start and end of the range. kAdd: a packed batch. */
+    /** kBegin, kDropFiles: start and end of the range. kAdd: a packed batch. kBorders: packed keys. */
     std::string first;
     std::string second;
   };

@@ -14,6 +14,7 @@
 
 #include "info_log_file.h"
 #include "manifest_log.h"
+#include "read_options.h"
 #include "rocks_version.h"
 #include "table_check.h"
 #include "table_reads.h"
@@ -80,6 +81,8 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
   /** Table files hold at most a quarter of the open-file limit. runtime/process/open-files.ts keeps connections out of that share. */
   static constexpr uint64_t kLimitShare = 4;
 
+  static rocksdb::IOStatus NotCached() { return rocksdb::status_to_io_status(rocksdb::Status::Incomplete()); }
+
   class HeldFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
    public:
     HeldFile(TableFiles* files, std::unique_ptr<rocksdb::FSRandomAccessFile> file)
@@ -88,12 +91,14 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
 
     rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
                            rocksdb::IODebugContext* debug) const override {
+      if (CacheTierScope::IsActive()) return NotCached();
       TableReads::Count(bytes);
       return target()->Read(offset, bytes, options, result, scratch, debug);
     }
 
     rocksdb::IOStatus MultiRead(rocksdb::FSReadRequest* requests, size_t count, const rocksdb::IOOptions& options,
                                 rocksdb::IODebugContext* debug) override {
+      if (CacheTierScope::IsActive()) return NotCached();
       for (size_t i = 0; i < count; i++) TableReads::Count(requests[i].len);
       return target()->MultiRead(requests, count, options, debug);
     }
@@ -110,6 +115,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
 
     rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
                            rocksdb::IODebugContext* debug) const override {
+      if (CacheTierScope::IsActive()) return NotCached();
       TableReads::Count(bytes);
       std::unique_ptr<rocksdb::FSRandomAccessFile> file;
       const rocksdb::IOStatus status = files_->OpenToRead(path_, options_, &file);

@@ -20,9 +20,7 @@ const std::string kBehindEveryKey(64, '\xff');
  * in this batch. Batches are applied one after another, so nobody adds a later key between this look and the write.
  */
 rocksdb::Status EndOfFamily(const Engine& engine, int32_t cf, const rocksdb::Slice& lastInBatch, std::string* end) {
-  rocksdb::ReadOptions options;
-  options.total_order_seek = true;
-  const auto it = NewCheckedIterator(engine.db(), options, engine.Family(cf));
+  const auto it = NewCheckedIterator(engine.db(), {}, engine.Family(cf));
   it->SeekToLast();
   // An iterator that failed looks like one at the end: rows would stay here that are gone on other replicas. A damaged last
   // block must not keep its rows from being deleted.
@@ -41,7 +39,6 @@ rocksdb::Status EndOfFamily(const Engine& engine, int32_t cf, const rocksdb::Sli
 bool FewKeys(const Engine& engine, int32_t cf, const rocksdb::Slice& start, const rocksdb::Slice& end, std::vector<std::string>* keys) {
   if (!engine.readsFromCache()) return false;
   rocksdb::ReadOptions options;
-  options.total_order_seek = true;
   options.iterate_upper_bound = &end;
   options.read_tier = rocksdb::kBlockCacheTier;
   options.max_skippable_internal_keys = 256;

@@ -40,7 +40,6 @@ Status TryLink(Engine* engine, const Part& part) {
 /** To choose a file's level, RocksDB seeks to its first key in every level, deleted ranges included. This reads the same blocks. */
 Status TrySeek(Engine* engine, const Part& part, const std::string& firstKey) {
   rocksdb::ReadOptions options;
-  options.total_order_seek = true;
   options.ignore_range_deletions = true;
   options.max_skippable_internal_keys = 1;
   const auto family = static_cast<int>(part.kind == kCommits ? kFamilyWrite : kFamilyDefault);

@@ -152,7 +152,6 @@ void LiveLocks::Fill(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
   const rocksdb::Snapshot* snapshot = db->GetSnapshot();
   rocksdb::ReadOptions options;
   options.snapshot = snapshot;
-  options.total_order_seek = true;
   options.fill_cache = false;
   {
     const auto it = NewCheckedIterator(db, options, family);

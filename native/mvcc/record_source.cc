@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "../engine/checked_iterator.h"
+#include "../engine/read_options.h"
 
 namespace karst {
 namespace {
@@ -21,7 +22,7 @@ bool HasSkippedTooMany(const rocksdb::Status& status) {
 bool RecordSource::Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value) {
   if (!Spend(kSeekSteps)) return false;
   value->Reset();
-  const rocksdb::Status status = engine_.db()->Get(options_, engine_.families()[family], key, value);
+  const rocksdb::Status status = GetRow(engine_.db(), options_, engine_.families()[family], key, value);
   if (status.ok()) return true;
   if (!status.IsNotFound()) Fail(status);
   return false;
@@ -70,7 +71,6 @@ Failure RecordSource::Outcome(int32_t* answer) const {
 Rows::Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high, uint64_t pauseSteps)
     : source_(source), isBounded_(true), pauseSteps_(pauseSteps), low_(low), high_(high), lowSlice_(low_), highSlice_(high_) {
   rocksdb::ReadOptions options = source.options_;
-  options.total_order_seek = true;
   if (source.isOnce_) options.fill_cache = false;
   options.max_skippable_internal_keys = pauseSteps_ > 0 ? pauseSteps_ : kHiddenStep;
   if (!low_.empty()) options.iterate_lower_bound = &lowSlice_;
@@ -80,9 +80,8 @@ Rows::Rows(RecordSource& source, size_t family, const std::string& low, const st
 
 Rows::Rows(RecordSource& source) : source_(source), isBounded_(false) {
   rocksdb::ReadOptions options = source.options_;
-  options.prefix_same_as_start = true;
   options.max_skippable_internal_keys = kHiddenStep;
-  it_ = NewCheckedIterator(source.engine_.db(), options, source.engine_.families()[kFamilyWrite]);
+  it_ = NewVersionsIterator(source.engine_.db(), options, source.engine_.families()[kFamilyWrite]);
 }
 
 void Rows::Seek(const rocksdb::Slice& at) {

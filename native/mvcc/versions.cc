@@ -120,10 +120,7 @@ void Versions::SetHorizon(uint64_t horizon) {
 }
 
 std::unique_ptr<rocksdb::Iterator> Versions::LiveRecords() const {
-  // It fills the cache. Otherwise newer versions of RocksDB read a file's whole filter again for each key.
-  rocksdb::ReadOptions options;
-  options.prefix_same_as_start = true;
-  return NewCheckedIterator(db_, options, family_);
+  return NewVersionsIterator(db_, {}, family_);
 }
 
 bool Versions::Add(const Garbage& garbage) {

@@ -37,6 +37,8 @@ const writeBufferKey = 'rocksdb.write-buffer-size'
 const memtablesKey = 'storage.flow-control.memtables-size-limit'
 /** Memtables that wait for a flush count towards their limit, so it has to be a multiple of the write buffer. */
 const writeBuffersPerLimit = 4
+/** Larger memtables only save compactions, so they get only the memory that the other limits leave. */
+const modestMemtableBytes = 128 * mib
 /** The most workers that a store starts by default. */
 export const workersMax = 8
 
@@ -49,9 +51,10 @@ export interface StoreLimits {
 /** @returns the new values of the keys that are not given, if the limits together exceed their part of `memoryBytes` */
 function fittedLimits(limits: StoreLimits, memoryBytes: number): Record<string, number> {
   const budgets = Object.entries(leastBytes).map(([key, least]) => {
-    const most = limits.get(key)
     const needed =
       key === memtablesKey && limits.isGiven(writeBufferKey) ? writeBuffersPerLimit * limits.get(writeBufferKey) : 0
+    const isModest = key === memtablesKey && !limits.isGiven(key)
+    const most = Math.min(limits.get(key), isModest ? Math.max(modestMemtableBytes, needed) : Infinity)
     // Each worker may run a task of the largest size.
     const count = key === taskKey ? limits.get(workersKey) : 1
     return { key, most, count, least: limits.isGiven(key) ? most : Math.min(most, Math.max(least, needed)) }
@@ -59,11 +62,13 @@ function fittedLimits(limits: StoreLimits, memoryBytes: number): Record<string, 
   const total = (bound: 'least' | 'most'): number =>
     budgets.reduce((sum, budget) => sum + budget.count * budget[bound], 0)
   const availableBytes = budgetsShare * memoryBytes - limits.get(cacheKey)
-  if (total('most') <= availableBytes) return {}
+  const spareBytes = availableBytes - total('most')
   const factor = Math.max(0, availableBytes - total('least')) / Math.max(1, total('most') - total('least'))
   const fitted: Record<string, number> = {}
-  for (const { key, least, most } of budgets)
-    if (least < most) fitted[key] = Math.floor(least + factor * (most - least))
+  for (const { key, least, most } of budgets) {
+    const bytes = Math.floor(spareBytes < 0 ? least + factor * (most - least) : most + spareBytes)
+    if (bytes < limits.get(key)) fitted[key] = bytes
+  }
   const memtableBytes = fitted[memtablesKey]
   if (memtableBytes !== undefined && !limits.isGiven(writeBufferKey))
     fitted[writeBufferKey] = Math.min(limits.get(writeBufferKey), Math.floor(memtableBytes / writeBuffersPerLimit))

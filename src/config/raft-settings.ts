@@ -28,6 +28,14 @@ function splitConfig(values: ConfigValues): SplitConfig {
   }
 }
 
+/** The log counts towards `raftstore.capacity`. So the default takes at most a sixteenth of that, but shrinks to no less than a quarter. */
+function logBytesLimit(values: ConfigValues): number {
+  const key = 'raftstore.raft-log-gc-size-limit'
+  const [limit, capacity] = [values.number(key), values.number('raftstore.capacity')]
+  if (values.isGiven(key) || capacity === 0) return limit
+  return Math.floor(Math.min(limit, Math.max(limit / 4, capacity / 16)))
+}
+
 export function raftConfig(values: ConfigValues): StoreConfig {
   const raftstore = (name: string): number => values.number(`raftstore.${name}`)
   return {
@@ -49,7 +57,7 @@ export function raftConfig(values: ConfigValues): StoreConfig {
     compactionBytesMax: values.number('storage.flow-control.soft-pending-compaction-bytes-limit'),
     logGcTickMs: raftstore('raft-log-gc-tick-interval'),
     logGcCountLimit: raftstore('raft-log-gc-count-limit'),
-    logGcBytesLimit: raftstore('raft-log-gc-size-limit'),
+    logGcBytesLimit: logBytesLimit(values),
     idleFlushMs: raftstore('idle-flush-interval'),
     snapshotChunkBytes: values.number('server.snap-chunk-size'),
     ingestBytesPerSecond: values.number('import.max-bytes-per-sec'),

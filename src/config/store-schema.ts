@@ -15,7 +15,9 @@ import type { SlowLogSettings } from '../metrics/slow-log.js'
 import { allowedLocationsRule, backupFields, backupSettings } from './backup-fields.js'
 import type { BackupSettings } from './backup-fields.js'
 import type { EngineCaches } from '../engine/engine-knobs.js'
+import type { LastLevelCompression } from '../engine/table-layout.js'
 import { cacheFields, engineCaches } from './cache-fields.js'
+import { compressionFields, lastLevelCompression } from './compression-fields.js'
 import { cdcFields, cdcSettings } from './cdc-fields.js'
 import type { CdcSettings } from './cdc-fields.js'
 import { hostListRule, logFields, securityFields, sizes } from './common-fields.js'
@@ -249,14 +251,15 @@ const storageFields: readonly Field[] = [
   {
     key: 'rocksdb.write-buffer-size',
     kind: 'size',
-    default: 32 * mib,
+    default: 128 * mib,
     min: mib,
     max: 4 * gib,
     memoryShareMax: 1 / 8,
     doc:
-      'Total memtable size of all column families before a flush. It bounds what a restart replays. Larger memtables make each put ' +
-      'slower; smaller ones make large values wait for flushes.',
+      'Total memtable size of all column families before a flush. It bounds what a restart replays. With a smaller one, compactions ' +
+      'rewrite rows more often.',
   },
+  ...compressionFields,
   {
     key: 'rocksdb.max-background-jobs',
     kind: 'integer',
@@ -264,8 +267,8 @@ const storageFields: readonly Field[] = [
     min: 0,
     max: 64,
     doc:
-      'Threads for flushes and compactions. 0: one more than the cores, up to 9. RocksDB before 8.7 runs one flush at a time. ' +
-      'Before 7.10 it also runs one automatic compaction at a time, and values above 2 add subcompactions.',
+      'Threads for flushes and compactions. 0: one more than the cores, up to 9. One of them flushes. ' +
+      'RocksDB before 7.10 runs one automatic compaction at a time, and values above 2 add subcompactions.',
   },
   {
     key: 'raft-engine.target-file-size',
@@ -608,6 +611,7 @@ export interface StoreSettings {
   readonly fillsCacheOnFlush: boolean
   readonly caches: EngineCaches
   readonly memtableBytes: number
+  readonly compression: LastLevelCompression
   readonly backgroundJobs: number
   readonly logSegmentBytes: number
   readonly logCacheBytes: number
@@ -651,6 +655,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     fillsCacheOnFlush: values.boolean('storage.block-cache.fill-on-flush'),
     caches: engineCaches(values),
     memtableBytes: values.number('rocksdb.write-buffer-size'),
+    compression: lastLevelCompression(values),
     backgroundJobs: values.number('rocksdb.max-background-jobs'),
     logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'),

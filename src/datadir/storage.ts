@@ -7,6 +7,8 @@ import type { Engine, RaftLog } from '../engine/api.js'
 import type { EngineCaches } from '../engine/engine-knobs.js'
 import { MemEngine } from '../engine/mem-engine.js'
 import { MemRaftLog } from '../engine/mem-raft-log.js'
+import { baseLevelBytesFor } from '../engine/table-layout.js'
+import type { LastLevelCompression } from '../engine/table-layout.js'
 import { versionRules } from '../mvcc/gc.js'
 import type { Checksum } from '../store/api.js'
 import type { EncryptionSettings } from '../config/encryption-fields.js'
@@ -63,6 +65,8 @@ export interface StoreSizes extends LogSizes {
   /** `storage.block-cache.fill-on-flush`. Absent: true. */
   readonly fillsCacheOnFlush?: boolean
   readonly memtableBytes: number
+  /** Absent: zstd. */
+  readonly compression?: LastLevelCompression
   /** 0 derives it from the available cores. */
   readonly backgroundJobs: number
   /** `storage.reserve-space`, which a placeholder file holds. Absent or 0: no placeholder. */
@@ -159,10 +163,12 @@ export async function openStoreOnDisk(
     const { openRocksEngine } = await import('../engine/rocks-engine.js')
     const { addon, fastCrc32c } = await import('../engine/native.js')
     rocksdb = admitRocksdb(folder, addon.rocksdbVersion())
-    const { memtableBytes, blockCacheBytes, backgroundJobs, scale = 1, knobs, caches } = sizes
+    const { memtableBytes, blockCacheBytes, backgroundJobs, scale = 1, knobs, caches, compression } = sizes
     const engine = openRocksEngine({
       path: ensureFolder(folder, 'db'),
       memtableBytes: Math.ceil(memtableBytes / scale),
+      baseLevelBytes: baseLevelBytesFor(memtableBytes, space().availableBytes),
+      compression,
       scale,
       knobs,
       caches,
@@ -183,10 +189,15 @@ export async function openStoreOnDisk(
       diskSpace: (stores = 1) => {
         const disk = orStorageError(space)
         const { capacityBytes = 0 } = sizes
-        if (capacityBytes === 0) return withShare(disk, disk, stores)
-        const usedBytes = engine.stats().diskBytes + raftLog.space.diskBytes
-        const own = { ...withinCapacity(disk, capacityBytes, () => usedBytes), quotaBytes: capacityBytes - usedBytes }
-        return withShare(own, disk, stores)
+        const usedBytes = capacityBytes === 0 ? 0 : engine.stats().diskBytes + raftLog.space.diskBytes
+        const own =
+          capacityBytes === 0
+            ? disk
+            : { ...withinCapacity(disk, capacityBytes, () => usedBytes), quotaBytes: capacityBytes - usedBytes }
+        const shared = withShare(own, disk, stores)
+        // The store calls this every second. Compactions get smaller as the disk fills.
+        engine.setBaseLevel(baseLevelBytesFor(memtableBytes, (shared.share ?? shared).availableBytes))
+        return shared
       },
       close: async () => {
         await encryption.close()

@@ -380,6 +380,8 @@ export interface Engine extends EngineReader {
    * @param restMs  files younger than this are skipped, unless they are from before the engine was opened
    */
   reclaim?(restMs: number): boolean
+  /** Later compactions end their files before these keys, unless a file would be tiny. They ascend, and replace the earlier ones. */
+  cutFilesAt?(borders: PackedKeys): void
   stats(): EngineStats
   /** Reads a block from the disk, without the read threads. `done` runs when the disk has responded, possibly at once. */
   probeDisk(done: () => void): void

@@ -77,6 +77,10 @@ export const engineKnobs = {
   stagedBatchBytes: knob('engine.snapshot.batch-bytes', { usual: 128 * kib, least: 0 }),
   /** The same for an ingest. The leader's check of a file depends on it, and must hold for every replica. */
   smallIngestBytes: knob('engine.ingest.batch-bytes', { usual: 128 * kib, least: 0, scope: 'cluster' }),
+
+  /** A table's blocks of rows, and the partitions of its filter and index. A partition ends only with a block. */
+  blockBytes: knob('engine.table.block-bytes', { usual: 16 * kib, least: 64 }),
+  partitionBytes: knob('engine.table.partition-bytes', { usual: 4 * kib, least: 16 }),
 }
 
 /** The engine's caches that decide what a read returns. Without one, reads get the same result from RocksDB, more slowly. */

@@ -38,6 +38,9 @@ export interface Addon {
     keyRing: object | undefined,
     fillsCacheOnFlush: 0 | 1,
     opensDamaged: 0 | 1,
+    baseLevelBytes: number,
+    defaultCompression: number,
+    writeCompression: number,
   ): number
   rocksdbVersion(): string
   engineClose(engine: number): void

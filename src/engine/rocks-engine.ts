@@ -34,6 +34,8 @@ import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
 import { RocksReads } from './rocks-reads.js'
 import { RocksStaging } from './rocks-staging.js'
+import { baseLevelBytesMin, compressions } from './table-layout.js'
+import type { LastLevelCompression } from './table-layout.js'
 
 export interface RocksEngineOptions {
   readonly path: string
@@ -41,6 +43,10 @@ export interface RocksEngineOptions {
   readonly memtableBytes?: number
   readonly blockCacheBytes?: number
   readonly backgroundJobs?: number
+  /** The limit on the first level below level 0, before `scale` divides it. Default: 128 MiB. */
+  readonly baseLevelBytes?: number
+  /** Default: zstd. */
+  readonly compression?: LastLevelCompression | undefined
   /** Whether a flush puts the blocks that it writes into the block cache. Default: true. */
   readonly fillsCacheOnFlush?: boolean | undefined
   /** Whether the engine opens although RocksDB cannot read some tables, and reports them as damaged. Default: true. */
@@ -98,11 +104,14 @@ export class RocksEngine implements Engine {
   #failed = false
   #closing: Promise<void> | undefined
   #horizon = tsZero
+  /** The size that was last requested; undefined if that failed. */
+  #baseLevelBytes: number | undefined
   #probe: DiskProbe | undefined
 
   constructor(options: RocksEngineOptions) {
     this.path = options.path
     this.#onError = options.onError
+    this.#baseLevelBytes = options.baseLevelBytes ?? baseLevelBytesMin
     try {
       this.#handle = addon.engineOpen(
         options.path,
@@ -118,6 +127,9 @@ export class RocksEngine implements Engine {
         options.keys?.handle,
         options.fillsCacheOnFlush === false ? 0 : 1,
         options.opensDamaged === false ? 0 : 1,
+        this.#baseLevelBytes,
+        compressions.indexOf(options.compression?.default ?? 'zstd'),
+        compressions.indexOf(options.compression?.write ?? 'zstd'),
       )
     } catch (error) {
       throw storageError(error)
@@ -227,6 +239,18 @@ export class RocksEngine implements Engine {
   }
   dropFilesLater(start: Uint8Array, end: Uint8Array, done: StageDone): void {
     this.#staging.dropFiles(start, end, done)
+  }
+  cutFilesAt(borders: PackedKeys): void {
+    this.#staging.setBorders(borders)
+  }
+
+  /** Changes the option `baseLevelBytes` in the background. That fails on a full disk, so call it periodically. */
+  setBaseLevel(bytes: number): void {
+    if (bytes === this.#baseLevelBytes || this.#closing !== undefined) return
+    this.#baseLevelBytes = bytes
+    this.#staging.setBaseLevel(bytes, error => {
+      if (error !== undefined) this.#baseLevelBytes = undefined
+    })
   }
 
   snapshot(): RocksSnapshot {

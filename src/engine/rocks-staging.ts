@@ -1,10 +1,11 @@
 import { emptyBytes } from '../common/encoding/bytes.js'
+import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import type { StorageError } from '../common/errors.js'
 import type { StagedRows, StageDone } from './api.js'
 import { addon, storageError } from './native.js'
 
 /** Mirrors Job::Kind in native/engine/stager.h. */
-const Job = { Begin: 0, Add: 1, Seal: 2, Ingest: 3, Discard: 4, DropFiles: 5 } as const
+const Job = { Begin: 0, Add: 1, Seal: 2, Ingest: 3, Discard: 4, DropFiles: 5, Borders: 6, BaseLevel: 7 } as const
 
 /** The staged rows of one RocksEngine. One native thread runs their jobs and completes them in order. */
 export class RocksStaging {
@@ -37,6 +38,14 @@ export class RocksStaging {
 
   dropFiles(start: Uint8Array, end: Uint8Array, done: StageDone): void {
     this.#queue(Job.DropFiles, 0, done, start, end)
+  }
+
+  setBorders(keys: PackedKeys): void {
+    this.#queue(Job.Borders, keys.length, undefined, keys.bytes)
+  }
+
+  setBaseLevel(bytes: number, done: StageDone): void {
+    this.#queue(Job.BaseLevel, bytes, done)
   }
 
   #queue(

@@ -25,6 +25,7 @@ export class RegionTable {
   readonly #blocks: Region[][] = []
   readonly #byId = new Map<RegionId, Region>()
   readonly #blockMax: number
+  #changes = 0
 
   constructor(knobs?: Knobs) {
     this.#blockMax = knobValue(blockRegions, knobs)
@@ -32,6 +33,11 @@ export class RegionTable {
 
   get size(): number {
     return this.#byId.size
+  }
+
+  /** Rises whenever a region is set or deleted. */
+  get changes(): number {
+    return this.#changes
   }
 
   get(regionId: RegionId): Region | undefined {
@@ -48,6 +54,7 @@ export class RegionTable {
     )
     this.#insert(this.#lowerBound(region.startKey), region)
     this.#byId.set(region.regionId, region)
+    this.#changes++
   }
 
   #insert(place: Place, region: Region): void {
@@ -64,6 +71,7 @@ export class RegionTable {
     const known = this.#byId.get(regionId)
     if (known === undefined) return
     this.#byId.delete(regionId)
+    this.#changes++
     const place = this.#lowerBound(known.startKey)
     const block = this.#blocks[place.block]!
     block.splice(place.at, 1)

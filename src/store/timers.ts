@@ -2,6 +2,7 @@ import type { StoreStats } from '../wire/messages.js'
 import type { StoreConfig } from './api.js'
 import { storeLimits } from './config.js'
 import type { ExpirySweeper } from './gc/expiry-sweeper.js'
+import { FileBorders } from './gc/file-borders.js'
 import { LogGc } from './gc/log-gc.js'
 import type { VersionCollector } from './gc/version-collector.js'
 import type { ApplyWatch } from './health/apply-watch.js'
@@ -57,6 +58,8 @@ export class StoreTimers {
   /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
   start(): void {
     const { shared, sweeper, versions, splitChecker, loads, heartbeats } = this.#ports
+    const borders = new FileBorders(shared.engine, shared.table)
+    borders.run()
     shared.backlog.update(shared.engine.stats())
     shared.voteGuard.start(run => {
       shared.guarded(run)
@@ -81,6 +84,7 @@ export class StoreTimers {
       loads.run()
     })
     this.#every('regionHeartbeatMs', () => {
+      borders.run()
       shared.reclaimer.run()
       shared.clearedRanges.run()
       heartbeats.report()

@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import { lastLevelCompression } from '../../src/config/compression-fields.js'
 import { defaultPdConfig } from '../../src/pd/config.js'
 import type { Schema } from '../../src/config/fields.js'
 import { loadConfig } from '../../src/config/load.js'
@@ -195,4 +196,13 @@ t.test('caches stay within the memory limit of the cgroup or of one of its ances
   })
   t.match(storeSettings(values), { blockCacheBytes: gib / 2, logCacheBytes: gib / 8 })
   t.match(values.warnings, [/capacity is lowered from 8GiB to 512MiB.*1GiB/, /cache-size is lowered/])
+})
+
+void t.test("each of TiKV's compressions of the last level stands for one that every build reads", async t => {
+  const compressionOf = (text: string): unknown => lastLevelCompression(valuesOf(storeSchema, text))
+  t.same(compressionOf(''), { default: 'zstd', write: 'zstd' })
+  const file =
+    '[rocksdb.defaultcf]\nbottommost-level-compression = "no"\n[rocksdb.writecf]\nbottommost-level-compression = "snappy"'
+  t.same(compressionOf(file), { default: 'no', write: 'lz4' })
+  t.same(valuesOf(storeSchema, file).warnings, [])
 })

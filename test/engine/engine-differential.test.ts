@@ -10,12 +10,15 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { fixedKnobs } from '../knobs.js'
 import { rounds } from '../long.js'
 import { crashRocks, flushed, submitted, temporaryFolder } from './helpers.js'
 import { seededRandom } from '../raft/random.js'
 
 const operationsMin = rounds(60_000, 1_000_000)
 const families = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft] as const
+/** Many partitions in each file. */
+const knobs = fixedKnobs({ 'engine.table.block-bytes': 256, 'engine.table.partition-bytes': 64 })
 type Rng = ReturnType<typeof seededRandom>
 
 /** Small alphabets, so that keys meet: prefixes of each other, 0x00 and 0xff, and 8-byte tails as in the write CF. */
@@ -47,7 +50,7 @@ class Pair {
   snapshots: [EngineSnapshot, EngineSnapshot][] = []
 
   constructor(readonly random: Rng) {
-    this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20 })
+    this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20, knobs })
   }
 
   batch(count: number): Uint8Array {
@@ -128,7 +131,7 @@ class Pair {
   crash(): void {
     while (this.snapshots.length > 0) this.releaseOne()
     crashRocks(this.rocks)
-    this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20 })
+    this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20, knobs })
     this.memory.crash()
   }
 

@@ -19,7 +19,7 @@ import { bytesText, describeKeyError } from '../../src/mvcc/text.js'
 import type { Random } from '../../src/common/env.js'
 import { flushed, temporaryFolder } from '../engine/helpers.js'
 import { rounds } from '../long.js'
-import { drawKnobs } from '../knobs.js'
+import { drawKnobs, fixedKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
 import { ChangingKeys, holdManyLocks } from './changing-keys.js'
 import { randomGet, randomHistories, randomKey, randomScan, recordsOf, tsEnd } from './random-mvcc.js'
@@ -224,10 +224,11 @@ void t.test('random reads of random histories', { timeout: 24 * 3_600_000 }, asy
 
 /** More keys and locks than the native reader takes in one go. */
 const historyCount = 90
+const manyPartitions = fixedKnobs({ 'engine.table.block-bytes': 64, 'engine.table.partition-bytes': 16 })
 
 void t.test('long scans over the histories of many keys', { timeout: 24 * 3_600_000 }, async t => {
   for (let seed = firstSeed; seed < firstSeed + Math.ceil(histories / 10_000) && t.passing(); seed++) {
-    await withEngine(engine => {
+    const run = async (engine: RocksEngine): Promise<void> => {
       const random = seededRandom(seed)
       const rooms = Array.from({ length: historyCount }, (_, at) => new Room(at))
       const written = rooms.map(room => randomHistories(random).map(each => room.history(each)))
@@ -235,6 +236,7 @@ void t.test('long scans over the histories of many keys', { timeout: 24 * 3_600_
       write(engine, records, true)
       const reference = engineWith(records)
       for (let i = 0; i < 30 && t.passing(); i++) {
+        if (i === 15) await flushed(engine)
         const { start, end, ...read } = randomScan(
           random,
           random.below(2) === 0 ? written.flat() : written[random.below(historyCount)]!,
@@ -245,7 +247,8 @@ void t.test('long scans over the histories of many keys', { timeout: 24 * 3_600_
         const found = scanDiffers(engine, reference, scan)
         if (found !== undefined) t.fail(`--seed=${seed}: ${describeRead(scan)}\n${found}`)
       }
-    })
+    }
+    await withEngine(run, 1, manyPartitions)
   }
   t.pass()
 })

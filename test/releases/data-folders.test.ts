@@ -55,6 +55,26 @@ async function opened(t: Test, home: string): Promise<Cluster> {
 const hasTtl = async (cluster: Cluster): Promise<boolean> =>
   ((await cluster.client().raw.getTtl('ttl')) ?? 0) > ttlSeconds / 10
 
+t.test('ctl compact --all converts the tables of 0.7.0', async t => {
+  const { home } = await unpacked(t, '2f1d7745')
+  renameSync(join(home, 'node-1/slot-1'), join(home, 'store-1'))
+  const db = join(home, 'store-1/db')
+  /** For each table with rows, whether it has partitions and zstd. Its properties and its metaindex are plain text. */
+  const areConverted = (): boolean[] =>
+    readdirSync(db)
+      .filter(name => name.endsWith('.sst'))
+      .map(name => readFileSync(join(db, name), 'latin1'))
+      .filter(table => /name(default|write)/.test(table))
+      .map(table => table.includes('partitionedfilter.') && table.includes('ZSTD'))
+  t.same(new Set(areConverted()), new Set([false]))
+  const cluster = await opened(t, home)
+  const before = await contentsOf({ connect }, cluster.pdAddresses)
+  await backupCli.mustRun(['ctl', 'compact', '--all', '--pd', cluster.pdAddresses.join(), '--timeout', '60s'])
+  t.same(await contentsOf({ connect }, cluster.pdAddresses), before)
+  await cluster.close()
+  t.same(new Set(areConverted()), new Set([true]))
+})
+
 for (const release of releases) {
   t.test(`the folders of ${release} open whole and take writes`, async t => {
     const { home } = await unpacked(t, release)

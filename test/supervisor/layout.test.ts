@@ -85,7 +85,7 @@ t.test("configured sizes are divided, and defaults follow a store's share", asyn
     'rocksdb.max-background-jobs': 3,
     'raftstore.capacity': 0,
     'server.snap-io-max-bytes-per-sec': 12.5 * mib,
-    'rocksdb.write-buffer-size': 32 * mib,
+    'raft-engine.cache-size': 32 * mib,
     'backup.max-bytes-per-sec': 16 * mib,
     'import.max-bytes-per-sec': 64 * mib,
   })

@@ -80,7 +80,8 @@ void t.test(
   async t => {
     const { budgets, raft, raftQueueBytes } = storeSettings(load({}))
     const { writesPendingBytesMax, applyPendingBytesMax, memtableBytesMax } = raft
-    t.has(settingsFor(4_096, 2), {
+    t.has(settingsFor(4_096, 2), { budgets, raftQueueBytes, raft: { writesPendingBytesMax, applyPendingBytesMax } })
+    t.has(settingsFor(8_192, 2), {
       budgets,
       raftQueueBytes,
       raft: { writesPendingBytesMax, applyPendingBytesMax, memtableBytesMax },
@@ -88,6 +89,22 @@ void t.test(
     t.has(settingsFor(64, 1).budgets, { requestBytesMax: 32 * mib, unfinishedBytesMax: 18 * mib })
   },
 )
+
+void t.test('memtables grow only into the memory that the other limits leave', async t => {
+  const sizes = [1_536, 4_096, 8_192].map(share => settingsFor(share, 2))
+  const [small = 0, middle = 0, large] = sizes.map(({ raft }) => raft.memtableBytesMax / mib)
+  t.ok(small < 128 && middle > 128 && middle < 512, `${small} and ${middle} MiB`)
+  t.same([large, sizes[2]!.memtableBytes / mib], [512, 128])
+})
+
+void t.test('a small capacity lowers the default limit of the Raft log', async t => {
+  const limitOf = (given: Record<string, Value>): number => storeSettings(load(given)).raft.logGcBytesLimit / mib
+  t.same(
+    [0, '1GiB', '4GiB', '1024GiB'].map(capacity => limitOf({ 'raftstore.capacity': capacity })),
+    [512, 128, 256, 512],
+  )
+  t.equal(limitOf({ 'raftstore.capacity': '1GiB', 'raftstore.raft-log-gc-size-limit': '300MiB' }), 300)
+})
 
 void t.test("the lowest limits still take TiDB's largest request, and a response of a whole region", async t => {
   const { grpcMemory, coprocessor } = settingsFor(64, 1)

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
+import type { PackedKeys } from '../../../src/common/encoding/packed-keys.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { StageDone } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
@@ -26,6 +27,20 @@ function twoRegions(): { stores: Stores; small: number } {
   for (const id of [small, 1]) stores.lead(id, 1)
   return { stores, small }
 }
+
+t.test('a store gives its engine the borders of its regions whenever they have changed', t => {
+  const { stores, small } = twoRegions()
+  const sent: Uint8Array[][] = []
+  Object.assign(stores.on(3).engine!, { cutFilesAt: (borders: PackedKeys) => sent.push(borders.unpack()) })
+  const middle = stores.region(1).startKey
+  stores.world.runFor(5_000)
+  t.same(sent, [[middle]])
+  stores.splitOff('t')
+  stores.remove(small, 3)
+  stores.world.runFor(5_000)
+  t.same(sent.at(-1), [middle, stores.region(1).startKey])
+  t.end()
+})
 
 t.test('a store drops the files of a large replica that it has given up, and later compacts its range, once', t => {
   const { stores, small } = twoRegions()
