@@ -325,6 +325,7 @@ export class ClusterLink {
           committedLocks,
           isReplicaRead: false,
           needCommitTs,
+          isIssued: fixed === undefined,
         })
         if (sent.value.errors.length === 0) return sent
         await this.#resolver.pass(sent.value.errors, passes, deadline, backoff)

@@ -36,6 +36,9 @@ interface Leadership {
   isInStep: boolean
 }
 
+/** Why a snapshot's timestamp is not served. `unproven`: a retry may succeed. `ahead`: it is invalid, because it lies in PD's future. */
+export type Doubt = 'unproven' | 'ahead'
+
 /** @param isKnown  false: PD did not respond */
 type Waiter = (isKnown: boolean) => void
 
@@ -152,19 +155,15 @@ export class Timestamps implements PdTime, RegionObserver {
    * Only `isIssued` saves that proof, because clients up to 0.7.0 do not mark their estimates. The gateway sets it for all of TiKV's
    * clients, so a timestamp that is old when it is first seen needs the proof in any case.
    */
-  whenReadable(
-    readTs: Ts,
-    { isIssued, isEstimated }: Pick<ReadAt, 'isIssued' | 'isEstimated'>,
-    refuse: (error: Result<never, ServerError>) => void,
-    then: () => void,
-  ): void {
-    const isSuspect = isIssued !== true || (readTs > this.#accepted && this.ageMs(readTs) >= estimatedAgeMsMin)
-    if (!isSuspect || readTs <= this.#issuedToAny) return this.whenKnown(readTs, refuse, then)
+  whenReadable(readTs: Ts, at: Pick<ReadAt, 'isIssued' | 'isEstimated'>, then: (doubt?: Doubt) => void): void {
+    const isSuspect = at.isIssued !== true || (readTs > this.#accepted && this.ageMs(readTs) >= estimatedAgeMsMin)
+    const check = (isKnown: boolean): void => {
+      then(isKnown ? undefined : 'unproven')
+    }
+    if (!isSuspect || readTs <= this.#issuedToAny) return this.confirm(readTs, check)
     this.fetch(isKnown => {
-      if (readTs <= this.#issuedToAny) this.whenKnown(readTs, refuse, then)
-      // It is above the limit too, so the read fails with InvalidMaxTsUpdate.
-      else if (isKnown && isEstimated !== true && !this.#accepts(readTs)) then()
-      else refuse(err({ kind: 'MaxTimestampNotSynced' }))
+      if (readTs <= this.#issuedToAny) this.confirm(readTs, check)
+      else then(isKnown && at.isEstimated !== true && !this.#accepts(readTs) ? 'ahead' : 'unproven')
     })
   }
 

@@ -6,6 +6,7 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import { noExtras } from '../../src/wire/context.js'
+import { PausedStores } from './paused-stores.js'
 import { key, put, TxnStores } from './stores.js'
 import type { Asked } from './stores.js'
 import type { Name } from './test-client.js'
@@ -38,6 +39,15 @@ const requests: Readonly<Record<string, (stores: TxnStores, future: Ts, now: Ts)
   get: (stores, future) => stores.ask('KvGet', { at: readAt(future), keys }),
   'get with RcCheckTs': (stores, future) => stores.ask('KvGet', { at: readAt(future, 'RcCheckTs'), keys }),
   'unmarked get': (stores, future) => stores.ask('KvGet', { at: unmarked(future), keys }),
+  'unmarked scan': (stores, future) =>
+    stores.ask('KvScan', {
+      at: unmarked(future),
+      ...range,
+      isReverse: false,
+      rowsMax: 1,
+      keysOnly: false,
+      sampleStep: 0,
+    }),
   'follower get': (stores, future) =>
     stores.ask(
       'KvGet',
@@ -166,6 +176,33 @@ t.test('an unmarked timestamp is served only once PD is known to have reached it
   t.same(outcomes(estimate), Array(4).fill('MaxTimestampNotSynced'))
   stores.withoutPd.clear()
   t.same(outcomes(estimate), Array(4).fill('served'))
+  t.end()
+})
+
+t.test('it is not served either if the limit passes it during a ReadIndex round', t => {
+  const stores = new PausedStores(3, { leaseMs: 1 })
+  stores.cluster.latencyMs = () => 3
+  const stoppedAt = stores.now()
+  stores.stopPdTime()
+  stores.run(300)
+  const read = stores.ask('KvGet', { at: unmarked((stoppedAt + (305n << 18n)) as Ts), keys })
+  for (let ms = 0; ms < 50; ms++) {
+    stores.ask('KvGet', { at: unmarked(stores.now()), keys })
+    stores.run(1)
+  }
+  t.match(stores.answerOf(read), { errors: [{ reason: 'InvalidMaxTsUpdate' }] })
+  t.end()
+})
+
+t.test("a follower's proof is enough for a leader that cannot reach PD", t => {
+  const stores = new PausedStores()
+  stores.withoutPd.add(1)
+  stores.run(20)
+  const extras = { ...noExtras, readMode: 'replica' } as const
+  t.same(
+    stores.answerOf(stores.ask('KvGet', { at: unmarked(stores.now()), keys }, stores.on(2), 5_000, extras), 20).errors,
+    [],
+  )
   t.end()
 })
 

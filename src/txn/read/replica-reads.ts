@@ -24,8 +24,11 @@ import type { TxnReads } from './txn-reads.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
-/** A follower may still have a lock that the leader has committed, so a read of the latest version must not ignore it. */
-const ofReplica = (at: ReadAt): ReadAt => ({ ...at, isReplicaRead: true })
+/**
+ * A follower may still have a lock that the leader has committed, so a read of the latest version must not ignore it.
+ * This store has checked the timestamp, so the leader need not ask PD again.
+ */
+const ofReplica = (at: ReadAt): ReadAt => ({ ...at, isReplicaRead: true, isIssued: true })
 /** At or below the safe timestamp, locks can be ignored, because their transactions will commit above it. */
 const ofSafe = (at: ReadAt): ReadAt => (at.isolation === 'SI' ? { ...at, isolation: 'RC' } : at)
 

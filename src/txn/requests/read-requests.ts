@@ -1,12 +1,14 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import type { ServerError } from '../../common/errors.js'
+import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
-import type { Result } from '../../common/result.js'
+import type { KeyError } from '../../common/keys/key-error.js'
+import { err, ok } from '../../common/result.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
+import { isAhead } from '../actions/key-errors.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import type { ReplicaRead } from '../read/leader-queries.js'
 import type { FreshReads } from '../read/fresh-reads.js'
@@ -14,6 +16,7 @@ import { readWaitMsMax } from '../read/read-waits.js'
 import type { ReadWaits } from '../read/read-waits.js'
 import type { ReplicaReads } from '../read/replica-reads.js'
 import type { Timestamps } from '../timestamps.js'
+import { nothingRead } from '../read/txn-reads.js'
 import type { TxnReads } from '../read/txn-reads.js'
 import { deadlineOf } from './request-limits.js'
 import type { Respond } from './responses.js'
@@ -55,7 +58,9 @@ export class ReadRequests {
   #get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
     const reads = this.#readsOf(request)
     if (request.obtainsTs === true) return (reads === this.#reads ? this.#fresh : reads).get(request, respond)
-    this.#read(request.at, respond, () => {
+    this.#timestamps.whenReadable(latestOf(request.at), request.at, doubt => {
+      if (doubt === 'unproven') return respond(notSynced)
+      if (doubt === 'ahead') return respond(ok(extend(nothingRead, { errors: aheadErrors(request), keysRead: 1 })))
       if (rpc.protocol !== 'kvproto' || reads !== this.#reads) return reads.get(request, respond)
       const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
       this.#readWaits.run(
@@ -80,8 +85,11 @@ export class ReadRequests {
       () => [request],
       () => {
         if (request.obtainsTs === true) return (reads === this.#reads ? this.#fresh : reads).scan(request, respond)
-        this.#read(request.at, respond, () => {
-          reads.scan(request, respond)
+        this.#timestamps.whenReadable(latestOf(request.at), request.at, doubt => {
+          if (doubt === undefined) return reads.scan(request, respond)
+          if (doubt === 'unproven') return respond(notSynced)
+          const resume = request.isReverse ? request.end : request.start
+          respond(ok(extend(nothingRead, { errors: aheadErrors(request), resume })))
         })
       },
     )
@@ -92,8 +100,10 @@ export class ReadRequests {
       read.context.regionId,
       () => read.ranges,
       () => {
-        this.#read(read.at, outcomes.refused, () => {
-          this.#readsOf(read).openRanges(read, outcomes)
+        this.#timestamps.whenReadable(latestOf(read.at), read.at, doubt => {
+          if (doubt === undefined) this.#readsOf(read).openRanges(read, outcomes)
+          else if (doubt === 'unproven') outcomes.refused(notSynced)
+          else outcomes.blocked(aheadErrors(read))
         })
       },
     )
@@ -105,10 +115,12 @@ export class ReadRequests {
       () => request.reads.flatMap(rangesOf),
       () => {
         if (request.obtainsTs === true) return this.#fresh.readIndex(request, respond)
+        // Only a follower of 0.7.0 or earlier passes on a read without its proof.
         const unproven = request.reads.filter(({ at }) => at.isIssued !== true)
         this.#timestamps.whenKnown(latestIn(request.reads), respond, () => {
-          this.#timestamps.whenReadable(latestIn(unproven), {}, respond, () => {
-            this.#reads.readIndex(request, respond)
+          this.#timestamps.whenReadable(latestIn(unproven), {}, doubt => {
+            if (doubt === undefined) this.#reads.readIndex(request, respond)
+            else respond(notSynced)
           })
         })
       },
@@ -121,10 +133,6 @@ export class ReadRequests {
     })
   }
 
-  #read(at: ReadAt, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
-    this.#timestamps.whenReadable(latestOf(at), at, refuse, then)
-  }
-
   #readsOf({
     context: { extras },
   }: {
@@ -133,6 +141,9 @@ export class ReadRequests {
     return extras === undefined || extras.readMode === 'leader' ? this.#reads : this.#replicaReads
   }
 }
+
+const notSynced = err({ kind: 'MaxTimestampNotSynced' } as const)
+const aheadErrors = ({ at }: { readonly at: ReadAt }): KeyError[] => [isAhead(at.ts, emptyBytes)]
 
 const rangesOf = ({ keys, isRange }: ReplicaRead): RangeRead['ranges'] =>
   isRange
