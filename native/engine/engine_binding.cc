@@ -227,7 +227,8 @@ napi_value EngineMultiGet(napi_env env, napi_callback_info info) {
 /**
  * engineReadLater(handle, snapshot, cf, kind, firstBytes, secondBytes, count, flags, rowsMax, bytesMax, tailBytes, hiddenMax):
  * what engineGet (kind 0), engineMultiGet (1), scan (2) or recordsRead (3) finds in arena 0, read on a read thread at the snapshot,
- * or at the state of this call. Its number for onRead, 0 when the pool has enough to do. Copies. Never waits.
+ * or at the state of this call. ColdRead::Kind has further kinds.
+ * Its number for onRead, 0 when the pool has enough to do. Copies. Never waits.
  */
 napi_value ReadLater(napi_env env, napi_callback_info info) {
   Args<12> args(env, info);

@@ -1,4 +1,6 @@
 // About ranges: how big, where is the middle; and dropping files.
+#include "range.h"
+
 #include <rocksdb/options.h>
 
 #include <algorithm>
@@ -20,6 +22,9 @@ namespace {
 constexpr uint64_t kExactBytesMax = 2u << 20;
 constexpr uint64_t kExactRowsMax = 8192;
 constexpr int kBisectSteps = 48;
+
+/** Replaces an unbounded end by one behind every key that anybody writes: to find the last key would read the disk. */
+std::string Bounded(std::string end) { return end.empty() ? std::string(64, '\xff') : std::move(end); }
 
 uint64_t ApproximateBytes(const Reader& reader, const std::string& start, const std::string& end) {
   rocksdb::SizeApproximationOptions options;
@@ -174,9 +179,33 @@ napi_value Approximate(napi_env env, napi_callback_info info) {
   std::string end;
   if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
   const OnLoop timer(reader.session);
-  // Behind every key that anybody writes: to find the last one would read the disk.
-  if (end.empty()) end.assign(64, '\xff');
-  return Number(env, static_cast<double>(Estimate(reader, start, end)));
+  return Number(env, static_cast<double>(Estimate(reader, start, Bounded(end))));
+}
+
+/**
+ * fileStamp(handle, cf, start, end): a number that changes when the range's rows are flushed or compacted. No disk.
+ * Above the last level it ignores the files that span the whole range, because writes to its neighbours replace those all the time.
+ */
+napi_value FileStamp(napi_env env, napi_callback_info info) {
+  const Args<4> args(env, info);
+  Reader reader;
+  std::string start;
+  std::string end;
+  if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
+  const OnLoop timer(reader.session);
+  end = Bounded(end);
+  if (end <= start) return Number(env, 0);
+  uint64_t unflushedRows = 0;
+  uint64_t unflushedBytes = 0;
+  reader.engine->db()->GetApproximateMemTableStats(reader.family, rocksdb::Range(start, end), &unflushedRows, &unflushedBytes);
+  uint32_t stamp = unflushedRows > 0 ? 1 : 0;
+  const auto add = [&stamp](const TableFile& file) { stamp = stamp * 1000003 + static_cast<uint32_t>(file.number); };
+  const std::shared_ptr<const FileTree> tree = reader.engine->files().Recent(static_cast<size_t>(args.Int(1)));
+  tree->ForEachOverlapping(tree->bottom(), start, end, add);
+  tree->ForEachOverlapping(0, start, end, [&](const TableFile& file) {
+    if (file.smallest >= start || file.largest < end) add(file);
+  });
+  return Number(env, stamp);
 }
 
 /** middleKey(handle, cf, start, end): Uint8Array or undefined. Reads up to 2 MiB of rows; disk. About a millisecond. */
@@ -187,14 +216,8 @@ napi_value Middle(napi_env env, napi_callback_info info) {
   std::string end;
   if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
   const OnLoop timer(reader.session);
-  if (!end.empty() && end <= start) return nullptr;
-  rocksdb::Status status;
-  const RangeEnds ends = EndsOf(reader, start, end, &status);
-  if (!status.ok()) return Throw(env, Failure::Of(status));
-  if (ends.empty) return nullptr;
   std::string middle;
-  if (!ExactMiddle(reader, ends, &middle, &status)) middle = BisectedMiddle(reader, ends, &status);
-  if (!status.ok()) return Throw(env, Failure::Of(status));
+  if (Failure failure = FindMiddle(*reader.engine, reader.options, reader.family, start, end, &middle); !failure.ok()) return Throw(env, failure);
   return middle.empty() ? nullptr : Bytes(env, middle.data(), middle.size());
 }
 
@@ -209,8 +232,7 @@ napi_value Expired(napi_env env, napi_callback_info info) {
   std::string end;
   if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
   const OnLoop timer(reader.session);
-  if (end.empty()) end.assign(64, '\xff');
-  const ExpiryEstimate sum = EstimateExpired(*reader.engine, start, end, args.U64(4), args.U64(5));
+  const ExpiryEstimate sum = EstimateExpired(*reader.engine, start, Bounded(end), args.U64(4), args.U64(5));
   const uint64_t values[] = {sum.rows, sum.bytes, sum.deletions, sum.expiredRows, sum.expiredBytes, sum.freshBytes};
   napi_value result = nullptr;
   napi_create_array_with_length(env, 6, &result);
@@ -271,25 +293,59 @@ napi_value DropFiles(napi_env env, napi_callback_info info) {
   std::string start;
   std::string end;
   if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
-  RowCache::Writing rows(reader.engine->rows());
-  rows.ForgetAll();
-  RowCache::Writing newestVersions(reader.engine->newestVersions());
-  newestVersions.ForgetAll();
-  LiveLocks::Writing locks(reader.engine->locks());
-  locks.Anything();
-  WriteTracker::Writing written(*reader.engine->writes());
-  written.Range(start, end + '\0');
-  const rocksdb::Status status = discard::DropFiles(*reader.engine, reader.family, start, end);
+  const rocksdb::Status status = DropDamagedFiles(*reader.engine, reader.family, start, end);
   if (!status.ok()) return Throw(env, Failure::Of(status));
   return nullptr;
 }
 
 }  // namespace
 
+Failure EstimateRanges(Engine& engine, const std::string& request, size_t keyCount, std::string* answer) {
+  std::vector<rocksdb::Slice> keys;
+  if (Failure failure = KeysOf(reinterpret_cast<const uint8_t*>(request.data()), request.size(), keyCount, &keys); !failure.ok()) return failure;
+  Reader reader;
+  reader.engine = &engine;
+  for (size_t i = 0; i + 2 < keys.size(); i += 3) {
+    reader.family = keys[i].size() == 1 ? engine.Family(static_cast<uint8_t>(keys[i][0])) : nullptr;
+    if (reader.family == nullptr) return Failure::Of(Code::invalid, "unknown column family");
+    const std::string start = keys[i + 1].ToString();
+    const std::string end = Bounded(keys[i + 2].ToString());
+    const double size[] = {static_cast<double>(ApproximateBytes(reader, start, end)), static_cast<double>(ApproximateRows(reader, start, end))};
+    answer->append(reinterpret_cast<const char*>(size), sizeof size);
+  }
+  return {};
+}
+
+Failure FindMiddle(Engine& engine, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family, const std::string& start,
+                   const std::string& end, std::string* middle) {
+  if (!end.empty() && end <= start) return {};
+  Reader reader;
+  reader.engine = &engine;
+  reader.family = family;
+  reader.options = options;
+  rocksdb::Status status;
+  const RangeEnds ends = EndsOf(reader, start, end, &status);
+  if (status.ok() && !ends.empty && !ExactMiddle(reader, ends, middle, &status)) *middle = BisectedMiddle(reader, ends, &status);
+  return Failure::Of(status);
+}
+
+rocksdb::Status DropDamagedFiles(Engine& engine, rocksdb::ColumnFamilyHandle* family, const std::string& first, const std::string& last) {
+  RowCache::Writing rows(engine.rows());
+  rows.ForgetAll();
+  RowCache::Writing newestVersions(engine.newestVersions());
+  newestVersions.ForgetAll();
+  LiveLocks::Writing locks(engine.locks());
+  locks.Anything();
+  WriteTracker::Writing written(*engine.writes());
+  written.Range(first, last + '\0');
+  return discard::DropFiles(engine, family, first, last);
+}
+
 void InitRange(napi_env env, napi_value exports) {
   Export<Approximate<ApproximateBytes>>(env, exports, "approximateBytes");
   Export<Approximate<ApproximateRows>>(env, exports, "approximateRows");
   Export<Middle>(env, exports, "middleKey");
+  Export<FileStamp>(env, exports, "fileStamp");
   Export<Expired>(env, exports, "estimateExpired");
   Export<Compact>(env, exports, "compact");
   Export<Horizon>(env, exports, "versionsHorizon");

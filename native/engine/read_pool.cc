@@ -4,6 +4,7 @@
 
 #include "../common/args.h"
 #include "../mvcc/mvcc_reader.h"
+#include "range.h"
 
 namespace karst {
 namespace {
@@ -13,6 +14,27 @@ constexpr size_t kReadsMax = 4096;
 constexpr size_t kQueuedBytesMax = 16u << 20;
 /** Of answers that JS has not taken: then the threads wait. Each may be in the middle of one answer more. */
 constexpr size_t kDoneBytesMax = 16u << 20;
+
+/** Like ReadMany, for the flushed state. It reads key by key, because RocksDB 7.8's MultiGet finds only empty values there. */
+Failure ReadPersisted(const Engine& engine, rocksdb::ColumnFamilyHandle* family, ColdRead& read) {
+  std::vector<rocksdb::Slice> keys;
+  Failure failure = KeysOf(reinterpret_cast<const uint8_t*>(read.first.data()), read.first.size(), read.count, &keys);
+  rocksdb::ReadOptions options;
+  options.read_tier = rocksdb::kPersistedTier;
+  // RocksDB includes the memtables in this tier until its first write, which may come during the read.
+  options.snapshot = read.snapshot->snapshot;
+  // The header of a page of values (LAYOUT.md).
+  const uint32_t header[] = {static_cast<uint32_t>(keys.size()), 0};
+  read.answer.assign(reinterpret_cast<const char*>(header), sizeof header);
+  for (size_t i = 0; i < keys.size() && failure.ok(); i++) {
+    std::string value;
+    int32_t found = kNone;
+    failure = ReadOne(engine, options, family, keys[i], UINT64_MAX, {nullptr, 0, &value}, &found);
+    const int32_t length = found == kNone ? kNone : static_cast<int32_t>(value.size());
+    read.answer.append(reinterpret_cast<const char*>(&length), sizeof length).append(value);
+  }
+  return failure;
+}
 
 }  // namespace
 
@@ -30,8 +52,8 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
   uint32_t id = 0;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (stopping_ || open_.size() >= kReadsMax) return 0;
-    if (queuedBytes_ > 0 && queuedBytes_ + read->inputBytes() > kQueuedBytesMax) return 0;
+    const bool isFull = open_.size() >= kReadsMax || (queuedBytes_ > 0 && queuedBytes_ + read->inputBytes() > kQueuedBytesMax);
+    if (stopping_ || (isFull && !read->isUpkeep())) return 0;
     do {
       lastId_ = lastId_ == 0x7fffffff ? 1 : lastId_ + 1;
     } while (open_.count(lastId_) > 0);
@@ -97,6 +119,12 @@ void ReadPool::Run(ColdRead& read) {
       std::vector<rocksdb::Slice> keys;
       read.failure = KeysOf(reinterpret_cast<const uint8_t*>(read.first.data()), read.first.size(), read.count, &keys);
       if (read.failure.ok()) read.failure = ReadMany(*engine_, options, family, keys, read.limits.bytesMax, sink, &read.length);
+    } else if (read.kind == ColdRead::kPersisted) {
+      read.failure = ReadPersisted(*engine_, family, read);
+    } else if (read.kind == ColdRead::kSizes) {
+      read.failure = EstimateRanges(*engine_, read.first, read.count, &read.answer);
+    } else if (read.kind == ColdRead::kMiddle) {
+      read.failure = FindMiddle(*engine_, options, family, read.first, read.second, &read.answer);
     } else if (read.kind == ColdRead::kRecords) {
       read.failure = ReadRecords(*engine_, options, read.snapshot.get(), read.first, &read.cancelled, sink, &read.length);
     } else {

@@ -19,7 +19,7 @@ namespace karst {
 
 /** Everything is copied in: the JS thread may go on with its arena. */
 struct ColdRead {
-  enum Kind : int32_t { kOne = 0, kMany = 1, kPage = 2, kRecords = 3 };
+  enum Kind : int32_t { kOne = 0, kMany = 1, kPage = 2, kRecords = 3, kSizes = 4, kMiddle = 5, kPersisted = 6 };
   uint32_t id = 0;
   int32_t kind = kOne;
   int32_t cf = 0;
@@ -41,6 +41,8 @@ struct ColdRead {
   /** From files: they were not in the block cache. */
   int32_t blocksRead = 0;
 
+  /** A read for the store's own upkeep. JS sends one at a time, so a full queue need not refuse it. */
+  bool isUpkeep() const { return kind >= kSizes; }
   size_t inputBytes() const { return first.size() + second.size(); }
 };
 

@@ -9,6 +9,7 @@
 
 #include "../common/args.h"
 #include "../common/bytes.h"
+#include "range.h"
 #include "reads.h"
 #include "write_batch.h"
 
@@ -197,7 +198,7 @@ void Stager::Loop() {
     try {
       if (const Status status = Run(job); !status.ok()) failure = Failure::Of(status);
     } catch (const std::exception& error) {
-      staged_.erase(job.id);
+      if (job.kind != Job::kDropDamaged) staged_.erase(job.id);
       failure = Failure::Of(Code::io, error.what());
     }
     lock.lock();
@@ -212,6 +213,10 @@ Status Stager::Run(Job& job) {
   if (job.kind == Job::kDropFiles) return DropRowFiles(*engine_, job.first, job.second);
   if (job.kind == Job::kBorders) return SetBorders(*engine_, job.first, job.id);
   if (job.kind == Job::kBaseLevel) return engine_->SetBaseLevel(job.id);
+  if (job.kind == Job::kDropDamaged) {
+    if (job.id >= kFamilies) return Status::InvalidArgument("unknown column family");
+    return DropDamagedFiles(*engine_, engine_->families()[job.id], job.first, job.second);
+  }
   if (job.kind == Job::kBegin) {
     staged_[job.id] = std::make_unique<StagedRows>(engine_, std::move(job.first), std::move(job.second));
     return Status::OK();

@@ -25,11 +25,11 @@ class StagedRows;
 class Stager {
  public:
   struct Job {
-    enum Kind : int32_t { kBegin = 0, kAdd = 1, kSeal = 2, kIngest = 3, kDiscard = 4, kDropFiles = 5, kBorders = 6, kBaseLevel = 7 };
+    enum Kind : int32_t { kBegin = 0, kAdd = 1, kSeal = 2, kIngest = 3, kDiscard = 4, kDropFiles = 5, kBorders = 6, kBaseLevel = 7, kDropDamaged = 8 };
     int32_t kind;
-    /** Of the staged rows; the caller chooses it. kBorders: the number of keys. kBaseLevel: its bytes. */
+    /** Of the staged rows; the caller chooses it. kBorders: the number of keys. kBaseLevel: its bytes. kDropDamaged: the family. */
     uint64_t id;
-    /** kBegin, kDropFiles: start and end of the range. kAdd: a packed batch. kBorders: packed keys. */
+    /** kBegin, kDropFiles: start and end of the range. kDropDamaged: first and last key. kAdd: a packed batch. kBorders: packed keys. */
     std::string first;
     std::string second;
   };

@@ -190,6 +190,33 @@ export interface ExpiryEstimate {
   readonly freshBytes: number
 }
 
+/** The rows of [start, end) in one column family; an empty end is unbounded. */
+export interface FamilyRange {
+  readonly cf: Cf
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+
+/** An estimate. It counts all versions and tombstones, and may miss data in memtables. */
+export interface RangeSize {
+  readonly bytes: number
+  readonly rows: number
+}
+
+/**
+ * Reads for a store's upkeep. They run on a read thread, one at a time, so they leave the other threads to clients. A full read queue does
+ * not refuse them: callers limit what they have pending. Each sees a state between the call and `done`, which runs in a later turn. The
+ * keys must not change until then.
+ */
+export interface UpkeepReader {
+  /** One estimate for each range. It reads only index blocks. */
+  estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void
+  /** Some key that splits the range's data in about two halves; undefined when it has too little data. */
+  middleKeyLater(range: FamilyRange, done: ReadDone<Uint8Array | undefined>): void
+  /** The values that would survive a crash. It is meant for a few hundred small rows. */
+  getPersistedLater(cf: Cf, keys: readonly Uint8Array[], done: ReadDone<readonly (Uint8Array | undefined)[]>): void
+}
+
 export interface EngineDamage {
   readonly cf: Cf
   readonly file: string
@@ -323,7 +350,7 @@ export interface IngestFiles {
  * and leaves a *prefix of the write order* across all column families (atomic flush). RocksEngine and MemEngine pass the same contract
  * tests.
  */
-export interface Engine extends EngineReader {
+export interface Engine extends EngineReader, UpkeepReader {
   /** Applies one packed batch atomically, on the calling thread. Must not be used while submits are pending. */
   write(batch: Uint8Array): void
   /**
@@ -344,14 +371,13 @@ export interface Engine extends EngineReader {
   readonly ingestFiles: IngestFiles
   /** Makes everything written or submitted so far survive a crash. `onDone` runs in a later turn. */
   flush(onDone: () => void): void
-  /** Reads only what would survive a crash now (RocksDB kPersistedTier). */
+  /** Like `getPersistedLater`. It may block on the disk, as may the next three: they are for start-up, worker threads and tests. */
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined
-  /** An estimate of a range's size. It may miss data in memtables. */
   approximateBytes(cf: Cf, start: Uint8Array, end: Uint8Array): number
-  /** An estimate of a range's row count, like `approximateBytes`. It counts all versions and tombstones. */
   approximateRows(cf: Cf, start: Uint8Array, end: Uint8Array): number
-  /** Some key that splits the range's data in about two halves; undefined when it has too little data. */
   middleKey(cf: Cf, start: Uint8Array, end: Uint8Array): Uint8Array | undefined
+  /** A number from memory that changes soon after a flush or a compaction may have changed the range's estimate. */
+  fileStamp(range: FamilyRange): number
   /** Estimates the rows of CF default that have expired by `untilMs`, and since `sinceMs` (0: at any time). Both are wall times. */
   estimateExpired(start: Uint8Array, end: Uint8Array, sinceMs: number, untilMs: number): ExpiryEstimate
   /**
@@ -389,8 +415,11 @@ export interface Engine extends EngineReader {
   checkProbeStuck?(): boolean
   /** Files found damaged since the last call. Reads of their rows fail with `corruption`; other reads are not affected. */
   damages(): readonly EngineDamage[]
-  /** Deletes the files that lie entirely in [start, end], including damaged ones. No replica may have rows there. */
-  dropFiles(cf: Cf, start: Uint8Array, end: Uint8Array): void
+  /**
+   * Deletes the files that lie entirely in [first, last], including damaged ones, and fails while a damaged one remains. No replica may
+   * have rows there. It runs on the thread of `StagedRows`, so rows that are ingested after the call are safe.
+   */
+  dropDamagedLater(cf: Cf, first: Uint8Array, last: Uint8Array, done: StageDone): void
   /**
    * Deletes, on a background thread, the files of values and commit records that lie entirely in [start, end); an empty end is unbounded.
    * It is durable at once, and ignores engine snapshots. Any deleted row of the range may reappear. No replica may have rows there.

@@ -62,13 +62,6 @@ export class BatchWriter {
     return this
   }
 
-  /** Rolls back to an earlier size and operation count. */
-  cut(bytes: number, count: number): void {
-    assert(bytes <= this.#length && count <= this.#count, 'a batch is cut where it has been')
-    this.#length = bytes
-    this.#count = count
-  }
-
   /** The batch, borrowed until the next change. It avoids a copy for callers that consume it at once. */
   view(): Uint8Array {
     return this.#buffer.subarray(0, this.#length)

@@ -11,8 +11,10 @@ import type {
   EngineSnapshot,
   EngineStats,
   ExpiryEstimate,
+  FamilyRange,
   Hot,
   PendingRead,
+  RangeSize,
   ReadDone,
   ScanOptions,
   ScanPage,
@@ -354,6 +356,31 @@ export class MemEngine implements Engine {
     return copyBytes(tree.bytesBefore(chosen, false) > from ? chosen : ends[1]!)
   }
 
+  fileStamp({ cf, start, end }: FamilyRange): number {
+    return this.approximateBytes(cf, start, end)
+  }
+
+  estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void {
+    const sizes = ranges.map(({ cf, start, end }) => ({
+      bytes: this.approximateBytes(cf, start, end),
+      rows: this.approximateRows(cf, start, end),
+    }))
+    this.#respondLater(sizes, done)
+  }
+  middleKeyLater({ cf, start, end }: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {
+    this.#respondLater(this.middleKey(cf, start, end), done)
+  }
+  getPersistedLater(cf: Cf, keys: readonly Uint8Array[], done: ReadDone<readonly (Uint8Array | undefined)[]>): void {
+    const values = keys.map(key => this.getPersisted(cf, key))
+    this.#respondLater(values, done)
+  }
+
+  #respondLater<T>(value: T, done: ReadDone<T>): void {
+    this.#later(this.#options.deferRead ?? this.#options.defer, () => {
+      done(ok(value))
+    })
+  }
+
   /** Returns an exact count, because it scans the whole range once any row with a TTL has been written. */
   estimateExpired(start: Uint8Array, end: Uint8Array, sinceMs: number, untilMs: number): ExpiryEstimate {
     this.#assertOpen()
@@ -434,7 +461,10 @@ export class MemEngine implements Engine {
   damages(): readonly EngineDamage[] {
     return []
   }
-  dropFiles(): void {}
+
+  dropDamagedLater(_cf: Cf, first: Uint8Array, last: Uint8Array, done: StageDone): void {
+    this.dropFilesLater(first, last, done)
+  }
 
   dropFilesLater(_start: Uint8Array, _end: Uint8Array, done: StageDone): void {
     this.#later(this.#options.defer, () => {

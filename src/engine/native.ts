@@ -158,6 +158,7 @@ export interface Addon {
   approximateBytes(engine: number, cf: number, start: Uint8Array, end: Uint8Array): number
   approximateRows(engine: number, cf: number, start: Uint8Array, end: Uint8Array): number
   middleKey(engine: number, cf: number, start: Uint8Array, end: Uint8Array): Uint8Array | undefined
+  fileStamp(engine: number, cf: number, start: Uint8Array, end: Uint8Array): number
   estimateExpired(
     engine: number,
     cf: number,

@@ -1,6 +1,6 @@
 import { copyBytes } from '../common/encoding/bytes.js'
 import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
-import type { Row, ScanPage, ValuesPage } from './api.js'
+import type { EngineReader, Row, ScanOptions, ScanPage, ValuesPage } from './api.js'
 
 const flagMore = 1
 const flagResume = 2
@@ -57,3 +57,23 @@ export function decodeValues(bytes: Uint8Array): ValuesPage {
 }
 
 export const copyOut = (arena: Uint8Array, length: number): Uint8Array => copyBytes(arena.subarray(0, length))
+
+/**
+ * Reads a page on a read thread. It continues through runs of deleted keys, so the page is empty only if the range is.
+ * @returns undefined if the read queue is full
+ * @throws StorageError
+ */
+export async function scannedPage(
+  reader: EngineReader,
+  options: Omit<ScanOptions, 'reverse'>,
+): Promise<ScanPage | undefined> {
+  const page = await new Promise<ScanPage | undefined>((resolve, reject) => {
+    const pending = reader.scanLater(options, result => {
+      if (result.ok) resolve(result.value)
+      else reject(result.error)
+    })
+    if (pending === undefined) resolve(undefined)
+  })
+  if (page?.resume === undefined || page.rows.length > 0) return page
+  return await scannedPage(reader, { ...options, start: page.resume })
+}

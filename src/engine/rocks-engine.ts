@@ -14,8 +14,10 @@ import type {
   EngineSnapshot,
   EngineStats,
   ExpiryEstimate,
+  FamilyRange,
   Hot,
   PendingRead,
+  RangeSize,
   ReadDone,
   RecordReader,
   ScanOptions,
@@ -34,6 +36,7 @@ import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
 import { RocksReads } from './rocks-reads.js'
 import { RocksStaging } from './rocks-staging.js'
+import { RocksUpkeep } from './rocks-upkeep.js'
 import { baseLevelBytesMin, compressions } from './table-layout.js'
 import type { LastLevelCompression } from './table-layout.js'
 
@@ -94,6 +97,7 @@ export class RocksEngine implements Engine {
   readonly records: RecordReader
   readonly ingestFiles: RocksIngestFiles
   readonly #staging: RocksStaging
+  readonly #upkeep: RocksUpkeep
   readonly #onError: ((error: StorageError) => void) | undefined
   #submits: Waiting[] = []
   #flushes: Waiting[] = []
@@ -137,6 +141,7 @@ export class RocksEngine implements Engine {
     this.reads = new RocksReads(this.#handle)
     this.ingestFiles = new RocksIngestFiles(options.path, options.keys)
     this.#staging = new RocksStaging(this.#handle)
+    this.#upkeep = new RocksUpkeep(this.reads)
     this.records = this.reads.recordsAt(now)
   }
 
@@ -251,6 +256,28 @@ export class RocksEngine implements Engine {
     this.#staging.setBaseLevel(bytes, error => {
       if (error !== undefined) this.#baseLevelBytes = undefined
     })
+  }
+
+  dropDamagedLater(cf: Cf, first: Uint8Array, last: Uint8Array, done: StageDone): void {
+    this.#staging.dropDamaged(cf, first, last, done)
+  }
+
+  estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void {
+    this.#upkeep.estimateLater(ranges, done)
+  }
+  middleKeyLater(range: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {
+    this.#upkeep.middleKeyLater(range, done)
+  }
+  getPersistedLater(cf: Cf, keys: readonly Uint8Array[], done: ReadDone<readonly (Uint8Array | undefined)[]>): void {
+    this.#upkeep.getPersistedLater(cf, keys, done)
+  }
+
+  fileStamp({ cf, start, end }: FamilyRange): number {
+    try {
+      return addon.fileStamp(this.#handle, cf, start, end)
+    } catch (error) {
+      throw storageError(error)
+    }
   }
 
   snapshot(): RocksSnapshot {
@@ -407,6 +434,7 @@ export class RocksEngine implements Engine {
     })
   }
 
+  /** The blocking form of `dropDamagedLater`. */
   dropFiles(cf: Cf, start: Uint8Array, end: Uint8Array): void {
     try {
       addon.dropFiles(this.#handle, cf, start, end)

@@ -34,7 +34,17 @@ const borrowedBytesMax = 1 << 20
 const hiddenKeysMax = 256 << 10
 
 /** Completes an asynchronous read by decoding its result. `answer` is undefined if the key does not exist. */
-type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined, blocksRead?: number) => void
+export type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined, blocksRead?: number) => void
+
+/** The fields of ColdRead in native/engine/read_pool.h. */
+export interface UpkeepRead {
+  readonly kind: number
+  readonly cf: Cf
+  readonly first: Uint8Array
+  readonly second: Uint8Array
+  readonly count: number
+  readonly isOnce?: boolean
+}
 
 /** The reads of one RocksEngine, of the current state or a snapshot, on this thread or on a read thread. */
 export class RocksReads {
@@ -46,7 +56,7 @@ export class RocksReads {
     this.#handle = handle
   }
 
-  /** The number of reads that have been sent to a read thread so far. */
+  /** The number of reads that have been sent to a read thread so far, without those for upkeep. */
   left = 0
 
   /** The number of asynchronous reads whose callback has not run yet. */
@@ -143,6 +153,16 @@ export class RocksReads {
         done(error === undefined ? ok(decodePage(answer!)) : err(error), blocks)
       },
     )
+  }
+
+  /** Starts a read of RocksUpkeep. Only a closed engine refuses it. @throws StorageError */
+  startUpkeep({ kind, cf, first, second, count, isOnce }: UpkeepRead, settle: Settle): void {
+    const arena = arenaFor(first.length + second.length)
+    arena.set(first)
+    arena.set(second, first.length)
+    const flags = isOnce === true ? scanOnce : 0
+    const request = [kind, first.length, second.length, count, flags, 1, bytesUnlimited, wholeValueNative, 1] as const
+    if (this.#later(now, cf, request, settle) === undefined) throw new StorageError('closed', 'engine is closed')
   }
 
   recordsAt(snapshot: number): RecordReader {
@@ -269,7 +289,7 @@ export class RocksReads {
       throw storageError(error)
     }
     if (id === 0) return undefined
-    this.left++
+    if (request[0] <= readRecords) this.left++
     this.#pending.set(id, settle)
     return {
       cancel: () => {

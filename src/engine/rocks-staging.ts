@@ -1,11 +1,21 @@
 import { emptyBytes } from '../common/encoding/bytes.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import type { StorageError } from '../common/errors.js'
-import type { StagedRows, StageDone } from './api.js'
+import type { Cf, StagedRows, StageDone } from './api.js'
 import { addon, storageError } from './native.js'
 
 /** Mirrors Job::Kind in native/engine/stager.h. */
-const Job = { Begin: 0, Add: 1, Seal: 2, Ingest: 3, Discard: 4, DropFiles: 5, Borders: 6, BaseLevel: 7 } as const
+const Job = {
+  Begin: 0,
+  Add: 1,
+  Seal: 2,
+  Ingest: 3,
+  Discard: 4,
+  DropFiles: 5,
+  Borders: 6,
+  BaseLevel: 7,
+  DropDamaged: 8,
+} as const
 
 /** The staged rows of one RocksEngine. One native thread runs their jobs and completes them in order. */
 export class RocksStaging {
@@ -46,6 +56,10 @@ export class RocksStaging {
 
   setBaseLevel(bytes: number, done: StageDone): void {
     this.#queue(Job.BaseLevel, bytes, done)
+  }
+
+  dropDamaged(cf: Cf, first: Uint8Array, last: Uint8Array, done: StageDone): void {
+    this.#queue(Job.DropDamaged, cf, done, first, last)
   }
 
   #queue(

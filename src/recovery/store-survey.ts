@@ -6,6 +6,7 @@ import type { Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import { Cf, LogStateKind } from '../engine/api.js'
 import type { Engine, RaftLog } from '../engine/api.js'
+import { scannedPage } from '../engine/pages.js'
 import type { PdClient } from '../pd/api.js'
 import { SafePoint } from '../store/gc/safe-point.js'
 import {
@@ -60,7 +61,10 @@ export const surveyHandler =
         await keeper.obeyPd(request.generation)
         pd.obey(request.generation)
       }
-      const { regions, more } = regionsAfter(store.engine, request.afterRegionId)
+      const page = await regionsAfter(store.engine, request.afterRegionId)
+      if (page === undefined)
+        return respond(err({ kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 100 }))
+      const { regions, more } = page
       const { idBound = 0, tsoBoundMs = 0 } = loadPdPosition(store.raftLog) ?? {}
       const registry = request.afterRegionId === 0 ? loadRegistry(store.raftLog) : undefined
       respond(
@@ -97,18 +101,20 @@ export const surveyHandler =
     })
   }
 
-function regionsAfter(
+/** @returns undefined if the read queue is full */
+async function regionsAfter(
   engine: Engine,
   after: RegionId | 0,
-): { readonly regions: readonly Region[]; readonly more: boolean } {
+): Promise<{ readonly regions: readonly Region[]; readonly more: boolean } | undefined> {
   const start = after === 0 ? raftKeysStart : concatBytes(regionKey(after), Uint8Array.of(0))
-  const page = engine.scan({
+  const page = await scannedPage(engine, {
     cf: Cf.Raft,
     start,
     end: raftKeysEnd,
     rowsMax: rowsPerResponse,
     bytesMax: limits.responseBytesMax / 4,
   })
+  if (page === undefined) return undefined
   const rows = page.rows.filter(row => !decodeRaftKey(row.key).isApply)
   return { regions: rows.map(row => decodeRegion(row.value)), more: page.more }
 }

@@ -13,6 +13,7 @@ import type {
   ReadDone,
   ScanOptions,
   ScanPage,
+  StageDone,
   ValuesPage,
 } from '../engine/api.js'
 import type { MemEngine } from '../engine/mem-engine.js'
@@ -199,7 +200,10 @@ export function rottenEngine(engine: Engine, rot: Rot, isOutOfSpace: () => boole
   const reader = new RottenReader(engine, rot)
   const own: Readonly<Record<string | symbol, unknown>> = {
     damages: rot.damages,
-    dropFiles: rot.dropFiles,
+    dropDamagedLater: (cf: Cf, first: Uint8Array, last: Uint8Array, done: StageDone) => {
+      rot.dropFiles(cf, first, last)
+      engine.dropDamagedLater(cf, first, last, done)
+    },
     snapshot: () => new RottenReader(engine.snapshot(), rot),
     stats: () => ({ ...engine.stats(), isOutOfSpace: isOutOfSpace() }),
   }

@@ -35,6 +35,7 @@ import { ClearedRanges } from './gc/cleared-ranges.js'
 import { Reclaimer } from './gc/reclaimer.js'
 import { RegionTable } from './region-table.js'
 import { SafePoint } from './gc/safe-point.js'
+import { LeaderSizes } from './split/leader-sizes.js'
 import { Timetable } from './peer/timetable.js'
 import type { Lateness } from './peer/timetable.js'
 import { CompactionBacklog } from './write/compaction-backlog.js'
@@ -142,6 +143,7 @@ export class StoreShared {
   readonly safePoint: SafePoint
   readonly applier: Applier
   readonly reclaimer: Reclaimer
+  readonly sizes: LeaderSizes
   readonly clearedRanges: ClearedRanges = new ClearedRanges(this)
   readonly backlog: CompactionBacklog<Peer>
   readonly group: GroupCommit<Peer>
@@ -242,7 +244,8 @@ export class StoreShared {
     })
     this.table = new RegionTable(deps.env.knobs)
     this.pins = new Pins(this)
-    this.reclaimer = new Reclaimer(engine, deps.config)
+    this.reclaimer = new Reclaimer(this)
+    this.sizes = new LeaderSizes(this)
     this.backlog = new CompactionBacklog({
       clock: deps.env.clock,
       config: deps.config,

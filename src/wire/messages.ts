@@ -160,6 +160,8 @@ export interface RegionBeat {
   readonly pendingPeers: readonly PeerRef[]
   readonly approximateBytes: number
   readonly approximateKeys: number
+  /** The leader has yet to estimate the size in this term and key range, and the two figures above mean nothing. */
+  readonly isSizeUnknown?: boolean | undefined
   /** Increases while the pending replicas make progress: their log entries plus the snapshot bytes sent to them. */
   readonly pendingProgress: number
   /** The store did not recognize the kind of PD's last operator for this region. */

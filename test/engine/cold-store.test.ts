@@ -8,9 +8,12 @@ import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
+import { packedNewer, packedValues } from '../../src/mvcc/packed-changes.js'
+import type { NewerPage } from '../../src/mvcc/packed-changes.js'
+import type { PackedRead } from '../../src/mvcc/packed-read.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { waitFor } from '../../src/verify/waiting.js'
-import { flushed, ingested, key, submitted, temporaryFolder } from './helpers.js'
+import { awaited, flushed, ingested, key, submitted, temporaryFolder } from './helpers.js'
 import { at, rowKey, rowsIn } from './shaped-engine.js'
 
 const noise = randomBytes(15_000 * 100)
@@ -56,5 +59,28 @@ await t.test('GC after a restart reads a small multiple of its data', async t =>
   )
   t.ok(tableReads().bytesOnLoop > afterGc.bytesOnLoop, 'unlike a blocking scan')
   t.ok(bytes >= diskBytes / 2 && bytes <= 4 * diskBytes, `${bytes} bytes read for ${diskBytes} of tables`)
+  await engine.close()
+})
+
+await t.test('a change feed that catches up with old values reads its data about once', async t => {
+  const { path, remove } = temporaryFolder()
+  const before = openRocksEngine({ path })
+  await submitted(before, commits(rowsIn(0, 8_000), 0))
+  await submitted(before, commits(rowsIn(0, 8_000), 10))
+  await before.close()
+  const engine = openRocksEngine({ path, blockCacheBytes: 1 << 20 })
+  t.teardown(remove)
+  const read = async <T>({ request, decode }: PackedRead<T>): Promise<T> =>
+    decode(await awaited<Uint8Array>(done => engine.records.readLater(request(), done)))
+  const { bytes } = tableReads()
+  let count = 0
+  for (let start: Uint8Array | undefined = emptyBytes; start !== undefined; ) {
+    const page: NewerPage = await read(packedNewer({ start, end: emptyBytes, afterTs: at(5), rowsMax: 1_024 }))
+    if (page.changes.length > 0) count += (await read(packedValues(page.changes, true, 1 << 20))).length
+    start = page.resume
+  }
+  const ratio = (tableReads().bytes - bytes) / engine.stats().diskBytes
+  t.equal(count, 8_000)
+  t.ok(ratio <= 1.5, ratio.toFixed(2))
   await engine.close()
 })

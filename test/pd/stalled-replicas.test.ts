@@ -70,9 +70,13 @@ t.test('the only replica cannot read the row of a conditional write', t =>
   play(t, sole, async c => {
     const { raw } = c.client()
     await raw.put('k', 'v')
-    c.machine('store-1').disk.engine.get = () => {
-      throw new StorageError('corruption', 'block checksum mismatch')
-    }
+    const { engine } = c.machine('store-1').disk
+    const read = engine.multiGetLater.bind(engine)
+    engine.tryGet = () => 'cold'
+    engine.multiGetLater = (cf, keys, bytesMax, done) =>
+      read(cf, keys, bytesMax, () =>
+        done({ ok: false, error: new StorageError('corruption', 'block checksum mismatch') }),
+      )
     t.not(await refusalOf(raw.compareAndSwap('k', 'v', 'w')), '')
     await c.sleep(45_000)
     t.match(await stalls(c), [{ text: /needs rows that are damaged/ }])

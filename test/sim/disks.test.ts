@@ -93,10 +93,10 @@ t.test('a damaged file is reported once per incarnation; new writes go to other 
 t.test('files are dropped only when no region has rows in them', t => {
   const { inner, rot, engine } = rottenRow()
   t.throws(() => {
-    engine.dropFiles(Cf.Default, utf8('b'), utf8('b'))
+    engine.dropDamagedLater(Cf.Default, utf8('b'), utf8('b'), () => {})
   }, OracleFailure)
   inner.write(new BatchWriter().del(Cf.Default, utf8('b')).finish())
-  engine.dropFiles(Cf.Default, utf8('b'), utf8('b'))
+  engine.dropDamagedLater(Cf.Default, utf8('b'), utf8('b'), () => {})
   t.equal(rot.isThere, false)
   t.end()
 })

@@ -122,18 +122,21 @@ t.test('PD receives all of many regions, in batches', t => {
     })
   }
   cluster.kill(machine, 1)
-  const asked: { atMs: number }[] = []
-  const { approximateBytes } = machine.engine!
-  machine.engine!.approximateBytes = (...args: Parameters<typeof approximateBytes>): number => {
-    asked.push({ atMs: cluster.world.nowMs })
-    return approximateBytes.apply(machine.engine, args)
+  const engine = machine.engine!
+  const estimate = engine.estimateLater.bind(engine)
+  let [pending, most] = [0, 0]
+  engine.estimateLater = (ranges, done) => {
+    most = Math.max(most, (pending += ranges.length))
+    estimate(ranges, result => {
+      pending -= ranges.length
+      done(result)
+    })
   }
   cluster.start(machine)
   cluster.world.runFor(5_000)
   t.equal(cluster.shapes.size, count)
-  const perMoment = new Map<number, number>()
-  for (const { atMs } of asked) perMoment.set(atMs, (perMoment.get(atMs) ?? 0) + 1)
-  t.ok(Math.max(...perMoment.values()) <= 256, `${Math.max(...perMoment.values())} at once`)
+  t.ok(most > 0 && most <= 256, `${most} estimates at once`)
+  t.notOk([...cluster.beats.values()].some(beat => beat.isSizeUnknown === true))
   t.same(cluster.fatal, [])
   t.end()
 })

@@ -74,6 +74,8 @@ export interface Machine {
   store: StoreApi | undefined
   /** The engine applies nothing more, until `release`. */
   isStalled: boolean
+  /** While it is set, no row is cached, and the reads from the disk wait here. */
+  heldReads?: (() => void)[] | undefined
   /** What the stalled engine owes, in order. */
   readonly waiting: (() => void)[]
 }
@@ -159,6 +161,11 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     const options = {
       versions: versionRules,
       defer: later,
+      isCold: () => machine.heldReads !== undefined,
+      deferRead: (run: () => void): void => {
+        if (machine.heldReads === undefined) later(run)
+        else machine.heldReads.push(run)
+      },
       deferFlush: (run: () => void): void => {
         env.setTimer(3, run)
       },

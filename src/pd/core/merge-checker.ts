@@ -143,7 +143,7 @@ export function mergePlan(source: RegionRecord, target: RegionRecord, ids: reado
 
 /** Whether a region is small enough to be merged into a neighbour. */
 export const isSmall = (region: RegionRecord, config: MergeConfig, { bytes, keys }: MergeBounds): boolean =>
-  region.term > 0 &&
+  region.isMeasured &&
   region.approximateBytes <= Math.min(config.maxMergeRegionBytes, bytes / smallShare) &&
   region.approximateKeys <= Math.min(config.maxMergeRegionKeys, keys / smallShare)
 
@@ -168,6 +168,7 @@ export function targetFor(
     const reason =
       validateMerge(source, target, bounds.rules) ??
       tenantRefusal(source, target, bounds) ??
+      (target.isMeasured ? undefined : `region ${target.regionId} has not reported its size yet`) ??
       (isTooLarge(target) ? `region ${target.regionId} is too large to be the target` : undefined)
     if (reason !== undefined) reasons.push(reason)
     return reason === undefined

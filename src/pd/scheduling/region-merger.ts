@@ -164,7 +164,8 @@ export class RegionMerger {
     if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
     const mistake = this.#mistake(source, target)
     if (mistake !== undefined || target === undefined) return mistake
-    if (source.term === 0) return `region ${source.regionId} has not reported yet`
+    const unmeasured = [source, target].find(region => !region.isMeasured)
+    if (unmeasured !== undefined) return `region ${unmeasured.regionId} has not reported yet`
     const { approximateBytes: bytes } = source
     if (bytes > forcedBytesMax.source && bytes + target.approximateBytes > forcedBytesMax.result) {
       return `a merge into region ${target.regionId} would exceed ${forcedBytesMax.result >> 20} MiB: move the raw keys to another cluster`

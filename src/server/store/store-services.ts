@@ -74,12 +74,7 @@ export function openServices(registered: RegisteredStore, replication: Replicati
     StoreVitals: latencies.handler,
     ListSubscriptions: subscriptionList(() => txns.changes),
     SyncRegistry: keepingBreak(place.raftLog, refresh, registry.syncHandler(refresh)),
-    SurveyKeyspaces: surveyKeyspaces({
-      env: serviceEnv,
-      engine: place.engine,
-      store,
-      changes: txns.changes,
-    }),
+    SurveyKeyspaces: surveyKeyspaces({ engine: place.engine, store, changes: txns.changes }),
     CompactRange: compactRange(place.engine),
   } satisfies HandlersOf<ServedBy<'store'>>
   return { txns, checks, logBackup, txnPages, handlers }

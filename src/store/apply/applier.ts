@@ -6,7 +6,6 @@ import type { LogIndex, RegionId, Term, Ts } from '../../common/ids.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import {
-  decodeIngestNote,
   encodeIngestHistory,
   historyWithin,
   ingestedRanges,
@@ -18,14 +17,13 @@ import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { Knobs, KnobValues } from '../../common/knobs.js'
-import { BatchOp, Cf } from '../../engine/api.js'
+import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
-import { BatchWriter, readBatch } from '../../engine/batch-writer.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
 import { EntryType } from '../../raft/types.js'
 import type { Entry, Message } from '../../raft/types.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
 import type { ConfChangeV2 } from '../../raft/raw-node.js'
-import { ApplyOp } from '../api.js'
 import type { ApplyEvaluator, DiskTimes } from '../api.js'
 import { decodeMembersContext, decodeSplit, EntryFlag, entryHeaderBytes, EntryKind, readEntryHeader } from './entry.js'
 import type { SplitPart } from './entry.js'
@@ -35,7 +33,7 @@ import { changedRegion } from '../membership/members.js'
 import { encodeMergeFacts, inheritedFacts, isMergeKind, mergeHistory, noMerges } from '../merge/merge-records.js'
 import type { MergeFacts } from '../merge/merge-records.js'
 import { isAttempt, reshaped, takes } from '../merge/merge-rules.js'
-import { Overlay } from './overlay.js'
+import { ConditionalEntry } from './conditional-entry.js'
 import { applyKey, encodeApplyState, encodeRegion, ingestKey, mergeKey, regionKey } from './state-records.js'
 
 const knobs = {
@@ -166,12 +164,13 @@ export class Applier {
   /** Callbacks to run when the current batch is visible. */
   #runs: (() => void)[] = []
   readonly #handed: Handed[] = []
+  readonly #waitingForRows = new WeakMap<ReplicaState, ConditionalEntry>()
   #handedBytes = 0
   #visible: (() => void)[] = []
   #counted = 0
   #rangesCleared = 0
   #isReplaying = true
-  /** Called when `takeVisible` may have callbacks to return. */
+  /** Called when `takeVisible` may have callbacks to return, or an entry that had to wait can be applied. */
   onVisible: () => void = () => {}
 
   constructor(ports: ApplierPorts) {
@@ -208,7 +207,7 @@ export class Applier {
   /**
    * Applies the replica's next entry.
    * @param source  for a CommitMerge that takes effect: the local state of the source region
-   * @returns undefined if the entry reads the engine, and earlier entries of its region are not visible yet. Retry later.
+   * @returns undefined if the entry reads the engine, and waits for earlier entries of its region or for the disk. Retry later.
    */
   apply(state: ReplicaState, entry: Entry, source?: ReplicaState): Applied | undefined {
     assert(
@@ -217,7 +216,7 @@ export class Applier {
     )
     if (readsEngine(entry) && !this.#isSettled(state)) return undefined
     const outcome = this.#outcome(state, entry, source)
-    if (outcome.kind === 'unreadable') return outcome
+    if (outcome === undefined || outcome.kind === 'unreadable') return outcome
     state.appliedIndex = entry.index
     state.appliedTerm = entry.term
     this.#touched.add(state)
@@ -361,7 +360,7 @@ export class Applier {
     this.onVisible()
   }
 
-  #outcome(state: ReplicaState, entry: Entry, source: ReplicaState | undefined): Applied {
+  #outcome(state: ReplicaState, entry: Entry, source: ReplicaState | undefined): Applied | undefined {
     if (entry.type !== EntryType.Normal) return this.#confChange(state, entry)
     if (entry.data.length === 0) return { kind: 'empty' }
     const header = readEntryHeader(entry.data)
@@ -372,8 +371,8 @@ export class Applier {
     if (header.kind === EntryKind.Split) return this.#split(state, decodeSplit(entry.data))
     if (header.kind === EntryKind.Ingest) return { kind: takesIngest(state, entry) ? 'ingest' : 'stale' }
     if (header.kind !== EntryKind.Data) throw new StorageError('corruption', `raft entry of kind ${header.kind}`)
+    if (header.flags & EntryFlag.Conditional) return this.#conditional(state, entry, header.wallMs)
     const records = entry.data.subarray(entryHeaderBytes)
-    if (header.flags & EntryFlag.Conditional) return this.#conditional(state, records, header.wallMs)
     if (records.length <= this.#limits.batchBytesAim || this.#isReplaying) this.#writer.append(records, 0)
     else {
       this.flush()
@@ -382,63 +381,37 @@ export class Applier {
     return { kind: 'data', results: undefined }
   }
 
-  #conditional(state: ReplicaState, records: Uint8Array, wallMs: number): Applied {
-    const { bytes, count } = this.#writer
+  /** @returns undefined while it waits for rows from the disk. The entry has had no effect then. */
+  #conditional(state: ReplicaState, entry: Entry, wallMs: number): Applied | undefined {
+    const waiting = this.#waitingForRows.get(state)
+    const isResumed = waiting?.entry.index === entry.index && waiting.entry.term === entry.term
+    const evaluation = isResumed ? waiting : new ConditionalEntry(this.#ports, entry, wallMs, this.#isReplaying)
+    if (waiting !== undefined) this.#waitingForRows.delete(state)
     try {
-      return this.#evaluateAll(state, records, wallMs)
+      if (!evaluation.advance(this.#wake)) return void this.#waitingForRows.set(state, evaluation)
     } catch (error) {
       if (!isUnreadable(error)) throw error
-      this.#writer.cut(bytes, count)
       return { kind: 'unreadable', error }
     }
-  }
-
-  /** Evaluates a conditional entry. Reads see earlier entries in the engine, and this entry's writes in an overlay, so it stays atomic. */
-  #evaluateAll(state: ReplicaState, records: Uint8Array, wallMs: number): Applied {
-    const overlay = new Overlay()
-    const results: Uint8Array[][] = []
+    for (const { op, cf, key, value } of evaluation.writes) this.#writer.add(op, cf, key, value)
     let { ingests } = state
     let replayedTs: Ts | undefined
-    for (const { op, cf, key, value } of readBatch(records)) {
-      if (op === ApplyOp.Section) results.push([])
-      else if (op <= BatchOp.DeleteRange) this.#plain(op, cf, key, value, overlay)
-      else if (op === ApplyOp.NoteIngest) {
-        const note = decodeIngestNote(value)
-        ingests = withNote(ingests, note, this.#limits.ingestedRangesMax)
-        if (note.kind === 'pause' && note.oldestTs < (replayedTs ?? tsMax)) replayedTs = note.oldestTs
-      } else results[results.length - 1]!.push(this.#evaluate(op, key, value, wallMs, overlay))
+    for (const note of evaluation.notes) {
+      ingests = withNote(ingests, note, this.#limits.ingestedRangesMax)
+      if (note.kind === 'pause' && note.oldestTs < (replayedTs ?? tsMax)) replayedTs = note.oldestTs
     }
     this.#setIngests(state, ingests)
-    return { kind: 'data', results, replayedTs }
+    return { kind: 'data', results: evaluation.results, replayedTs }
+  }
+
+  readonly #wake = (): void => {
+    this.onVisible()
   }
 
   #setIngests(state: ReplicaState, ingests: IngestHistory): void {
     if (ingests === state.ingests) return
     state.ingests = ingests
     this.#writer.put(Cf.Raft, ingestKey(state.region.regionId), encodeIngestHistory(ingests))
-  }
-
-  #plain(op: number, cf: Cf, key: Uint8Array, value: Uint8Array, overlay: Overlay): void {
-    this.#writer.add(op, cf, key, value)
-    if (cf !== Cf.Default) return
-    if (op === BatchOp.DeleteRange) overlay.deleteRange(key, value)
-    else overlay.set(key, op === BatchOp.Put ? value : undefined)
-  }
-
-  readonly #read = (key: Uint8Array): Uint8Array | undefined => this.#ports.engine.get(Cf.Default, key)
-
-  #evaluate(op: number, key: Uint8Array, operand: Uint8Array, wallMs: number, overlay: Overlay): Uint8Array {
-    const { evaluator } = this.#ports
-    const current = evaluator.isBlind(op) ? undefined : overlay.get(key, this.#read)
-    const { effect, bytes, result } = evaluator.evaluate(op, key, operand, current, wallMs)
-    if (effect === 'put') {
-      this.#writer.put(Cf.Default, key, bytes)
-      overlay.set(key, bytes)
-    } else if (effect === 'delete') {
-      this.#writer.del(Cf.Default, key)
-      overlay.set(key, undefined)
-    }
-    return result
   }
 
   #split(state: ReplicaState, parts: readonly SplitPart[]): Applied {

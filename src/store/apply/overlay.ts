@@ -26,7 +26,7 @@ export class Overlay {
   }
 
   /** @param beneath reads the engine; called only if this entry has not written or deleted the key */
-  get(key: Uint8Array, beneath: (key: Uint8Array) => Value): Value {
+  get<T>(key: Uint8Array, beneath: (key: Uint8Array) => T): Value | T {
     const name = keyText(key)
     if (this.#points.has(name)) return this.#points.get(name)
     return this.#ranges.some(range => isIn(range, name)) ? undefined : beneath(key)

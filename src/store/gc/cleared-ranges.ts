@@ -9,7 +9,7 @@ import type { Flushes } from '../apply/flushes.js'
 import type { Peer } from '../peer/peer.js'
 import type { Pins } from '../read/pins.js'
 import type { RegionTable } from '../region-table.js'
-import { dataFamilies } from '../split/region-size.js'
+import { dataFamilies, estimateSize } from '../split/region-size.js'
 
 /** A range below this fraction of the split size is left to the engine's own compactions. */
 const splitShare = 32
@@ -60,9 +60,11 @@ export class ClearedRanges {
   onClearing(range: Range): void {
     if (this.#dropping.has(range)) return
     for (const one of this.#flushing) if (regionsOverlap(one, range)) this.#flushing.delete(one)
-    const bytes = this.#bytesOf(range)
     const { startKey, endKey } = range
-    if (bytes >= this.#holder.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey, endKey, bytes })
+    // The estimate may run after the tombstone is written, but it counts deleted rows until a compaction has removed them.
+    estimateSize(this.#holder, range, ({ bytes }) => {
+      if (bytes >= this.#holder.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey, endKey, bytes })
+    })
   }
 
   /** Whether SST files that overlap the range are being dropped. No replica may be created there meanwhile. */
@@ -86,10 +88,6 @@ export class ClearedRanges {
       flushes.soon(() => {
         for (const range of cleared) this.#drop(range)
       })
-  }
-
-  #bytesOf({ startKey, endKey }: Range): number {
-    return dataFamilies.reduce<number>((sum, cf) => sum + this.#holder.engine.approximateBytes(cf, startKey, endKey), 0)
   }
 
   #isFree({ startKey: start, endKey: end }: Range): boolean {
@@ -116,7 +114,9 @@ export class ClearedRanges {
           flushes.soon(() => {})
         })
         this.#dropping.delete(range)
-        this.#compactions.push({ range, dueRun: this.#runs + (this.#bytesOf(range) > range.bytes / 2 ? 0 : restRuns) })
+        estimateSize(this.#holder, range, ({ bytes }) => {
+          this.#compactions.push({ range, dueRun: this.#runs + (bytes > range.bytes / 2 ? 0 : restRuns) })
+        })
       })
     })
   }

@@ -1,12 +1,12 @@
+import { isUnreadable } from '../../common/errors.js'
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId } from '../../common/ids.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
-import type { LogBatch, LogSpace } from '../../engine/api.js'
+import type { LogBatch, LogSpace, RegionLog } from '../../engine/api.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
-import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
 import { applyKey, decodeApplyState } from '../apply/state-records.js'
 
@@ -22,7 +22,7 @@ const oldestShare = 8
 
 type Shared = Pick<
   StoreShared,
-  'applier' | 'config' | 'engine' | 'env' | 'grown' | 'later' | 'log' | 'onReadFailed' | 'peers'
+  'applier' | 'config' | 'engine' | 'env' | 'grown' | 'guarded' | 'later' | 'log' | 'onReadFailed' | 'peers'
 >
 
 /**
@@ -96,32 +96,58 @@ export class LogGc {
   }
 
   #slice(): void {
-    const { log, grown } = this.#shared
-    const batch = log.batch()
+    const { log, grown, peers } = this.#shared
     // Stop as soon as the log fits, because a follower that is down may need a snapshot of each truncated region.
     const pins = this.#oldest.length === 0 ? 'no' : this.#pinsOf(log.space)
     if (pins === 'no') this.#oldest.length = 0
-    let checked = 0
-    for (let seen = 0; seen < this.#limits.sliceRegions && checked < this.#limits.sliceChecks; seen++) {
+    const chosen = new Map<Peer, Pins>()
+    let isLast = false
+    for (let seen = 0; seen < this.#limits.sliceRegions && chosen.size < this.#limits.sliceChecks; seen++) {
       const oldest = this.#oldest.pop()
       if (oldest !== undefined) {
-        if (this.#cut(oldest, batch, pins)) checked++
+        const peer = peers.get(oldest)
+        if (peer !== undefined && this.#mayCut(peer, pins)) chosen.set(peer, pins)
         continue
       }
       const next = this.#round!.next()
       if (next.done === true) {
-        this.#round = undefined
+        isLast = true
         break
       }
       const peer = next.value
       if (!this.#isLong(peer)) grown.delete(peer)
-      else if (this.#cut(peer.regionId, batch, 'no')) checked++
+      else if (!chosen.has(peer) && this.#mayCut(peer, 'no')) chosen.set(peer, 'no')
     }
-    this.#append(batch)
-    if (this.#round !== undefined)
-      this.#shared.later(storeLimits.logGcSlicePauseMs, () => {
-        this.#slice()
+    this.#cutAll([...chosen], () => {
+      if (isLast) this.#round = undefined
+      else
+        this.#shared.later(storeLimits.logGcSlicePauseMs, () => {
+          this.#slice()
+        })
+    })
+  }
+
+  /** Reads how far the engine has flushed each region, and truncates their logs. */
+  #cutAll(chosen: readonly (readonly [Peer, Pins])[], done: () => void): void {
+    if (chosen.length === 0) return done()
+    const keys = chosen.map(([peer]) => applyKey(peer.regionId))
+    this.#shared.engine.getPersistedLater(Cf.Raft, keys, result => {
+      this.#shared.guarded(() => {
+        if (result.ok) {
+          const batch = this.#shared.log.batch()
+          for (const [at, [peer, pins]] of chosen.entries()) {
+            const record = result.value[at]
+            if (record !== undefined) this.#cut(peer, decodeApplyState(record).index, batch, pins)
+          }
+          this.#append(batch)
+        } else if (chosen.length > 1 && isUnreadable(result.error)) {
+          // Find the region whose record is unreadable, so that it does not pin the logs of the others.
+          const half = chosen.length >>> 1
+          return this.#cutAll(chosen.slice(0, half), () => this.#cutAll(chosen.slice(half), done))
+        } else this.#shared.onReadFailed(chosen[0]![0].regionId, result.error)
+        done()
       })
+    })
   }
 
   #isLong(peer: Peer): boolean {
@@ -140,26 +166,35 @@ export class LogGc {
     this.#shared.log.append(batch, false, () => {})
   }
 
-  /** Truncates one region's log if possible. @returns whether it read the engine */
-  #cut(regionId: RegionId, batch: LogBatch, pins: Pins): boolean {
-    const { log, engine, config, peers } = this.#shared
-    const peer = peers.get(regionId)
-    if (peer === undefined || peer.isInstalling || peer.state === undefined) return false
-    const known = log.region(regionId)
+  /** The region's log, if it is long enough to truncate and the peer is in a state that allows it. */
+  #logToCut(peer: Peer, least: number): RegionLog | undefined {
+    const { log, peers } = this.#shared
+    if (peers.get(peer.regionId) !== peer || peer.isInstalling || peer.state === undefined) return undefined
+    const known = log.region(peer.regionId)
+    return known !== undefined && known.lastIndex - known.truncatedIndex >= least ? known : undefined
+  }
+
+  #mayCut(peer: Peer, pins: Pins): boolean {
     const least = pins === 'no' ? this.#leastEntries : 1
-    if (known === undefined || known.lastIndex - known.truncatedIndex < least) return false
-    if (pins === 'no' && !this.#isCheckDue(peer, known.lastIndex, least)) return false
-    const bytes = readOf(this.#shared, regionId, () => engine.getPersisted(Cf.Raft, applyKey(regionId)))
-    if (bytes === undefined) return true
+    const known = this.#logToCut(peer, least)
+    return known !== undefined && (pins !== 'no' || this.#isCheckDue(peer, known.lastIndex, least))
+  }
+
+  /** Truncates one region's log if possible. @param flushedIndex  the applied index that would survive a crash */
+  #cut(peer: Peer, flushedIndex: LogIndex, batch: LogBatch, pins: Pins): void {
+    const { log, config } = this.#shared
+    const { regionId } = peer
+    const least = pins === 'no' ? this.#leastEntries : 1
+    const known = this.#logToCut(peer, least)
+    if (known === undefined) return
     // The engine may be ahead of Raft's applied index, which advances once per batch. Raft still needs the entries after that index.
-    const persisted = Math.min(decodeApplyState(bytes).index, peer.node.applied, known.lastIndex)
+    const persisted = Math.min(flushedIndex, peer.node.applied, known.lastIndex)
     const wanted = this.#wanted(peer, persisted, pins)
     // Keep entries for a slow follower only up to a limit. Beyond it, a snapshot is cheaper.
     const floor = persisted - config.logGcCountLimit
     const to = logIndex(Math.max(0, Math.min(persisted, Math.max(wanted, floor))))
     const term = to - known.truncatedIndex < least ? undefined : log.term(regionId, to)
     if (term !== undefined) batch.compact(regionId, to, term)
-    return true
   }
 
   /** A region is checked again after a flush, after many new entries, or when its followers have had time to catch up. */

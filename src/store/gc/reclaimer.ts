@@ -3,10 +3,10 @@ import { afterKey } from '../../common/keys/key-range.js'
 import type { Region } from '../../common/cluster/region.js'
 import { readU32 } from '../../common/encoding/u32.js'
 import { BatchOp, batchRecordHeaderBytes, Cf } from '../../engine/api.js'
-import type { Engine } from '../../engine/api.js'
 import { entryHeaderBytes } from '../apply/entry.js'
 import type { Peer } from '../peer/peer.js'
-import { dataFamilies, sizeOf } from '../split/region-size.js'
+import { dataFamilies, estimateSize } from '../split/region-size.js'
+import type { SizePorts } from '../split/region-size.js'
 import { Sample } from './sample.js'
 
 /** A region is compacted when a quarter of its bytes or rows is dead, and that amounts to 1/32 of the split size. */
@@ -20,12 +20,16 @@ const busyDeadShare = 2
 const busySplitShare = 4
 /** Sampled writes of each kind, per region and run. */
 const samplesMax = 256
-/** The limit on size estimates per run, because each is an engine call on the event loop. The remaining regions wait for the next run. */
+/** The limit on size estimates per run, because each may read index blocks. The remaining regions wait for the next run. */
 const measurementsPerRun = 1_024
 const regionsPerRun = 256
 /** A put counts as freeing space if it is small and its key's older value is large. Sizes are known only in blocks of 16 KiB. */
 const smallValueBytesMax = 16 << 10
 const largeValueBytesMin = 64 << 10
+
+interface ReclaimerPorts extends SizePorts {
+  readonly config: { readonly regionSplitBytes: number }
+}
 
 interface Span {
   readonly cf: Cf
@@ -57,11 +61,12 @@ class Dead {
 export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()
   readonly #due = new Set<Peer>()
+  readonly #ports: ReclaimerPorts
+  #isRunning = false
 
-  constructor(
-    readonly engine: Engine,
-    readonly config: { readonly regionSplitBytes: number },
-  ) {}
+  constructor(ports: ReclaimerPorts) {
+    this.#ports = ports
+  }
 
   // Hot path: measure changes with bench put.
   onApplied(peer: Peer, data: Uint8Array): void {
@@ -93,56 +98,72 @@ export class Reclaimer {
   }
 
   #compact({ startKey, endKey }: Region): boolean {
-    return dataFamilies.every(cf => this.engine.compact(cf, startKey, endKey))
+    return dataFamilies.every(cf => this.#ports.engine.compact(cf, startKey, endKey))
   }
 
+  /** Checks the regions with new deletes, one after another. It does nothing while the previous run is still waiting for the engine. */
   run(): void {
-    let measurements = 0
-    for (const peer of [...this.#due].slice(0, regionsPerRun)) {
-      if (measurements >= measurementsPerRun) return
+    if (this.#isRunning) return
+    this.#isRunning = true
+    this.#next([...this.#due].slice(0, regionsPerRun).values(), measurementsPerRun)
+  }
+
+  #next(peers: IterableIterator<Peer>, measurementsLeft: number): void {
+    for (let next = peers.next(); next.done !== true && measurementsLeft > 0; next = peers.next()) {
+      const peer = next.value
       this.#due.delete(peer)
       if (peer.isRemoved || peer.region === undefined) continue
       const dead = this.#dead.get(peer)!
-      measurements += dead.deletes.size + dead.ranges.size + dead.puts.size
-      this.#measure(dead)
-      if (!this.#settle(peer.region, dead)) this.#due.add(peer)
+      const left = measurementsLeft - dead.deletes.size - dead.ranges.size - dead.puts.size
+      return this.#measure(dead, () => {
+        this.#settle(peer, dead, isSettled => {
+          if (!isSettled) this.#due.add(peer)
+          this.#next(peers, left)
+        })
+      })
     }
+    this.#isRunning = false
   }
 
   /** Estimates the dead bytes from the sampled writes. The engine's files still hold the dead rows, so its size estimates include them. */
-  #measure(dead: Dead): void {
-    const { engine } = this
-    const count = ({ cf, start, end }: Span, weight: number, bytesMin = 0): void => {
-      const bytes = engine.approximateBytes(cf, start, end ?? afterKey(start))
-      if (bytes >= bytesMin) dead.bytes += weight * bytes
-      if (bytes >= largeValueBytesMin) dead.largeBytes += weight * bytes
+  #measure(dead: Dead, done: () => void): void {
+    const samples: { readonly span: Span; readonly weight: number; readonly bytesMin: number }[] = []
+    for (const sample of [dead.deletes, dead.puts, dead.ranges]) {
+      const bytesMin = sample === dead.puts ? largeValueBytesMin : 0
+      sample.drain((span, weight) => samples.push({ span, weight, bytesMin }))
     }
-    dead.deletes.drain(count)
-    dead.puts.drain((key, weight) => {
-      count(key, weight, largeValueBytesMin)
-    })
-    dead.ranges.drain((range, weight) => {
-      count(range, weight)
-      dead.rangeRows += weight * engine.approximateRows(range.cf, range.start, range.end!)
+    const ranges = samples.map(({ span: { cf, start, end } }) => ({ cf, start, end: end ?? afterKey(start) }))
+    this.#ports.engine.estimateLater(ranges, result => {
+      // Only a closed engine fails.
+      if (!result.ok) return
+      for (const [at, { span, weight, bytesMin }] of samples.entries()) {
+        const { bytes, rows } = result.value[at]!
+        if (bytes >= bytesMin) dead.bytes += weight * bytes
+        if (bytes >= largeValueBytesMin) dead.largeBytes += weight * bytes
+        if (span.end !== undefined) dead.rangeRows += weight * rows
+      }
+      this.#ports.guarded(done)
     })
   }
 
-  /** Compacts the region if enough of it is dead. @returns false if the next run should check it again */
-  #settle(region: Region, dead: Dead): boolean {
-    const { engine, config } = this
+  /** Compacts the region if enough of it is dead. @param done  false if the next run should check it again */
+  #settle({ region, isRemoved }: Peer, dead: Dead, done: (isSettled: boolean) => void): void {
+    if (isRemoved || region === undefined) return done(true)
     const { isGoingOn, tombstones, rangeRows } = dead
     dead.isGoingOn = false
     const bytes = isGoingOn ? dead.largeBytes : dead.bytes
-    const least = config.regionSplitBytes / (isGoingOn ? busySplitShare : splitShare)
+    const least = this.#ports.config.regionSplitBytes / (isGoingOn ? busySplitShare : splitShare)
     const rows = isGoingOn ? 0 : tombstones + rangeRows
-    if (bytes < least && rows === 0) return !isGoingOn
-    const size = sizeOf(engine, region)
-    // The estimate `size.keys` counts both a tombstone and the row that it hides.
-    const bytesByRows = (size.bytes * rows) / Math.max(1, rows, size.keys - tombstones)
-    if (Math.max(bytes, bytesByRows) < Math.max(least, size.bytes / (isGoingOn ? busyDeadShare : deadShare)))
-      return !isGoingOn
-    if (!this.#compact(region)) return false
-    dead.tombstones = dead.rangeRows = dead.bytes = dead.largeBytes = 0
-    return true
+    if (bytes < least && rows === 0) return done(!isGoingOn)
+    estimateSize(this.#ports, region, size => {
+      // The estimate `size.keys` counts both a tombstone and the row that it hides.
+      const bytesByRows = (size.bytes * rows) / Math.max(1, rows, size.keys - tombstones)
+      if (Math.max(bytes, bytesByRows) < Math.max(least, size.bytes / (isGoingOn ? busyDeadShare : deadShare)))
+        return done(!isGoingOn)
+      if (!this.#compact(region)) return done(false)
+      dead.tombstones -= tombstones
+      dead.rangeRows = dead.bytes = dead.largeBytes = 0
+      done(true)
+    })
   }
 }

@@ -1,5 +1,5 @@
-import { isUnreadable, StorageError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
+import { isUnreadable } from '../../common/errors.js'
+import type { ServerError, StorageError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import { afterKey, overlaps } from '../../common/keys/key-range.js'
 import { rangeOfRegion, votes } from '../../common/cluster/region.js'
@@ -31,6 +31,7 @@ export class Quarantine {
   readonly #shared: Shared
   readonly #ports: QuarantinePorts
   #files: readonly EngineDamage[] = []
+  readonly #dropping = new Set<EngineDamage>()
   /** Files whose failed removal has been logged. */
   readonly #undropped = new WeakSet<EngineDamage>()
   /** When each file first delayed a Raft snapshot. */
@@ -107,7 +108,7 @@ export class Quarantine {
   }
 
   #dropUnused(): void {
-    if (this.#files.length > 0) this.#files = this.#files.filter(file => !this.#dropped(file))
+    for (const file of this.#files) this.#drop(file)
   }
 
   #isUnused(file: EngineDamage): boolean {
@@ -162,25 +163,25 @@ export class Quarantine {
     if (peer.isLeader && !peer.isSoleVoter && peer.node.leadTransferee === 0) this.#ports.handOver(peer, peer.isStuck)
   }
 
-  /** Drops a damaged file once no replica or reader needs its range, so that compactions can resume. @returns whether it did */
-  #dropped(file: EngineDamage): boolean {
+  /** Drops a damaged file once no replica or reader needs its range, so that compactions can resume. */
+  #drop(file: EngineDamage): void {
     const { engine, env, leaving, peers, pins } = this.#shared
-    if (!this.#isUnused(file) || leaving.size > 0) return false
+    if (this.#dropping.has(file) || !this.#isUnused(file) || leaving.size > 0) return
     // Wait while a Raft snapshot is being installed, because its files are in the engine before its replica has the range.
-    if ([...peers.values()].some(peer => peer.isInstalling)) return false
-    if (pins.isHeld({ start: file.smallest, end: afterKey(file.largest) })) return false
-    try {
-      engine.dropFiles(file.cf, file.smallest, file.largest)
-    } catch (error) {
-      // The disk is full, or the engine can remove the file only at a restart. The alarm stays, and the next poll tries again.
-      if (!(error instanceof StorageError)) throw error
-      if (!this.#undropped.has(file))
+    if ([...peers.values()].some(peer => peer.isInstalling)) return
+    if (pins.isHeld({ start: file.smallest, end: afterKey(file.largest) })) return
+    this.#dropping.add(file)
+    engine.dropDamagedLater(file.cf, file.smallest, file.largest, error => {
+      this.#dropping.delete(file)
+      if (error === undefined) {
+        this.#files = this.#files.filter(one => one !== file)
+        env.log('info', 'store.file-dropped', { file: file.file })
+      } else if (!this.#undropped.has(file)) {
+        // The disk is full, or the engine can remove the file only at a restart. The alarm stays, and the next poll tries again.
+        this.#undropped.add(file)
         env.log('warn', 'store.file-not-dropped', { file: file.file, reason: error.message })
-      this.#undropped.add(file)
-      return false
-    }
-    env.log('info', 'store.file-dropped', { file: file.file })
-    return true
+      }
+    })
   }
 
   #inside(file: EngineDamage): Peer[] {

@@ -9,18 +9,21 @@ import type { ReceivedOperator, RegionBeat } from '../../wire/messages.js'
 import { downPeersOf, hasDownPeers, pendingPeersOf } from '../peer/followers.js'
 import type { Peer } from '../peer/peer.js'
 import { busyPerSecond } from '../split/region-load.js'
-import { bytesOf, sizeOf } from '../split/region-size.js'
+import type { RegionSize } from '../split/region-size.js'
 import type { StoreShared } from '../shared.js'
 import { MismatchSearch } from './mismatch-search.js'
 
 const knobs = {
   /** Region heartbeats built per turn. */
   perTurn: knob('store.heartbeats.per-turn', { usual: 128, least: 1 }),
-  /** The regions whose size is measured again per report. */
+  /** The regions whose size is checked per report. */
   measuredPerReport: knob('store.heartbeats.measured', { usual: 512, least: 1 }),
 }
 
-type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'timetable'>
+type Shared = Pick<
+  StoreShared,
+  'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'sizes' | 'timetable'
+>
 
 /** The relative change (1/n) of a region's size that is reported to PD. */
 const sizeShare = 8
@@ -30,6 +33,8 @@ export const resentPerReport = 64
 export const routinePerReport = 64
 /** Writes change the size of a small region by any share, so they count only from 1/n of the split size on. */
 const writtenSizeShare = 256
+/** How long the periodic report waits for new sizes. Those that come later get a heartbeat of their own, if they differ enough. */
+const sizeWaitMs = 100
 
 /**
  * How a region differs from its last heartbeat. Routine news can wait: a size that has hardly changed, or that the same replicas are still
@@ -69,13 +74,16 @@ interface Reported {
   readonly heartbeat: RegionBeat
   readonly visibleIndex: LogIndex
   readonly atMs: number
-  /** The engine's disk size when the region's size was last confirmed, or 'resized' if the reported size is out of date. */
-  measuredAt: number | 'resized'
+  /** Identifies the engine's files when the region's size was last checked. */
+  checkedAt: number
+  /** The reported size is out of date. */
+  isResized: boolean
 }
 
 /**
  * Sends heartbeats for the regions that this store leads: at once for those that change, and periodically a digest of all. Idle
  * regions send nothing as long as PD confirms the digest. If it does not, regions are sent again until it does.
+ * After an election, a split or a merge, the first heartbeat has no size. A second one follows when the engine has estimated it.
  */
 export class RegionHeartbeats {
   readonly #limits: KnobValues<typeof knobs>
@@ -84,6 +92,8 @@ export class RegionHeartbeats {
   readonly #due = new Set<Peer>()
   readonly #reported = new WeakMap<Peer, Reported>()
   #lap: Iterator<Peer, undefined> | undefined
+  /** The regions whose sizes the periodic report waits for. */
+  #awaited: Set<Peer> | undefined
   #isSendScheduled = false
   #isReportDue = false
   #hasReported = false
@@ -117,7 +127,19 @@ export class RegionHeartbeats {
 
   /** The periodic report: heartbeats for the regions that changed without calling `changed`, followed by the digest. */
   report(): void {
-    this.#measureSome()
+    const outdated = this.#nextOutdated()
+    if (outdated.length === 0) return this.#finishReport()
+    const awaited = new Set(outdated)
+    if (this.#awaited !== undefined) this.#finishReport()
+    this.#awaited = awaited
+    for (const peer of outdated) this.#shared.sizes.measure(peer, this.#onMeasured)
+    this.#shared.later(sizeWaitMs, () => {
+      if (this.#awaited === awaited) this.#finishReport()
+    })
+  }
+
+  #finishReport(): void {
+    this.#awaited = undefined
     const now = this.#shared.env.clock.monotonicMs()
     const routine: { readonly peer: Peer; readonly atMs: number; readonly hasDown: boolean }[] = []
     for (const peer of this.#shared.peers.values()) {
@@ -166,28 +188,47 @@ export class RegionHeartbeats {
     if (!this.#isSendScheduled) this.#send()
   }
 
-  /** Measures the next few regions again, because writes and compactions change their sizes. */
-  #measureSome(): void {
-    const { engine, peers, config } = this.#shared
-    const { diskBytes } = engine.stats()
+  /** The next few regions whose size may have changed, by writes or by compactions. */
+  #nextOutdated(): Peer[] {
+    const { engine, peers, sizes } = this.#shared
+    const { diskBytes, fileListings = 0 } = engine.stats()
+    const outdated: Peer[] = []
     this.#lap ??= peers.values()
     for (let left = this.#limits.measuredPerReport; left > 0; ) {
       const peer = this.#lap.next().value
       if (peer === undefined) {
         this.#lap = undefined
-        return
+        break
       }
       const reported = peer.isLeader ? this.#reported.get(peer) : undefined
-      const isWritten = reported?.visibleIndex !== peer.state?.visibleIndex
-      if (reported === undefined || (reported.measuredAt === diskBytes && !isWritten)) continue
+      if (reported === undefined || (reported.checkedAt === diskBytes + fileListings && !sizes.isWritten(peer)))
+        continue
       left--
-      const { region, approximateBytes } = reported.heartbeat
-      const bytesMin = Math.max(
-        approximateBytes / sizeShare,
-        isWritten ? config.regionSplitBytes / writtenSizeShare : 0,
-      )
-      reported.measuredAt = Math.abs(bytesOf(engine, region) - approximateBytes) > bytesMin ? 'resized' : diskBytes
+      reported.checkedAt = diskBytes + fileListings
+      if (sizes.isOutdated(peer)) outdated.push(peer)
     }
+    return outdated
+  }
+
+  /** Whether PD should get this size without waiting for the region's turn. */
+  #isResized(peer: Peer, { heartbeat, visibleIndex }: Reported, size: RegionSize | undefined): boolean {
+    if (size === undefined) return false
+    if (heartbeat.isSizeUnknown === true) return true
+    const isWritten = visibleIndex !== peer.state?.visibleIndex
+    const bytesMin = Math.max(
+      heartbeat.approximateBytes / sizeShare,
+      isWritten ? this.#shared.config.regionSplitBytes / writtenSizeShare : 0,
+    )
+    return Math.abs(size.bytes - heartbeat.approximateBytes) > bytesMin
+  }
+
+  readonly #onMeasured = (peer: Peer, size: RegionSize | undefined): void => {
+    const reported = this.#reported.get(peer)
+    if (reported !== undefined && this.#isResized(peer, reported, size)) {
+      reported.isResized = true
+      this.changed(peer)
+    }
+    if (this.#awaited?.delete(peer) === true && this.#awaited.size === 0) this.#finishReport()
   }
 
   /** Sends a heartbeat for every region, because PD may know none. Unchanged regions repeat their last heartbeat. */
@@ -198,7 +239,7 @@ export class RegionHeartbeats {
 
   #newsOf(peer: Peer, now: number): News {
     const reported = this.#reported.get(peer)
-    if (reported === undefined || reported.measuredAt === 'resized') return 'important'
+    if (reported === undefined || reported.isResized) return 'important'
     const { region, term, downPeers, pendingPeers, unknownOperator } = reported.heartbeat
     if (region !== peer.region || term !== peer.node.term) return 'important'
     if (unknownOperator || peer.hasUnknownOperator) return 'important'
@@ -223,7 +264,7 @@ export class RegionHeartbeats {
     return { count, digest: digest >>> 0 }
   }
 
-  /** Sends a limited number of heartbeats per turn, because each needs a size estimate from the engine. */
+  /** Sends a limited number of heartbeats per turn. */
   readonly #send = (): void => {
     const beats: RegionBeat[] = []
     let checked = 0
@@ -261,20 +302,31 @@ export class RegionHeartbeats {
     const unknownOperator = peer.hasUnknownOperator
     peer.onReportedToPd(pendingPeers.length > 0)
     this.#shared.timetable.plan(peer)
-    const size = sizeOf(this.#shared.engine, region)
+    const { sizes, config } = this.#shared
+    // Clients need the route at once, so the heartbeat does not wait for a size.
+    const size = sizes.of(peer)
+    if (sizes.isWritten(peer)) sizes.measure(peer, this.#onMeasured)
     const heartbeat: RegionBeat = {
       region,
       leader: peer.self,
       term: peer.node.term,
       downPeers: downPeersOf(peer, now),
       pendingPeers,
-      approximateBytes: size.bytes,
-      approximateKeys: size.keys,
+      // An older PD ignores the flag. It does not merge a full region.
+      approximateBytes: size?.bytes ?? config.regionSplitBytes + 1,
+      approximateKeys: size?.keys ?? 0,
+      isSizeUnknown: size === undefined || undefined,
       pendingProgress: this.#progressOf(peer, pendingPeers),
       unknownOperator,
       requestsPerSecond: peer.load?.perSecond ?? 0,
     }
-    this.#reported.set(peer, { heartbeat, visibleIndex: state.visibleIndex, atMs: now, measuredAt: 0 })
+    this.#reported.set(peer, {
+      heartbeat,
+      visibleIndex: state.visibleIndex,
+      atMs: now,
+      checkedAt: -1,
+      isResized: false,
+    })
     return heartbeat
   }
 

@@ -1,5 +1,6 @@
 import { Backoffs } from '../../common/flow/backoffs.js'
 import { concatBytes, emptyBytes } from '../../common/encoding/bytes.js'
+import { PackedKeys } from '../../common/encoding/packed-keys.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, StoreId } from '../../common/ids.js'
@@ -21,7 +22,7 @@ import { storeLimits } from '../config.js'
 import { confStateOf } from '../membership/members.js'
 import { decodeMergeFacts } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
-import { sizeOf } from '../split/region-size.js'
+import { estimateSize } from '../split/region-size.js'
 import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
 import { SnapshotDelegate } from './snapshot-delegate.js'
@@ -169,14 +170,23 @@ export class SnapshotSender {
     else this.#stores.failed(storeId, failure, nowMs, refusal?.kind === 'ServerIsBusy' ? refusal.backoffMs : 0)
   }
 
-  /** Reads the region's state from the pinned view, because the engine may be ahead of the visible index. */
-  #stateIn(view: Pin, peer: Peer): ApplyState & Pick<SnapshotData, 'region' | 'merge' | 'ingests'> {
-    const record = view.get(Cf.Raft, regionKey(peer.regionId))
-    const applied = view.get(Cf.Raft, applyKey(peer.regionId))
+  /**
+   * The region's state in the pinned view, without waiting for the disk. While applied entries are on their way to the engine, the view may
+   * be anywhere between the visible and the applied index, and only its own records tell.
+   * @returns undefined if those are in no cache. They are then loaded for the next attempt.
+   */
+  #stateIn(view: Pin, peer: Peer): (ApplyState & Pick<SnapshotData, 'region' | 'merge' | 'ingests'>) | undefined {
+    const state = peer.state!
+    if (state.visibleIndex === state.appliedIndex)
+      return { ...state, index: state.appliedIndex, term: state.appliedTerm }
+    const keys = PackedKeys.of([regionKey, applyKey, mergeKey, ingestKey].map(keyOf => keyOf(peer.regionId)))
+    const page = view.tryMultiGet(Cf.Raft, keys, Infinity)
+    if (page === 'cold') return void this.#shared.engine.multiGetLater(Cf.Raft, keys, Infinity, () => {})
+    const [record, applied, mergeRecord, ingestRecord] = page.values
     if (record === undefined || applied === undefined)
       throw new StorageError('corruption', `region ${peer.regionId} has no record`)
-    const merge = decodeMergeFacts(view.get(Cf.Raft, mergeKey(peer.regionId)))
-    const ingests = decodeIngestHistory(view.get(Cf.Raft, ingestKey(peer.regionId)))
+    const merge = decodeMergeFacts(mergeRecord)
+    const ingests = decodeIngestHistory(ingestRecord)
     return { region: decodeRegion(record), merge, ingests, ...decodeApplyState(applied) }
   }
 
@@ -349,8 +359,13 @@ class SendJob implements StandbyJob {
 
   start(): void {
     this.isStarted = true
+    estimateSize(this.#shared, this.#parts.region, ({ bytes }) => {
+      if (!this.#isOver) this.#begin(bytes)
+    })
+  }
+
+  #begin(totalBytes: number): void {
     const { envelope, snapshotId, region, channel } = this.#parts
-    const { bytes: totalBytes } = sizeOf(this.#shared.engine, region)
     const request = {
       regionId: region.regionId,
       envelope,

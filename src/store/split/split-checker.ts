@@ -4,8 +4,8 @@ import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
-import { bordersOf, sizeOf } from './region-size.js'
-import { readOf } from '../shared.js'
+import { findBorders } from './region-size.js'
+import type { RegionSize } from './region-size.js'
 import type { StoreShared } from '../shared.js'
 import { noIds } from './splits.js'
 import type { Splits } from './splits.js'
@@ -17,7 +17,7 @@ const knobs = {
   partsMax: knob('store.split.parts', { usual: 4, least: 2 }),
 }
 
-type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'onReadFailed'>
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'onReadFailed' | 'sizes'>
 
 /**
  * Splits regions that have grown too large (TiKV: coprocessor.region-max-size, region-max-keys). The parts are equal, so that
@@ -29,7 +29,8 @@ export class SplitChecker {
   readonly #shared: Shared
   readonly #splits: Splits
   readonly #due = new Set<Peer>()
-  readonly #splitting = new Set<Peer>()
+  /** The regions that are being measured or split. */
+  readonly #busy = new Set<Peer>()
   /** Failed splits back off, because each attempt consumes ids. */
   readonly #backoffs = new Backoffs<Peer>(...storeLimits.splitBackoffMs)
 
@@ -44,37 +45,41 @@ export class SplitChecker {
     this.#due.add(peer)
   }
 
-  /** Checks a limited number of regions per run, because each check queries the engine on the event loop. */
+  /** Starts the checks of a limited number of regions. */
   run(): void {
     let checks = 0
     const nowMs = this.#shared.env.clock.monotonicMs()
     this.#backoffs.expire(nowMs)
     for (const peer of this.#due) {
-      if (this.#splitting.has(peer) || this.#backoffs.isPaused(peer, nowMs)) continue
+      if (this.#busy.has(peer) || this.#backoffs.isPaused(peer, nowMs)) continue
       if (checks++ === this.#limits.checksPerRun) return
       this.#due.delete(peer)
-      const { region } = peer
-      if (peer.isLiveLeader && region !== undefined)
-        readOf(this.#shared, peer.regionId, () => {
-          this.#check(peer, region)
-        })
+      this.#busy.add(peer)
+      this.#shared.sizes.measure(peer, this.#check)
     }
   }
 
-  #check(peer: Peer, region: Region): void {
-    const { config, engine, env, deps } = this.#shared
-    const size = sizeOf(engine, region)
-    if (size.bytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys) return
+  readonly #check = (peer: Peer, size: RegionSize | undefined): void => {
+    const { config, env } = this.#shared
+    if (size === undefined || (size.bytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys))
+      return void this.#busy.delete(peer)
+    const region = peer.region!
     const parts = Math.ceil(Math.max(size.bytes / config.regionSplitBytes, size.keys / config.regionSplitKeys))
-    const keys = bordersOf(deps, region, Math.min(parts, this.#limits.partsMax))
-    // Probably one key with very many versions. The region is checked again when it has grown.
-    if (keys.length === 0) return
-    env.log('info', 'region.too-large', { region: region.regionId, ...size, parts: keys.length + 1 })
-    this.#splitting.add(peer)
+    findBorders(this.#shared, region, Math.min(parts, this.#limits.partsMax), keys => {
+      if (!keys.ok) this.#shared.onReadFailed(peer.regionId, keys.error)
+      // Without a split key it is probably one key with very many versions. The region is checked again when it has grown.
+      if (!keys.ok || keys.value.length === 0) return void this.#busy.delete(peer)
+      env.log('info', 'region.too-large', { region: region.regionId, ...size, parts: keys.value.length + 1 })
+      this.#split(peer, region, keys.value)
+    })
+  }
+
+  #split(peer: Peer, region: Region, keys: readonly Uint8Array[]): void {
     this.#splits.splitSeen(peer, region, keys, result => {
-      this.#splitting.delete(peer)
+      this.#busy.delete(peer)
       if (result.ok) this.#backoffs.succeeded(peer)
-      else if (result.error !== noIds) this.#backoffs.failed(peer, result.error.kind, env.clock.monotonicMs())
+      else if (result.error !== noIds)
+        this.#backoffs.failed(peer, result.error.kind, this.#shared.env.clock.monotonicMs())
       // The new regions' leaders check their own sizes, but this one may still be too large.
       this.note(peer)
     })

@@ -9,14 +9,24 @@ import { LogStateKind } from '../../engine/api.js'
 import type { RequestContext, SplitIds } from '../../wire/messages.js'
 import { encodeSplit } from '../apply/entry.js'
 import type { Peer } from '../peer/peer.js'
-import { bordersOf } from './region-size.js'
+import { findBorders } from './region-size.js'
 import { epochNotMatch, leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
 type Shared = Pick<
   StoreShared,
-  'deps' | 'elections' | 'env' | 'guarded' | 'horizons' | 'log' | 'observers' | 'peers' | 'table'
+  | 'deps'
+  | 'elections'
+  | 'engine'
+  | 'env'
+  | 'guarded'
+  | 'horizons'
+  | 'log'
+  | 'observers'
+  | 'onReadFailed'
+  | 'peers'
+  | 'table'
 >
 
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
@@ -35,6 +45,7 @@ const belowFloor = {
   reason: "PD's time has not passed the previous leader's lease",
   backoffMs: 100,
 } as const
+const unreadable = { kind: 'ServerIsBusy', reason: 'rows of this replica cannot be read', backoffMs: 500 } as const
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
 /** Splits regions that this store leads, with ids from PD. */
@@ -47,16 +58,14 @@ export class Splits {
     this.#turn = turn
   }
 
-  /** @param requested  the split keys. If empty, the region is split roughly in half, by the engine's file statistics. */
-  split(context: RequestContext, requested: readonly Uint8Array[], done: SplitDone, isAutomatic = false): void {
-    const start = requested[0] ?? this.#shared.peers.get(context.regionId)?.region?.startKey ?? emptyBytes
+  /** @param keys  the split keys. If empty, the region is split roughly in half, by the engine's file statistics. */
+  split(context: RequestContext, keys: readonly Uint8Array[], done: SplitDone, isAutomatic = false): void {
+    const start = keys[0] ?? this.#shared.peers.get(context.regionId)?.region?.startKey ?? emptyBytes
     const found = leaderFor(this.#shared, context, { start, end: emptyBytes, single: true })
     if (!found.ok) return done(found)
     const peer = found.value
     const region = peer.region!
-    const keys = requested.length === 0 ? bordersOf(this.#shared.deps, region, 2) : requested
-    if (keys.length === 0)
-      return done(err(invalid('the region holds too little data to be split in half; specify a split key')))
+    if (keys.length === 0) return this.#halve(context, region, done, isAutomatic)
     const refusal = validateSplit(region, keys) ?? this.#validateBoundary(keys)
     if (refusal !== undefined) return done(err(refusal))
     const report: SplitDone = result => {
@@ -69,6 +78,17 @@ export class Splits {
         else if (ids.some(({ regionId }) => this.#isUsed(regionId))) done(err(usedId))
         else this.#whenReady(peer, context, done, () => this.#proposeSplit(peer, region, keys, ids, report))
       })
+    })
+  }
+
+  #halve(context: RequestContext, region: Region, done: SplitDone, isAutomatic: boolean): void {
+    findBorders(this.#shared, region, 2, keys => {
+      if (!keys.ok) {
+        this.#shared.onReadFailed(region.regionId, keys.error)
+        return done(err(unreadable))
+      }
+      if (keys.value.length > 0) this.split(context, keys.value, done, isAutomatic)
+      else done(err(invalid('the region holds too little data to be split in half; specify a split key')))
     })
   }
 

@@ -4,17 +4,18 @@ import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Region } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
-import type { Env } from '../../common/env.js'
+import { StorageError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
-import type { Engine } from '../../engine/api.js'
+import type { Engine, FamilyRange, RangeSize } from '../../engine/api.js'
+import { scannedPage } from '../../engine/pages.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { ChangeStream } from '../../txn/stream/api.js'
 
 export interface SurveyPorts {
-  readonly env: Env
   readonly engine: Engine
   readonly store: StoreApi
   readonly changes: ChangeStream
@@ -22,8 +23,8 @@ export interface SurveyPorts {
 
 const idsMax = 1_000
 const feedsMax = 16
-/** Limits the work per event-loop iteration, so that other requests are served in between. */
-const idsPerTurn = 32
+/** The keyspaces whose rows are looked for at the same time. */
+const idsAtOnce = 16
 const families = [Cf.Default, Cf.Write, Cf.Lock]
 const nothing = { sizes: [], usedIds: [], feeds: [] }
 
@@ -57,8 +58,54 @@ function feedsIn(changes: ChangeStream, ids: readonly number[]): string[] {
   return [...new Set(covering.map(({ consumer }) => consumer))].slice(0, feedsMax)
 }
 
+const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
+const inAllFamilies = (range: KeyRange): FamilyRange[] => families.map(cf => ({ cf, ...range }))
+
+/** The bytes of each keyspace in the regions that the store leads. */
+async function sizesOf(engine: Engine, store: StoreApi, ids: readonly number[]): Promise<number[]> {
+  const led = store
+    .peers(0)
+    .filter(({ role }) => role === 'leader')
+    .map(({ region }) => region)
+    .sort((left, right) => compareBytes(left.startKey, right.startKey))
+  const parts = ids.map(id =>
+    keyspaceRanges(id)
+      .flatMap(range => ledParts(led, range))
+      .flatMap(inAllFamilies),
+  )
+  const sizes = await new Promise<readonly RangeSize[]>((resolve, reject) => {
+    engine.estimateLater(parts.flat(), result => {
+      if (result.ok) resolve(result.value)
+      else reject(result.error)
+    })
+  })
+  let at = 0
+  return parts.map(({ length }) =>
+    sizes.slice(at, (at += length)).reduce((sum, { bytes }) => sum + Math.round(bytes), 0),
+  )
+}
+
+/** The keyspaces that have a row on this store. @returns undefined if the read queue is full */
+async function usedAmong(engine: Engine, ids: readonly number[]): Promise<number[] | undefined> {
+  const firstKey = { rowsMax: 1, bytesMax: 1 << 16, valueTailBytes: 0, isOnce: true }
+  const pagesOf = (id: number) =>
+    Promise.all(
+      keyspaceRanges(id)
+        .flatMap(inAllFamilies)
+        .map(range => scannedPage(engine, { ...range, ...firstKey })),
+    )
+  const used: number[] = []
+  for (let from = 0; from < ids.length; from += idsAtOnce) {
+    const part = ids.slice(from, from + idsAtOnce)
+    const pages = await Promise.all(part.map(pagesOf))
+    if (pages.flat().includes(undefined)) return undefined
+    used.push(...part.filter((_, at) => pages[at]!.some(page => page!.rows.length > 0)))
+  }
+  return used
+}
+
 export const surveyKeyspaces =
-  ({ env, engine, store, changes }: SurveyPorts): RpcHandler<'SurveyKeyspaces'> =>
+  ({ engine, store, changes }: SurveyPorts): RpcHandler<'SurveyKeyspaces'> =>
   ({ ids, subject }, respond) => {
     const max = subject === 'feeds' ? 1 : idsMax
     if (ids.length > max) return respond(err({ kind: 'LimitExceeded', limit: 'keyspacesMax', actual: ids.length, max }))
@@ -67,28 +114,15 @@ export const surveyKeyspaces =
       return respond(err({ kind: 'InvalidArgument', reason }))
     }
     if (subject === 'feeds') return respond(ok({ ...nothing, feeds: feedsIn(changes, ids) }))
-    const led = (subject === 'sizes' ? store.peers(0) : [])
-      .filter(({ role }) => role === 'leader')
-      .map(({ region }) => region)
-      .sort((left, right) => compareBytes(left.startKey, right.startKey))
-    const sizeOf = (id: number): number =>
-      keyspaceRanges(id)
-        .flatMap(range => ledParts(led, range))
-        .flatMap(({ start, end }) => families.map(cf => engine.approximateBytes(cf, start, end)))
-        .reduce((sum, bytes) => sum + Math.round(bytes), 0)
-    const isUsed = (id: number): boolean =>
-      keyspaceRanges(id).some(range =>
-        families.some(
-          cf => engine.scan({ cf, ...range, rowsMax: 1, bytesMax: 1 << 16, valueTailBytes: 0 }).rows.length > 0,
-        ),
+    const survey = async (): Promise<void> => {
+      if (subject === 'sizes') return respond(ok({ ...nothing, sizes: await sizesOf(engine, store, ids) }))
+      const usedIds = await usedAmong(engine, ids)
+      respond(
+        usedIds === undefined ? err(busy('too many reads are waiting for the disk')) : ok({ ...nothing, usedIds }),
       )
-    const found = { sizes: [] as number[], usedIds: [] as number[], feeds: [] }
-    const turn = (from: number): void => {
-      const part = ids.slice(from, from + idsPerTurn)
-      if (subject === 'sizes') found.sizes.push(...part.map(sizeOf))
-      else found.usedIds.push(...part.filter(isUsed))
-      if (from + idsPerTurn >= ids.length) respond(ok(found))
-      else env.defer(() => turn(from + idsPerTurn))
     }
-    turn(0)
+    survey().catch((error: unknown) => {
+      if (!(error instanceof StorageError)) throw error
+      respond(err(busy(`this store cannot read its rows: ${error.message}`)))
+    })
   }

@@ -2251,6 +2251,8 @@ export function writeRegionBeat(w: FrameWriter, v: RegionBeat): number {
   w.setU64(t + 52, v.pendingProgress)
   w.setU8(t + 76, v.unknownOperator ? 1 : 0)
   w.setU32(t + 72, v.requestsPerSecond)
+  if (v.isSizeUnknown === undefined) w.absent(t, 24)
+  else w.setU8(t + 77, v.isSizeUnknown ? 1 : 0)
   return t
 }
 
@@ -2267,6 +2269,7 @@ export function readRegionBeat(r: BodyReader, t: number): RegionBeat {
     pendingProgress: r.fieldU64(t, vt, 18) as never,
     unknownOperator: r.fieldU8(t, vt, 20) !== 0,
     requestsPerSecond: r.fieldU32(t, vt, 22),
+    isSizeUnknown: r.fieldU8(t, vt, 24) !== 0,
   }
 }
 

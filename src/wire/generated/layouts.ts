@@ -1294,7 +1294,7 @@ export const downPeerLayout: Layout = {
 }
 
 export const regionBeatLayout: Layout = {
-  name: 'RegionBeat', isResponse: false, tableBytes: 80, vtable: [24, 80, 60, 4, 28, 64, 68, 36, 44, 52, 76, 72],
+  name: 'RegionBeat', isResponse: false, tableBytes: 80, vtable: [26, 80, 60, 4, 28, 64, 68, 36, 44, 52, 76, 72, 77],
   fields: [
     { path: 'region', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'leader', slot: 6, bytes: 24, kind: FieldKind.Struct, required: true, names: undefined, struct: peerRefStruct, table: undefined },
@@ -1306,6 +1306,7 @@ export const regionBeatLayout: Layout = {
     { path: 'pendingProgress', slot: 18, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'unknownOperator', slot: 20, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'requestsPerSecond', slot: 22, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isSizeUnknown', slot: 24, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

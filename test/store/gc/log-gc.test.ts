@@ -124,15 +124,18 @@ function manyRegions(
     env: { clock: { monotonicMs: () => clock.now }, failpoint: () => {} },
     applier: { entriesApplied: 0, flush: () => {} },
     engine: {
-      getPersisted: (_cf: number, key: Uint8Array) => {
-        looks++
-        const index = persisted.get(decodeRaftKey(key).regionId)
-        return index === undefined ? undefined : encodeApplyState({ index: logIndex(index), term: term(1) })
+      getPersistedLater: (_cf: number, keys: readonly Uint8Array[], done: (result: unknown) => void) => {
+        looks += keys.length
+        const value = keys
+          .map(key => persisted.get(decodeRaftKey(key).regionId))
+          .map(index => (index === undefined ? undefined : encodeApplyState({ index: logIndex(index), term: term(1) })))
+        done({ ok: true, value })
       },
       flush: (done: () => void) => {
         done()
       },
     },
+    guarded: (run: () => void) => run(),
     later: (_ms: number, run: () => void) => {
       timers.push(run)
     },

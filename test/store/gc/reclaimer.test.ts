@@ -41,7 +41,7 @@ async function reclaim(
   await submitted(engine, all.finish())
   await flushed(engine)
   const compactions = t.capture(engine, 'compact', engine.compact.bind(engine))
-  const reclaimer = new Reclaimer(engine, { regionSplitBytes: 8 << 20 })
+  const reclaimer = new Reclaimer({ engine, config: { regionSplitBytes: 8 << 20 }, guarded: run => run() })
   const peer = { isRemoved: false, region: { startKey: emptyBytes, endKey: emptyBytes } } as Peer
   for (const run of runs) {
     const batch = run.finish()
@@ -50,6 +50,7 @@ async function reclaim(
       reclaimer.onApplied(peer, Buffer.concat([new Uint8Array(entryHeaderBytes), batch]))
     }
     reclaimer.run()
+    await waitFor('the estimates', 60_000, () => engine.stats().readsWaiting === 0 || undefined)
   }
   return { isCompacted: compactions().length > 0, bytes: () => engine.stats().diskBytes }
 }

@@ -136,9 +136,11 @@ t.test('a range that is cleared again during the flush is dropped only after the
     table: new RegionTable(),
     pins: { isHeld: () => false },
     peers: new Map(),
+    guarded: (run: () => void) => run(),
   } as unknown as ConstructorParameters<typeof ClearedRanges>[0])
   for (let count = 0; count < 2; count++) {
     ranges.onClearing(stores.region(1))
+    stores.world.runFor(10)
     ranges.run()
   }
   waiting[0]!()

@@ -4,6 +4,7 @@ import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { StorageError } from '../../../src/common/errors.js'
 import { peerId, regionId } from '../../../src/common/ids.js'
 import { damagedDownSeconds } from '../../../src/common/cluster/region.js'
+import { err } from '../../../src/common/result.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { MemEngine } from '../../../src/engine/mem-engine.js'
@@ -16,12 +17,18 @@ import { Stores } from '../situation-kit.js'
 /** From now on this row cannot be read on this machine, nor can whatever a scan finds around it. */
 function rot({ engine }: Machine, cf: Cf, key: Uint8Array): void {
   const found = engine as MemEngine
-  const { get, scan } = found
+  const { get, scan, tryGet, multiGetLater } = found
   const isIt = (other: Uint8Array): boolean => Buffer.compare(other, key) === 0
   found.get = (inCf, asked) => {
     if (inCf === cf && isIt(asked)) throw new StorageError('corruption', 'a rotten block')
     return get.call(found, inCf, asked)
   }
+  found.tryGet = (inCf, asked, tailBytes) =>
+    inCf === cf && isIt(asked) ? 'cold' : tryGet.call(found, inCf, asked, tailBytes)
+  found.multiGetLater = (inCf, keys, bytesMax, done) =>
+    multiGetLater.call(found, inCf, keys, bytesMax, result => {
+      done(inCf === cf && keys.unpack().some(isIt) ? err(new StorageError('corruption', 'a rotten block')) : result)
+    })
   found.scan = options => {
     const page = scan.call(found, options)
     if (options.cf === cf && page.rows.some(row => isIt(row.key)))
@@ -59,12 +66,11 @@ t.test('the alarm for a damaged file stays until the engine has removed it', t =
   const { engine, store } = cluster.machines[1]!
   const found = [{ cf: Cf.Default, file: '/000012.sst', smallest: utf8('a'), largest: utf8('b'), reason: 'checksum' }]
   engine!.damages = () => found.splice(0)
-  engine!.dropFiles = () => {
-    throw new StorageError('io', 'it is in level 0')
-  }
+  let failure: StorageError | undefined = new StorageError('io', 'it is in level 0')
+  engine!.dropDamagedLater = (_cf, _first, _last, done) => done(failure)
   cluster.world.runFor(5_000)
   t.equal(store!.metrics()['engine_damaged_files'], 1)
-  engine!.dropFiles = () => {}
+  failure = undefined
   cluster.world.runFor(5_000)
   t.equal(store!.metrics()['engine_damaged_files'], 0)
   t.end()
@@ -104,7 +110,6 @@ function replaceWhileLeaving(): { readonly stores: Stores; readonly id: number; 
   const engine = stores.on(3).engine!
   const flush = engine.flush.bind(engine)
   const flushes: (() => void)[] = []
-  engine.dropFiles = () => {}
   engine.flush = done => {
     flush(() => {
       flushes.push(done)

@@ -194,7 +194,7 @@ t.test('no damaged file is dropped while a snapshot is installed: its files coul
   const stores = new Stores(4)
   stores.mustPut('k', 'v')
   const engine = stores.on(4).engine!
-  const drops = t.capture(engine, 'dropFiles')
+  const drops = t.capture(engine, 'dropDamagedLater')
   const found: EngineDamage[] = []
   engine.damages = () => found.splice(0)
   stores.world.onFailpoint = (_, name) => {

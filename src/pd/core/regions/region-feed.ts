@@ -68,7 +68,7 @@ export class RegionFeed {
 const sizeStep = ({ approximateBytes }: RegionRecord): number => Math.floor(4 * Math.log2(1 + approximateBytes))
 
 const hasChanged = (now: RegionRecord, before: RegionRecord): boolean =>
-  !now.standsAs(before) || sizeStep(now) !== sizeStep(before)
+  !now.standsAs(before) || now.isMeasured !== before.isMeasured || sizeStep(now) !== sizeStep(before)
 
 /** Skips a region whose leader was never known. Load is omitted, because it would be stale by the time it was used. */
 function heartbeatOf(record: RegionRecord): readonly RegionBeat[] {
@@ -85,6 +85,7 @@ function heartbeatOf(record: RegionRecord): readonly RegionBeat[] {
       term,
       approximateBytes,
       approximateKeys,
+      ...(record.isMeasured ? {} : { isSizeUnknown: true }),
       pendingProgress,
       downPeers,
       pendingPeers: region.peers.filter(peer => pending.includes(peer.peerId)),

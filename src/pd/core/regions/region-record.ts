@@ -29,6 +29,8 @@ export class RegionRecord {
     readonly term: number,
     readonly approximateBytes: number,
     readonly approximateKeys: number,
+    /** The present leader has estimated the size. Otherwise it is an earlier leader's, or 0, and no merge may rely on it. */
+    readonly isMeasured: boolean,
     readonly pending: readonly PeerId[],
     readonly down: readonly DownPeer[],
     readonly pendingProgress: number,
@@ -36,8 +38,11 @@ export class RegionRecord {
     readonly contactAtMs: number,
   ) {}
 
-  static fromHeartbeat(heartbeat: RegionBeat, nowMs = 0): RegionRecord {
+  /** @param before  the region's previous record, whose size is kept while the heartbeat has none and the key range is the same */
+  static fromHeartbeat(heartbeat: RegionBeat, nowMs = 0, before?: RegionRecord): RegionRecord {
     const { region } = heartbeat
+    const isMeasured = heartbeat.isSizeUnknown !== true
+    const size = isMeasured ? heartbeat : before?.version === region.epoch.version ? before : undefined
     const down =
       heartbeat.downPeers.length === 0
         ? nothingDown
@@ -52,8 +57,9 @@ export class RegionRecord {
       packPeers(region),
       heartbeat.leader.peerId,
       heartbeat.term,
-      Math.round(heartbeat.approximateBytes),
-      Math.round(heartbeat.approximateKeys),
+      Math.round(size?.approximateBytes ?? 0),
+      Math.round(size?.approximateKeys ?? 0),
+      isMeasured,
       pending,
       down,
       heartbeat.pendingProgress,
@@ -74,6 +80,7 @@ export class RegionRecord {
       0,
       0,
       0,
+      false,
       noPeers,
       nothingDown,
       0,
@@ -94,6 +101,7 @@ export class RegionRecord {
       this.term,
       this.approximateBytes,
       this.approximateKeys,
+      this.isMeasured,
       this.pending,
       this.down,
       this.pendingProgress,

@@ -63,7 +63,7 @@ export class RegionTree {
 
   /** Applies a leader's heartbeat. `stale`: the tree has a newer epoch, or the same epoch with a higher Raft term. */
   putHeartbeat(heartbeat: RegionBeat, nowMs = 0): PutResult {
-    return this.putRecord(RegionRecord.fromHeartbeat(heartbeat, nowMs))
+    return this.putRecord(RegionRecord.fromHeartbeat(heartbeat, nowMs, this.#byId.get(heartbeat.region.regionId)))
   }
 
   putRecord(record: RegionRecord): PutResult {

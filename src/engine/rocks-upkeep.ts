@@ -1,0 +1,73 @@
+import { emptyBytes } from '../common/encoding/bytes.js'
+import { PackedKeys } from '../common/encoding/packed-keys.js'
+import { err, ok } from '../common/result.js'
+import { Cf } from './api.js'
+import type { FamilyRange, RangeSize, ReadDone, UpkeepReader } from './api.js'
+import { decodeValues } from './pages.js'
+import type { RocksReads, UpkeepRead } from './rocks-reads.js'
+
+/** Mirrors ColdRead::Kind in native/engine/read_pool.h. */
+const Kind = { Sizes: 4, Middle: 5, Persisted: 6 } as const
+/** A longer list of ranges takes turns with the other reads. */
+const rangesPerRead = 64
+const rangeSizeBytes = 16
+
+/** Queues the upkeep reads of one RocksEngine, and passes them to the read pool one at a time. */
+export class RocksUpkeep implements UpkeepReader {
+  readonly #reads: RocksReads
+  /** The first is running. */
+  readonly #queue: { readonly read: UpkeepRead; readonly done: ReadDone<Uint8Array> }[] = []
+
+  constructor(reads: RocksReads) {
+    this.#reads = reads
+  }
+
+  estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void {
+    const sizes: RangeSize[] = []
+    const next = (): void => {
+      const part = ranges.slice(sizes.length, sizes.length + rangesPerRead)
+      const keys = part.flatMap(({ cf, start, end }) => [Uint8Array.of(cf), start, end])
+      this.#add(readOfKeys(Kind.Sizes, Cf.Default, keys), result => {
+        if (!result.ok) return done(result)
+        const view = new DataView(result.value.buffer, result.value.byteOffset, result.value.length)
+        for (let at = 0; at < view.byteLength; at += rangeSizeBytes)
+          sizes.push({ bytes: view.getFloat64(at, true), rows: view.getFloat64(at + 8, true) })
+        if (sizes.length < ranges.length) next()
+        else done(ok(sizes))
+      })
+    }
+    next()
+  }
+
+  middleKeyLater({ cf, start, end }: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {
+    this.#add({ kind: Kind.Middle, cf, first: start, second: end, count: 0, isOnce: true }, result => {
+      done(result.ok && result.value.length === 0 ? ok(undefined) : result)
+    })
+  }
+
+  getPersistedLater(cf: Cf, keys: readonly Uint8Array[], done: ReadDone<readonly (Uint8Array | undefined)[]>): void {
+    this.#add(readOfKeys(Kind.Persisted, cf, keys), result => {
+      done(result.ok ? ok(decodeValues(result.value).values) : result)
+    })
+  }
+
+  /** @throws StorageError if the engine is closed */
+  #add(read: UpkeepRead, done: ReadDone<Uint8Array>): void {
+    if (this.#queue.length === 0) this.#start(read)
+    this.#queue.push({ read, done })
+  }
+
+  #start(read: UpkeepRead): void {
+    this.#reads.startUpkeep(read, (answer, error) => {
+      // A closed engine starts no further read.
+      const ended = this.#queue.splice(0, error?.code === 'closed' ? Infinity : 1)
+      const [next] = this.#queue
+      if (next !== undefined) this.#start(next.read)
+      for (const { done } of ended) done(error === undefined ? ok(answer!) : err(error))
+    })
+  }
+}
+
+function readOfKeys(kind: number, cf: Cf, keys: readonly Uint8Array[]): UpkeepRead {
+  return { kind, cf, first: PackedKeys.of(keys).bytes, second: emptyBytes, count: keys.length }
+}
