@@ -47,6 +47,23 @@ export const withKeyOptions = (
     .option('--keyspace <name|id>', 'keyspace of the keys; keyspaces are isolated from each other', keyspaceOption, 0)
     .option('--hex', hexHelp)
 
+const modeNames: Readonly<Record<KeyMode, string>> = {
+  raw: 'raw keys',
+  txn: 'transactional keys',
+  'v1-raw': 'raw keys of API V1',
+  'v1-txn': 'transactional keys of API V1',
+  unprefixed: 'transactional keys without a keyspace',
+  engine: 'engine keys',
+}
+
+/** Completes an empty answer with where the command has looked, and how to look elsewhere. @param modes  those of the command */
+export function scopeText({ mode, keyspace }: KeyOptions, modes: readonly KeyMode[]): string {
+  const others = `--mode ${modes.filter(one => one !== mode).join('|')}`
+  return mode === 'raw' || mode === 'txn'
+    ? `among the ${modeNames[mode]} of keyspace ${keyspace}; other keys need ${others} or --keyspace`
+    : `among the ${modeNames[mode]}; other keys need ${others}`
+}
+
 /** Replaces the name in `--keyspace` by its number. It connects to PD, so the TLS flags and `--cluster` must be applied first. */
 export async function resolveKeyspace(own: Command, action: Command): Promise<void> {
   const { mode, keyspace, pd, timeout } = action.optsWithGlobals<KeyOptions & { pd: string[]; timeout: number }>()
@@ -91,7 +108,11 @@ export async function engineSpaceOf(
   return { start: encodeBytes(prefix), end: encodeBytes(prefixEnd(prefix)) }
 }
 
-function parts(stored: Uint8Array): { readonly mode: KeyMode; readonly keyspace: number; readonly key: Uint8Array } {
+export function keyParts(stored: Uint8Array): {
+  readonly mode: KeyMode
+  readonly keyspace: number
+  readonly key: Uint8Array
+} {
   const key = stored.subarray(wirePrefixBytes)
   const hasPrefix = stored.length >= wirePrefixBytes && (stored[0] === rawMode || stored[0] === txnMode)
   if (!hasPrefix) return { mode: 'unprefixed', keyspace: 0, key: stored }
@@ -113,7 +134,7 @@ function parts(stored: Uint8Array): { readonly mode: KeyMode; readonly keyspace:
  * @param implied  modes that are left out of the text
  */
 export function storedKeyText(stored: Uint8Array, implied: readonly KeyMode[] = ['raw', 'txn']): string {
-  const { mode, keyspace, key } = parts(stored)
+  const { mode, keyspace, key } = keyParts(stored)
   const notes = [...(implied.includes(mode) ? [] : [mode]), ...(keyspace === 0 ? [] : [`keyspace ${keyspace}`])]
   return notes.length === 0 ? showKey(key) : `${showKey(key)} (${notes.join(', ')})`
 }

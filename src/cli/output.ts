@@ -20,6 +20,12 @@ export const printNote = (text: string): void => {
   process.stderr.write(`karst: ${safeLines(text, process.stderr)}\n`)
 }
 
+/** Says which flags have narrowed an empty list, if any. @param filters  the value of each such flag, by its name */
+export function printFilters(filters: Readonly<Record<string, string | number | undefined>>): void {
+  const given = Object.entries(filters).flatMap(([flag, value]) => (value === undefined ? [] : `--${flag} ${value}`))
+  if (given.length > 0) printNote(`nothing matches ${given.join(' ')}; leave that out to see more`)
+}
+
 /**
  * Writes with backpressure, for output of unbounded size. The caller escapes the text.
  * @returns false if the reader has closed the output, as `head` does

@@ -12,7 +12,7 @@ import { CommandError, usageError } from '../../runtime/process/command-error.js
 import type { ClusterEvent, EventList } from '../../wire/event-messages.js'
 import { parseDurationMs } from '../../config/units.js'
 import { integerOption } from '../arguments.js'
-import { printJson, printLine, printTable } from '../output.js'
+import { printFilters, printJson, printLine, printTable } from '../output.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 
 interface EventOptions {
@@ -55,6 +55,7 @@ export function addEvents(ctl: Command): void {
         if (count > shown.length) printLine(`${count - shown.length} earlier events are not shown; raise --limit`)
         if (count === 0) printLine('no events')
         else printTable(['time', 'level', 'kind', 'node', 'event'], shown.map(rowOf))
+        if (count === 0) printFilters({ since: given.since, kind: given.kind, store: given.store, node: given.node })
         if (!isDurable) printLine("! until every node is upgraded, a change of PD's leader clears the history")
       })
     })

@@ -10,7 +10,7 @@ import type { FeedSubscription, SubscriptionList } from '../../wire/feed-message
 import type { StoreMeta } from '../../wire/messages.js'
 import { integerOption } from '../arguments.js'
 import { boundText } from '../key-modes.js'
-import { printJson, printLine, printTable } from '../output.js'
+import { printFilters, printJson, printLine, printTable } from '../output.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { mustNode } from './ctl-node.js'
 import { storeRef } from '../../transport/api.js'
@@ -46,7 +46,10 @@ export function addFeed(ctl: Command): void {
           .slice(0, given.limit)
         if (storesWithoutAnswer.length > 0) process.exitCode = exitCodes.failed
         if (options.json) return printJson({ count, subscriptions: shown.map(jsonOf), storesWithoutAnswer })
-        if (count === 0) return printLine('no subscriptions')
+        if (count === 0) {
+          printLine('no subscriptions')
+          return printFilters({ store: given.store, node: given.node })
+        }
         printTable(['delay', 'store', 'region', 'consumer', 'state', 'from', 'to'], shown.map(rowOf))
         if (count > shown.length) printLine(`and ${count - shown.length} more, with no longer delay`)
       })

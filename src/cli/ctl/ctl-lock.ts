@@ -1,8 +1,10 @@
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { compareBytes } from '../../common/encoding/bytes.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyCodec } from '../../common/keys/key-codec.js'
+import { KeyCodec } from '../../common/keys/key-codec.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { lockOf } from '../../client/txn/errors.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
@@ -12,11 +14,11 @@ import type { RegionRoute } from '../../wire/messages.js'
 import type { LockQueue } from '../../wire/txn-messages.js'
 import { callLeader } from './call-leader.js'
 import { onCluster } from './ctl-cluster.js'
-import { withRecordOptions } from './ctl-mvcc.js'
+import { recordModes, withRecordOptions } from './ctl-mvcc.js'
 import type { RecordOptions } from './ctl-mvcc.js'
 import { bytesJson, showKey } from '../bytes-text.js'
-import { txnCodecOf } from '../key-modes.js'
-import { printJson, printLine, printTable } from '../output.js'
+import { keyParts, scopeText, storedKeyText, txnCodecOf } from '../key-modes.js'
+import { printJson, printLine, printNote, printTable } from '../output.js'
 import { storeRef } from '../../transport/api.js'
 
 /** A key that transactions wait for. */
@@ -25,19 +27,31 @@ interface Wait extends LockQueue {
   readonly holder: LockInfo | undefined
 }
 
+interface LockOptions extends RecordOptions {
+  readonly all?: true
+}
+
+/** The transactional keys of every mode and keyspace. Those with a keyspace begin with `x`. */
+const allSpaces: readonly KeyRange[] = [
+  KeyCodec.unprefixed.space,
+  { start: encodeBytes(Uint8Array.of(0x78)), end: encodeBytes(Uint8Array.of(0x79)) },
+]
+
 const requestMsMax = 5_000
 const shownWaiters = 5
 
 export function addLock(ctl: Command): void {
   const about = 'list lock waits (longest queue first), then locks in key order'
-  withRecordOptions(ctl.command('lock').description(about), 100).action(
-    async (given: RecordOptions, command: Command) => {
+  withRecordOptions(ctl.command('lock').description(about), 100)
+    .addOption(new Option('--all', 'those of every mode and keyspace').conflicts(['mode', 'keyspace']))
+    .action(async (given: LockOptions, command: Command) => {
       await onCluster(command, async (connection, options) => {
-        const [waits, locks] = [
-          await waitsOf(connection, given),
-          await locksOf(connection, given, txnCodecOf(given).space),
-        ]
-        const view = new LockView(await connection.pd.tso(1), given.hex === true, txnCodecOf(given))
+        const codec = given.all ? undefined : txnCodecOf(given)
+        const waits = await waitsOf(connection, given, codec)
+        const locks: LockInfo[] = []
+        for (const space of codec === undefined ? allSpaces : [codec.space])
+          locks.push(...(await locksOf(connection, { ...given, limit: given.limit - locks.length }, space)))
+        const view = new LockView(await connection.pd.tso(1), given.hex === true, codec)
         if (options.json)
           return printJson({
             locks: locks.map(lock => view.lockJson(lock)),
@@ -54,9 +68,12 @@ export function addLock(ctl: Command): void {
           ['key', 'type', 'transaction', 'began', 'ttl', 'primary'],
           locks.map(lock => view.lockRow(lock)),
         )
+        if (locks.length + waits.length > 0) return
+        printNote(
+          given.all ? 'no locks in any keyspace' : `no locks ${scopeText(given, recordModes)}, and --all lists all`,
+        )
       })
-    },
-  )
+    })
 }
 
 const ago = (ms: number): string => `${seconds(ms)} ago`
@@ -66,17 +83,22 @@ class LockView {
   constructor(
     readonly now: Ts,
     readonly isHex: boolean,
-    readonly codec: KeyCodec,
+    /** Undefined for `--all`, which names the mode and keyspace of each key. */
+    readonly codec: KeyCodec | undefined,
   ) {}
 
   #ageMs(txn: Ts): number {
     return physicalOf(this.now) - physicalOf(txn)
   }
   #key(key: Uint8Array): string | { hex: string } {
-    return bytesJson(this.codec.toLogical(key), this.isHex)
+    return bytesJson(this.codec?.toLogical(key) ?? keyParts(key).key, this.isHex)
   }
   #text(key: Uint8Array): string {
-    return showKey(this.codec.toLogical(key))
+    return this.codec === undefined ? storedKeyText(key) : showKey(this.codec.toLogical(key))
+  }
+  #scope(key: Uint8Array): object {
+    const { mode, keyspace } = keyParts(key)
+    return this.codec === undefined ? { mode, keyspace } : {}
   }
 
   lockRow({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): unknown[] {
@@ -87,6 +109,7 @@ class LockView {
   lockJson({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): object {
     return {
       key: this.#key(key),
+      ...this.#scope(key),
       type: lockType,
       txn: String(lockVersion),
       ageMs: this.#ageMs(lockVersion),
@@ -106,6 +129,7 @@ class LockView {
   waitJson({ key, holder, waiting, waiters }: Wait): object {
     return {
       key: this.#key(key),
+      ...this.#scope(key),
       lockedBy: holder === undefined ? null : String(holder.lockVersion),
       lockedByAgeMs: holder === undefined ? null : this.#ageMs(holder.lockVersion),
       waiting,
@@ -115,7 +139,7 @@ class LockView {
 }
 
 /** Asks every store, because each knows only the lock waits of the regions that it leads. */
-async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wait[]> {
+async function waitsOf(connection: Connection, given: RecordOptions, codec: KeyCodec | undefined): Promise<Wait[]> {
   const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
   const queues = await Promise.all(
     stores.map(async ({ storeId, address }) => {
@@ -131,7 +155,7 @@ async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wa
   )
   const ours = queues
     .flat()
-    .filter(({ key }) => txnCodecOf(given).contains(key))
+    .filter(({ key }) => codec?.contains(key) ?? true)
     .sort((left, right) => right.waiting - left.waiting)
     .slice(0, given.limit)
   return await Promise.all(

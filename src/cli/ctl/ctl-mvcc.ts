@@ -6,9 +6,9 @@ import type { KeyInspection } from '../../mvcc/inspect.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { integerOption } from '../arguments.js'
 import { bytesJson, keyArgument, showKey } from '../bytes-text.js'
-import { storedTxnKey, txnCodecOf, txnModes, withKeyOptions } from '../key-modes.js'
+import { scopeText, storedTxnKey, txnCodecOf, txnModes, withKeyOptions } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
-import { printJson, printLine } from '../output.js'
+import { printJson, printLine, printNote } from '../output.js'
 import { callLeader } from './call-leader.js'
 import { onCluster } from './ctl-cluster.js'
 
@@ -16,8 +16,10 @@ export interface RecordOptions extends KeyOptions {
   readonly limit: number
 }
 
+export const recordModes = [...txnModes, 'unprefixed'] as const
+
 export const withRecordOptions = (command: Command, limit: number): Command =>
-  withKeyOptions(command, [...txnModes, 'unprefixed'], 'read and print keys as hex').option(
+  withKeyOptions(command, recordModes, 'read and print keys as hex').option(
     '--limit <count>',
     'maximum number of versions or locks',
     integerOption(1, 1_024),
@@ -42,7 +44,9 @@ export function addMvcc(ctl: Command): void {
           decodeInspection(key, { ...found, writes: writes.unpack(), values: values.unpack() }),
         )
         if (options.json) return printJson(jsonOf(inspection, given.hex === true))
-        printLine(respelled(describeInspection(inspection)) || `no records for ${showKey(asked)}`)
+        const records = respelled(describeInspection(inspection))
+        printLine(records || `no records for ${showKey(asked)}`)
+        if (records === '') printNote(`looked ${scopeText(given, recordModes)}`)
       })
     },
   )

@@ -9,7 +9,7 @@ import { idOption, onCluster } from './ctl-cluster.js'
 import { keyArgument } from '../bytes-text.js'
 import { boundaryModes, engineKeysOf, withKeyOptions } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
-import { printAdvice, printJson, printLine, printTable } from '../output.js'
+import { printAdvice, printFilters, printJson, printLine, printNote, printTable } from '../output.js'
 
 const actions = [
   ['add', 'added', `add a scheduler: ${schedulerNamesText}`],
@@ -98,6 +98,8 @@ async function hot(kind: string | undefined, { limit }: { readonly limit: number
     (kind === 'write' ? 0 : reads) + (kind === 'read' ? 0 : writes)
   await onCluster(command, async ({ pd }, options) => {
     const all = (await pd.getHotRegions()).filter(one => heatOf(one) > 0)
+    if (all.length === 0 && kind !== undefined && !options.json)
+      printNote(`no region is busy with ${kind}s; without "${kind}", reads and writes count`)
     const regions = all.sort((left, right) => heatOf(right) - heatOf(left)).slice(0, limit)
     if (options.json) return printJson({ regions })
     printTable(
@@ -143,6 +145,10 @@ export function addOperatorLists(operator: Command): void {
               one.detail === '' ? one.reason : `${one.reason}; ${one.detail}`,
             ]),
           )
+          if (operators.length > 0) return
+          printFilters({ region })
+          if (name === 'show')
+            printNote('no operator waits or runs; `karst ctl operator history` lists the finished ones')
         })
       })
   }

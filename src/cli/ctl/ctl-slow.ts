@@ -11,7 +11,7 @@ import { durationOption, integerOption } from '../arguments.js'
 import { onCluster } from './ctl-cluster.js'
 import { bytesJson } from '../bytes-text.js'
 import { storedKeyText } from '../key-modes.js'
-import { printJson, printLine, printTable } from '../output.js'
+import { printFilters, printJson, printLine, printTable } from '../output.js'
 import { msText, waterfallSummary } from '../waterfall.js'
 import { storeRef } from '../../transport/api.js'
 
@@ -44,6 +44,7 @@ export function addSlow(ctl: Command): void {
         else if (worst.length === 0) printLine('no slow requests')
         else
           printTable(['took', 'on', 'request', 'region', 'key', 'ended', 'outcome', 'time breakdown'], worst.map(rowOf))
+        if (!options.json && worst.length === 0 && since < slowKeptMs) printFilters({ since: `${since / 1_000}s` })
         if (storesWithoutAnswer.length > 0) process.exitCode = exitCodes.failed
       })
     })

@@ -3,7 +3,7 @@ import { ttlSecondsMax } from '../../rawkv/limits.js'
 import { exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { addressesOption, bytesArgument, durationOption, integerOption } from '../arguments.js'
 import { bytesJson, keyArgument, rowValue, showKey } from '../bytes-text.js'
-import { dataModes, txnModes, withKeyOptions } from '../key-modes.js'
+import { dataModes, scopeText, txnModes, withKeyOptions } from '../key-modes.js'
 import { printJson, printLine, printNote } from '../output.js'
 import { hasTimeout, timeoutHelp } from '../time-limit.js'
 import { printWaterfall } from '../waterfall.js'
@@ -89,7 +89,7 @@ function notFound(key: string, options: KvOptions, more: object = {}): void {
   const hint = /^x([0-9a-f]{2})+$/.test(key)
     ? `. If the shell removed the quotes of a binary key, write "x'${key.substring(1)}'"`
     : ''
-  printNote(`no key ${isHex(options) ? key : showKey(keyOf(key, options))}${hint}`)
+  printNote(`no key ${isHex(options) ? key : showKey(keyOf(key, options))} ${scopeText(options, dataModes)}${hint}`)
 }
 
 function addGet(kv: Command): void {
@@ -177,7 +177,7 @@ async function swap(
   if (options.json)
     printJson({ swapped, key, previous: previous === undefined ? null : bytesJson(previous, isHex(options)) })
   else if (swapped) printLine('ok')
-  else if (previous === undefined) printNote('not swapped, there is no such key')
+  else if (previous === undefined) printNote(`not swapped, there is no such key ${scopeText(options, dataModes)}`)
   else {
     const shown = bytesJson(previous, isHex(options))
     printNote(

@@ -4,6 +4,7 @@ import { exitCodes } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
 import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
+import { dataModes, scopeText } from '../key-modes.js'
 import { jsonText, padded, printNote, widthOf, writeSlowly } from '../output.js'
 import { isHex, rangeOf, withKeys } from './kv-keys.js'
 import type { KvOptions, RangeOptions } from './kv-keys.js'
@@ -58,8 +59,8 @@ export function addScan(kv: Command): void {
               isReverse: options.reverse === true,
             })) {
               if (count === limit) return { count, more: true }
-              if (!(await print(key, value))) break
               count++
+              if (!(await print(key, value))) break
             }
             return { count, more: false }
           })
@@ -68,10 +69,12 @@ export function addScan(kv: Command): void {
             scan((key, value) => add({ key: bytesJson(key, hex), ...(!keysOnly && { value: bytesJson(value, hex) }) })),
           )
         }
-        const { more } = await scan((key, value) =>
+        const { count, more } = await scan((key, value) =>
           writeSlowly(`${rowKey(key, hex)}${keysOnly ? '' : `\t${rowValue(value, hex)}`}\n`),
         )
         if (more) printNote(`${limit} rows shown, there are more: raise --limit to see them`)
+        if (count === 0)
+          printNote(`no key${Object.keys(range).length > 0 ? ' in this range' : ''} ${scopeText(options, dataModes)}`)
       },
     )
 }
@@ -85,11 +88,15 @@ export function addBatchGet(kv: Command): void {
     .action(async (texts: string[], options: KvOptions) => {
       const hex = isHex(options)
       const wanted = texts.map(text => keyArgument(text, hex))
+      let absent = 0
       const read = (print: PrintValue): Promise<object> =>
         withKeys(options, async keys => {
           for (let first = 0; first < wanted.length; first += batchKeysMax) {
             for (const [at, value] of (await keys.batchGet(wanted.slice(first, first + batchKeysMax))).entries()) {
-              if (value === undefined) process.exitCode = exitCodes.failed
+              if (value === undefined) {
+                absent++
+                process.exitCode = exitCodes.failed
+              }
               if (!(await print(first + at, value))) return {}
             }
           }
@@ -108,5 +115,6 @@ export function addBatchGet(kv: Command): void {
             `${value === undefined ? '(absent)' : rowValue(value, hex)}\n`,
         ),
       )
+      if (absent === wanted.length) printNote(`no such key ${scopeText(options, dataModes)}`)
     })
 }

@@ -9,6 +9,7 @@ import { CommandError, usageError } from '../../runtime/process/command-error.js
 import { bytesArgument } from '../arguments.js'
 import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
+import { scopeText, txnModes } from '../key-modes.js'
 import { jsonText, printLine, printNote, writeSlowly } from '../output.js'
 import { isHex, onCluster, txnTranslation } from './kv-keys.js'
 import type { KvOptions } from './kv-keys.js'
@@ -99,6 +100,7 @@ class TxnSession {
   readonly #client: KarstClient
   readonly #options: KvOptions
   #txn: Transaction | undefined
+  #hasNamedScope = false
 
   constructor(client: KarstClient, options: KvOptions) {
     this.#client = client
@@ -183,10 +185,13 @@ class TxnSession {
     const name = word.toLowerCase()
     switch (name) {
       case 'get':
-      case 'getforupdate':
+      case 'getforupdate': {
         takes(1)
-        await this.#row(given(0), name === 'get' ? await txn.get(key()) : await txn.getForUpdate(key()), words[0]!.text)
+        const value = name === 'get' ? await txn.get(key()) : await txn.getForUpdate(key())
+        await this.#row(given(0), value, words[0]!.text)
+        if (value === undefined) this.#noteEmpty()
         return
+      }
       case 'put':
       case 'insert':
         takes(2)
@@ -203,12 +208,23 @@ class TxnSession {
         const rows = txn.scan(translation.range(words.length === 0 ? {} : { prefix: given(0) }), {
           limit: Number(words[1]?.text ?? 100),
         })
-        for await (const row of rows) if (!(await this.#row(translation.back(row.key), row.value))) break
+        let isEmpty = true
+        for await (const row of rows) {
+          isEmpty = false
+          if (!(await this.#row(translation.back(row.key), row.value))) break
+        }
+        if (isEmpty) this.#noteEmpty()
         return
       }
       default:
         throw usageError(`unknown statement ${word}; run "help" to list the statements`)
     }
+  }
+
+  /** Names the scope once, because a script may have thousands of empty answers. */
+  #noteEmpty(): void {
+    if (!this.#hasNamedScope && !this.#options.json) printNote(`no such key ${scopeText(this.#options, txnModes)}`)
+    this.#hasNamedScope = true
   }
 
   /** Prints one row. @param asTyped  the key for JSON output @returns false if the reader has closed the output */

@@ -121,3 +121,36 @@ t.test('ctl lock shows the waiter, the holder, the key and the duration', async 
   await holder.rollback()
   await Promise.all(turns)
 })
+
+t.test('an empty answer names its scope on standard error, and --all finds the locks of every keyspace', async t => {
+  await run('kv', 'txn', 'put seat/12 taken')
+  const raw = / among the raw keys of keyspace 0; other keys need --mode txn\|v1-raw\|v1-txn or --keyspace\n$/
+  const txn = / among the transactional keys of keyspace 0; other keys need --mode v1-txn/
+  const cases: [string, number, RegExp, RegExp][] = [
+    ['kv get seat/12', 1, /^$/, raw],
+    ['kv ttl seat/12', 1, /^$/, raw],
+    ['kv cas seat/12 a --expect b', 1, /^$/, raw],
+    ['kv scan --prefix seat/', 0, /^$/, raw],
+    ['kv batch-get seat/12', 1, /^key +value\nseat\/12 +\(absent\)\n$/, raw],
+    ['kv get seat/12 --mode v1-txn', 1, /^$/, /keys of API V1; other keys need --mode raw\|txn\|v1-raw\n$/],
+    ['kv get seat/12 --json', 1, /^{"found":false,"key":"seat\/12"}\n$/, /^$/],
+    ['kv scan --prefix seat/ --mode txn', 0, /^seat\/12\ttaken\n$/, /^$/],
+    ['kv txn get seat/13; scan seat/2', 0, /^seat\/13\t\(absent\)\n$/, new RegExp(`^[^\n]*${txn.source}[^\n]*\n$`)],
+    ['ctl mvcc seat/13', 0, /^no records for seat\/13\n$/, txn],
+    ['ctl lock', 0, /^key +type[^\n]*\n$/, /keyspace 0;.* --all lists all\n$/],
+    ['ctl events --kind backup', 0, /^no events\n/, /nothing matches --kind backup;/],
+    [`ctl feed --store ${cluster.stores[0]!.storeId}`, 0, /^no subscriptions\n$/, /nothing matches --store \d+;/],
+    ['ctl slow --since 1ms', 0, /^no slow requests\n$/, /nothing matches --since 0.001s;/],
+    ['ctl operator show --region 999', 0, /^region +by[^\n]*\n$/, /nothing matches --region 999;/],
+  ]
+  const holder = cluster.client({ keyspace: 7 }).begin({ pessimistic: true })
+  await holder.lock(['door'])
+  for (const [words, code, out, err] of cases) t.match(await run(...words.split(' ')), { code, out, err }, words)
+  t.match(await run('ctl', 'lock', '--all'), { out: /\ndoor \(keyspace 7\) +pessimistic/i, err: /^$/ })
+  t.match(JSON.parse((await run('ctl', 'lock', '--all', '--json')).out), {
+    locks: [{ key: 'door', mode: 'txn', keyspace: 7 }],
+  })
+  t.match(await run('ctl', 'lock', '--all', '--keyspace', '7'), { code: 2 })
+  await holder.rollback()
+  await run('kv', 'txn', 'del seat/12')
+})
