@@ -159,6 +159,19 @@ groups:
           summary: 'store {{ $labels.store }} has {{ $value }} replicas that cannot apply their Raft log'
           runbook: 'karst ctl status names each region, the cause and the repair. A region whose leader is affected completes no writes.'
 
+      - alert: KarstStoreBehind
+        # Replicas that catch up wait for their turn, so a count that falls is no fault.
+        expr: |
+          max by (store) (label_replace(
+            (sum by (on_store) (karst_store_replicas_behind) > 0)
+            >= (sum by (on_store) (karst_store_replicas_behind offset 5m) > 0),
+            "store", "$1", "on_store", "(.+)"))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'store {{ $labels.store }} has {{ $value }} replicas that lack committed entries and are not catching up'
+          runbook: 'karst ctl status names the regions and the repair. Their quorums may depend on all the other replicas, so stop no other node.'
+
       - alert: KarstRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (store, le) (
@@ -175,7 +188,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'On store {{ $labels.store }} a transaction that began {{ $value | humanizeDuration }} ago is blocking others with a lock'
-          runbook: 'karst ctl lock shows the key and the transaction. Stop its client; once the lock has expired, the next read of the key removes it.'
+          runbook: 'karst ctl lock --all shows the key and the transaction. Stop its client; once the lock has expired, the next read of the key removes it.'
 
       - alert: KarstResolvedTsLagging
         expr: max by (store) (karst_txn_resolved_ts_lag_seconds) > 60

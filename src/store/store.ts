@@ -13,7 +13,7 @@ import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { PdTime, ReadTimes, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
 import { validateStoreConfig } from './config.js'
-import { lagSuspects } from './health/lag-suspects.js'
+import { lagSuspects, LagWatch } from './health/lag-suspects.js'
 import { leave } from './leave.js'
 import { peerInfo, storeMetrics, storeStats } from './metrics.js'
 import { StoreParts } from './parts.js'
@@ -37,6 +37,7 @@ export function createStore(deps: StoreDependencies): StoreApi {
  * They mark peers dirty, and `Turn` does the resulting work.
  */
 class Store implements StoreApi {
+  readonly #lagWatch = new LagWatch()
   readonly #parts: StoreParts
   readonly #shared: StoreShared
   readonly #deletedRowsMax: number
@@ -302,6 +303,7 @@ class Store implements StoreApi {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return storeMetrics(this.#parts)
+    const behind = this.#lagWatch.metrics(this.#shared, peer => this.#parts.ingests.snapshots.hasLostEntries(peer))
+    return { ...storeMetrics(this.#parts), ...behind }
   }
 }

@@ -124,3 +124,20 @@ t.test('a leader suspects a silent voter that has acknowledged everything, unles
   t.equal(cluster.on(1).store!.lagSuspects(9).length, 0)
   t.end()
 })
+
+t.test('the metric counts a voter that has received nothing for half a minute, unless its store is gone', t => {
+  const cluster = new Stores(3)
+  const after = (ms: number): number => {
+    cluster.world.runFor(ms)
+    return cluster.figure('store_replicas_behind{on_store="3"}')
+  }
+  cluster.link()
+  cluster.mustPut('x', '1')
+  t.strictSame([after(50), after(31_000)], [0, 0])
+  cluster.keeps = ({ to, message }) => to.storeId === 3 && message.type === MessageType.Append
+  cluster.mustPut('x', '2')
+  t.strictSame([after(50), after(20_000), after(11_000)], [0, 0, 1])
+  cluster.sever(1, 3)
+  t.equal(after(0), 0)
+  t.end()
+})

@@ -427,6 +427,23 @@ t.test('a key is lost, encryption is incomplete, a placement rule has no store, 
   t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests }), '')
 })
 
+t.test('the replicas of one store stay behind, while those of another catch up', async t => {
+  fired.add('KarstStoreBehind')
+  const series = [
+    { series: 'karst_store_replicas_behind{store="1",on_store="1"}', values: '0x20' },
+    { series: 'karst_store_replicas_behind{store="1",on_store="2"}', values: '_ _ 3x10 stale' },
+    { series: 'karst_store_replicas_behind{store="1",on_store="3"}', values: '200-10x20' },
+  ]
+  const expr = 'group by (store) (ALERTS{alertstate="firing",alertname="KarstStoreBehind"})'
+  const checks = [
+    { expr, eval_time: '6m', exp_samples: [] },
+    { expr, eval_time: '9m', exp_samples: [{ labels: '{store="2"}', value: 1 }] },
+    { expr, eval_time: '15m', exp_samples: [] },
+  ]
+  const tests = [{ interval: '1m', input_series: series, promql_expr_test: checks }]
+  t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests }), '')
+})
+
 t.test('all scheduling is paused', t =>
   watch(t, oneStore, async (c, expect, scraper) => {
     await c.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
@@ -508,6 +525,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 34)
+  t.equal(named.length, 35)
   t.same(named.sort(), [...fired].sort())
 })

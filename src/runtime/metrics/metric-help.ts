@@ -365,6 +365,8 @@ const sentences: Readonly<Record<string, string>> = {
   store_reads_failed_total: 'Reads that failed in the engine.',
   store_bad_record_reads_total: 'Requests that failed on an invalid record or a missing value; the log names the key.',
   store_peers_damaged: 'Replicas on this store with corrupt data; they cannot lead and are waiting to be replaced.',
+  store_replicas_behind:
+    'Replicas on the store on_store that lack committed entries and receive none. Sum it over all stores.',
   store_peers_apply_stalled: 'Replicas on this store that have committed entries, and have applied none for 30 s.',
   engine_reads_waiting: 'Reads waiting for the disk on a read thread.',
   engine_scan_steps_total: 'Work of MVCC scans: one step for each record or tombstone passed, and eight for a seek.',
