@@ -1,5 +1,6 @@
 /** Carries out a plan. It records in the state what a later command must finish if this one is interrupted. */
 import { X509Certificate } from 'node:crypto'
+import { problemsAgainstStop } from '../health/stop-problems.js'
 import { CommandError } from '../runtime/process/command-error.js'
 import { reportedEventsMax } from '../wire/event-messages.js'
 import { hostPaths, instanceOf } from './layout.js'
@@ -7,7 +8,7 @@ import type { Service } from './layout.js'
 import { nodeOn } from './live-cluster.js'
 import { certificateFiles, certificateOf } from './render.js'
 import type { Credentials, RenderedFile } from './render.js'
-import { isDead, outstanding, stopObstacles } from './restart-safety.js'
+import { isDead, outstanding, stillAway } from './restart-safety.js'
 import {
   configureScript,
   disableScript,
@@ -269,9 +270,19 @@ export class Executor {
     let stores: number[] = []
     await this.#until(unsafe, async () => {
       const [health, nodes] = await Promise.all([cluster.health(), stopsNode ? cluster.nodes() : []])
-      const obstacles = stopObstacles(health, nodes, { address, services: running, restarted: this.#restarted })
       const node = nodeOn(nodes, address)
-      if (obstacles.length > 0 || node === undefined || isDead(node, health.details)) return obstacles
+      // A node whose stores are all dead is in no quorum, so only a problem such as a lost master key holds it up.
+      const dead = node !== undefined && isDead(node, health.details) ? node.stores.map(store => store.id) : []
+      const name = dead.length === 0 ? node?.name : undefined
+      const own = instanceOf(address, 'pd')
+      // A member that PD has removed, or has not admitted yet, is in no quorum.
+      const member = running.includes('pd') && health.members.some(one => one.name === own) ? own : undefined
+      const obstacles = [
+        ...stillAway(health.details, this.#restarted),
+        ...(dead.length === 0 ? [] : problemsAgainstStop(health.details, { storeIds: dead, members: [] })),
+        ...((name ?? member) === undefined ? [] : await cluster.stopObstacles(name, member)),
+      ]
+      if (obstacles.length > 0 || node === undefined || name === undefined) return obstacles
       this.#checkLocks()
       stores = node.stores.filter(store => store.responds && !store.isOffline).map(store => store.id)
       // Maintenance that the operator began is the operator's to end.

@@ -7,6 +7,8 @@ import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
 import type { Grant } from '../meta/grants.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
+import type { ObstacleLists } from '../common/obstacles.js'
+import { obstaclesIn } from '../common/old-messages.js'
 import type { Problem } from '../meta/problems.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { commandTls, tlsEnvironment } from '../security/command-tls.js'
@@ -59,6 +61,8 @@ export interface LiveGrant extends Grant {
 export interface LiveCluster {
   health(): Promise<Health>
   nodes(): Promise<readonly LiveNode[]>
+  /** Why a node and a PD member, each given by its name, cannot stop now; empty if they can. */
+  stopObstacles(node: string | undefined, member: string | undefined): Promise<readonly string[]>
   /** Returns when the node is safe to stop, and leads no region if PD can move its leaders. */
   beginMaintenance(name: string, stopsPd: boolean): Promise<void>
   endMaintenance(name: string): Promise<void>
@@ -102,11 +106,33 @@ export const healthOf = ({ problems, members }: StatusJson): Health => ({
 })
 
 /**
- * Whether an obstacle of `karst ctl node maintenance` still allows a restart. If PD cannot move the leaders, the node hands them over
- * when it stops. Maintenance also assumes that the host's PD member stops.
+ * Whether an obstacle that `karst ctl` names for a node still allows a restart. If PD cannot move the leaders, the node hands them over
+ * when it stops. `karst ctl` also assumes that the host's PD member stops.
  */
 export const allowsRestart = (kind: string, stopsPd: boolean): boolean =>
   kind === 'scheduling-paused' || kind === 'leaders-left' || (kind === 'pd-quorum' && !stopsPd)
+
+const targetOf = (node: string | undefined, member: string | undefined): string[] =>
+  [node ?? [], member === undefined ? [] : `--member=${member}`].flat()
+
+const againstRestart = (lists: ObstacleLists, member: string | undefined): string[] =>
+  obstaclesIn(lists).flatMap(obstacle => (allowsRestart(obstacle.kind, member !== undefined) ? [] : obstacle.text))
+
+/** @param tlsFolder  the cluster's folder, if it has TLS */
+async function getPage(target: string, path: string, tlsFolder: string | undefined): Promise<IncomingMessage> {
+  const credentials = tlsFolder === undefined ? undefined : commandTls(adminFiles(tlsFolder))
+  try {
+    const request = httpGet(target, path, credentials, { agent: false, signal: AbortSignal.timeout(responseMsMax) })
+    return (
+      (await once(
+        request.on('error', () => {}),
+        'response',
+      )) as [IncomingMessage]
+    )[0]
+  } catch (error) {
+    throw new CommandError('Unreachable', `this machine cannot reach ${target}: ${(error as Error).message}`)
+  }
+}
 
 export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number): LiveCluster {
   const ctl = <T>(...args: string[]): Promise<T> =>
@@ -128,21 +154,8 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
           )
       })
     })
-  const get = async (address: string, service: Service, path: string): Promise<IncomingMessage> => {
-    const target = withPort(address, ports[service].status)
-    const credentials = tls ? commandTls(adminFiles(folder)) : undefined
-    try {
-      const request = httpGet(target, path, credentials, { agent: false, signal: AbortSignal.timeout(responseMsMax) })
-      return (
-        (await once(
-          request.on('error', () => {}),
-          'response',
-        )) as [IncomingMessage]
-      )[0]
-    } catch (error) {
-      throw new CommandError('Unreachable', `this machine cannot reach ${target}: ${(error as Error).message}`)
-    }
-  }
+  const get = (address: string, service: Service, path: string): Promise<IncomingMessage> =>
+    getPage(withPort(address, ports[service].status), path, tls ? folder : undefined)
   const keyspaceNames = async (): Promise<string[]> =>
     (await ctl<{ keyspaces: { name: string }[] }>('keyspace', 'list')).keyspaces.map(({ name }) => name)
   return {
@@ -165,6 +178,7 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
           })),
       }))
     },
+    stopObstacles: async (node, member) => againstRestart(await ctl('can-stop', ...targetOf(node, member)), member),
     beginMaintenance: async (name, stopsPd) => {
       await ctl('node', 'maintenance', name).catch((error: unknown) => {
         const kinds = (error as CommandError).details?.['obstacleKinds'] as readonly string[] | undefined

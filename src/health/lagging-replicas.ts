@@ -3,8 +3,7 @@
  * snapshot: its leader still counts the entries that it acknowledged before.
  *
  * Each store names its suspect regions, and only those are compared. If there are too many, or a store of 0.6.0 or earlier cannot name
- * them, all replicas are compared once, and after that only the stores of the regions that lag. A rolling restart relies on the result,
- * so no suspect may be left out.
+ * them, all replicas are compared once, and after that only the stores of the regions that lag.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorText, listText } from '../common/error-text.js'
@@ -30,20 +29,25 @@ const requestMsMax = 5_000
 /** Full lists take long to decode, which must not count against the timeouts of other stores. */
 const requestsAtOnce = 16
 /** The most regions that one request names. A store's list of suspects is cut only above that. */
-const regionsMax = 4_096
+export const regionsMax = 4_096
 const [pollsMax, pollMs] = [6, 500]
 
 const lastIndexOf = (sample: Sample, storeId: number, regionId: number): number =>
   sample.get(storeId)?.get(regionId)?.lastIndex ?? 0
 
-/** The replicas whose log ends before their leader's commit index. */
-export function lagsOf(sample: Sample): Lag[] {
+/** Each region's leader of the highest term. */
+export function leadersOf(sample: Sample): ReadonlyMap<number, PeerInfo> {
   const leaders = new Map<number, PeerInfo>()
   for (const peers of sample.values()) {
     for (const [id, peer] of peers)
       if (peer.role === 'leader' && peer.term >= (leaders.get(id)?.term ?? 0)) leaders.set(id, peer)
   }
-  return [...leaders].flatMap(([regionId, { region, committed }]) =>
+  return leaders
+}
+
+/** The replicas whose log ends before their leader's commit index. */
+export function lagsOf(sample: Sample): Lag[] {
+  return [...leadersOf(sample)].flatMap(([regionId, { region, committed }]) =>
     region.peers
       .filter(({ storeId, role }) => role !== 'learner' && sample.has(storeId))
       .map(({ storeId }) => ({ storeId, regionId, has: lastIndexOf(sample, storeId, regionId), needs: committed }))
@@ -61,7 +65,7 @@ export function stuck(before: readonly Lag[], sample: Sample): Lag[] {
 type Filter = Omit<Requests['ListPeers'], 'regionId'>
 
 /** Lists the replicas of stores. A store that fails once is not asked again. */
-class Sampler {
+export class Sampler {
   readonly #connection: Pick<Connection, 'channel'>
   /** Why each store did not list its replicas. */
   readonly failures = new Map<number, string>()
@@ -72,11 +76,12 @@ class Sampler {
     this.#connection = connection
   }
 
-  async sample(stores: readonly StoreMeta[], filter: Filter): Promise<Sample> {
+  async sample(stores: readonly StoreMeta[], filters: Filter | ((storeId: number) => Filter)): Promise<Sample> {
     const sample = new Map<number, ReadonlyMap<number, PeerInfo>>()
     const left = stores.filter(({ storeId }) => !this.failures.has(storeId))
-    const request = { regionId: 0 as RegionId, ...filter }
     await mapLimited(left, requestsAtOnce, async ({ storeId, address }) => {
+      const filter = typeof filters === 'function' ? filters(storeId) : filters
+      const request = { regionId: 0 as RegionId, ...filter }
       const call = await this.#connection
         .channel(address, storeRef(storeId))
         .call('ListPeers', request, attemptOf(requestMsMax))

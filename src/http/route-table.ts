@@ -14,6 +14,8 @@ export const pageRows = {
     doc: 'Liveness, for supervisors that restart the process.' },
   'GET /ready': { server: 'all', role: 'read-only', access: 'anyHost', writes: false, response: 'probe', keys: [],
     doc: 'Readiness, for load balancers. `?verbose` lists the checks.' },
+  'GET /can-stop': { server: 'all', role: 'read-only', access: 'anyHost', writes: false, response: 'probe', keys: [],
+    doc: '200 if this node, store or PD member is [safe to stop](nodes.md#when-a-stop-is-safe), or else 503 with the reasons.' },
   'GET /metrics': { server: 'all', role: 'read-only', access: 'anyHost', writes: false, response: 'probe', keys: [],
     doc: 'The metrics, for Prometheus.' },
   'GET /config': { server: 'all', role: 'read-only', access: 'anybody', writes: false, response: 'probe', keys: [],

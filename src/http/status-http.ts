@@ -37,6 +37,8 @@ export interface StatusPages {
   ready(): readonly ReadyCheck[] | Promise<readonly ReadyCheck[]>
   /** Liveness, for supervisors that restart the process. */
   live?(): readonly ReadyCheck[]
+  /** Whether the cluster keeps serving without this process. */
+  canStop?(): Promise<readonly ReadyCheck[]>
   /** The response to `GET /config`. `POST /config` goes to `page`. */
   config(headers: IncomingHttpHeaders): unknown
   /** For a node that learns TiDB's hosts from PD: whether an address is one. Only `POST /config` asks. */
@@ -154,7 +156,7 @@ export class StatusServer {
     })
   }
 
-  /** @param pages  undefined: requests get 503 until `serve` @throws StartupError('addressInUse') */
+  /** @param pages  undefined: requests other than `/live` get 503 until `serve` @throws StartupError('addressInUse') */
   static async listen(
     address: string,
     pages: StatusPages | undefined,
@@ -283,6 +285,14 @@ export class StatusServer {
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
     const pages = this.#pages
+    // A new PD member may wait for the others for any time, and restarting it would not help.
+    if (pages === undefined && request.path === '/live')
+      return sendChecks(
+        response,
+        'live',
+        [{ name: 'state', ok: true, detail: 'starting' }],
+        request.query.has('verbose'),
+      )
     if (pages === undefined) return sendJson(response, 503, { error: 'the server is starting' })
     const probe = pageHandlerOf(probes, request)
     return probe === undefined ? this.#sendPage(request, response) : probe(pages, request, response)
@@ -343,6 +353,10 @@ const probes: Readonly<Record<PagesWith<{ response: 'probe' }>, Probe>> = {
   },
   'GET /live': (pages, { query }, response) => {
     sendChecks(response, 'live', pages.live?.() ?? [], query.has('verbose'))
+  },
+  'GET /can-stop': async (pages, _request, response) => {
+    const checks = (await pages.canStop?.()) ?? [{ name: 'state', ok: false, detail: 'this process cannot tell' }]
+    sendChecks(response, 'safe to stop', checks, false)
   },
   'GET /metrics': async ({ metrics }, _request, response) => {
     const text = await metrics.text()

@@ -18,6 +18,7 @@ export const tenantRoutes: Readonly<Record<RuledName, boolean>> = {
   'GET min-resolved-ts': true, 'GET min-resolved-ts/{id}': true,
 
   'GET /status': false, 'GET /ready': false, 'GET /metrics': false, 'GET /config': false, 'GET /': false, 'GET /regions': false,
+  'GET /can-stop': false,
   'GET /region/{id}': false, 'GET /dashboard': false, 'GET /dashboard/': false, 'GET /dashboard/main.js': false,
   'GET /dashboard/style.css': false, 'GET /dashboard/icon.svg': false, 'GET /dashboard/api/overview': false,
   'GET /dashboard/api/series': false, 'GET /dashboard/api/heat': false, 'GET /dashboard/api/regions': false,

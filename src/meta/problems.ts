@@ -6,7 +6,7 @@
  * Several conditions may be reported as one kind of problem.
  */
 
-/** What a problem means for a rolling restart (restart-safety.ts). */
+/** What a problem means for the stop of a process (health/stop-problems.ts). */
 export type Impact =
   /** A restart does not make it worse, and waiting does not end it. */
   | 'lasting'
@@ -82,7 +82,7 @@ const rows = {
   'store-cannot-apply': { meaning: 'a store has more stalled replicas than it lists',
     impact: 'fault', alert: 'KarstApplyStalled' },
   'store-behind': { meaning: "a store's replicas lack committed entries, and receive none",
-    impact: 'fault', alert: undefined, isProbed: true },
+    impact: 'absent', alert: 'KarstStoreBehind', isProbed: true },
   overloaded: { meaning: 'requests wait too long in a process',
     impact: 'lasting', alert: 'KarstOverloaded', plural: 'are overloaded' },
   'store-low-space': { meaning: 'a store is short of space',
@@ -181,6 +181,12 @@ export interface Problem {
   /** The name of the PD member that it is about. A member and a store may have the same id. */
   readonly member?: string | undefined
 }
+
+export const hasImpact = ({ kind }: Problem, ...impacts: Impact[]): boolean =>
+  impacts.includes(problemRowOf(kind).impact)
+
+export const isAboutStores = ({ storeIds = [] }: Problem, stores: readonly number[]): boolean =>
+  storeIds.some(id => stores.includes(id))
 
 /** A problem as it is reported. A kind without a row does not compile. */
 export interface KnownProblem<Subject extends Problem['subject'] = number> extends Problem {

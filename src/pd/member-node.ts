@@ -36,6 +36,7 @@ export interface MemberNode {
   readonly group: Pick<
     RaftGroup,
     | 'isRecentlyActive'
+    | 'hasCaughtUp'
     | 'isAlive'
     | 'isInStep'
     | 'handOver'
@@ -85,7 +86,7 @@ export const votersOf = ({ group, directory, state, preference }: MemberNode): r
       const { name, peerUrls, clientUrls } = directory.describe(id)
       const machineNames = directory.machineNames.get(id) ?? []
       const isResponding = group.isAlive(id) && preference.degradationOf(id) !== diskStalls
-      return { name, urls: [...peerUrls, ...clientUrls], machineNames, isResponding }
+      return { name, urls: [...peerUrls, ...clientUrls], machineNames, isResponding, isBehind: !group.hasCaughtUp(id) }
     })
 
 /** The conditions that the members have last reported. */

@@ -8,6 +8,7 @@ import type { LiveConfig } from '../config/live.js'
 import { storesKey } from '../config/node-schema.js'
 import { tlsSettings } from '../config/security-fields.js'
 import { nodeEvents } from '../health/events/process-events.js'
+import { canStopPage } from '../health/can-stop-page.js'
 import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
 import { NodeTls } from '../security/node-tls.js'
@@ -223,9 +224,14 @@ export class Supervisor implements NodeFace {
     await layout.open()
     if (this.statusAddress !== '') {
       const hosts = values.list('security.admin-hosts')
+      const canStop = canStopPage(() => ({
+        pdAddresses: values.list('pd.endpoints'),
+        tls: this.#tls?.credentials,
+        target: { node: this.nodeId },
+      }))
       const status = await StatusServer.listen(
         this.statusAddress,
-        nodePages(this),
+        { ...nodePages(this), canStop },
         undefined,
         [],
         this.#tls?.acceptor,

@@ -148,6 +148,8 @@ export interface Explanation {
   readonly obstacles: readonly string[]
   /** For a node: the kind of each obstacle, which is `scheduling-paused`, `pd-quorum` or `other`. Releases up to 0.6.0 send none. */
   readonly obstacleKinds?: readonly string[] | undefined
+  /** For `node-stop`: the names of PD's voters on the node's host. Releases up to 0.7.0 send none. */
+  readonly stoppedMembers?: readonly string[] | undefined
   /** The decisions, newest first. */
   readonly decisions: readonly DecisionRecord[]
 }

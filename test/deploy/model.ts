@@ -15,6 +15,7 @@ import type { DebianPackage } from '../../src/deploy/scripts.js'
 import type { Session } from '../../src/deploy/session.js'
 import type { State } from '../../src/deploy/state.js'
 import { hasAccessList } from '../../src/deploy/trust.js'
+import { problemsAgainstStop } from '../../src/health/stop-problems.js'
 import type { Problem } from '../../src/meta/problems.js'
 import { readText } from '../../src/runtime/files/text-file.js'
 import { readToml } from '../../src/config/toml.js'
@@ -279,6 +280,15 @@ export class Model {
           responds: running.has('node'),
         })),
       })),
+    stopObstacles: async (node, member) => {
+      const { details, members } = await this.#cluster.health()
+      const storeIds = node === undefined ? [] : this.#storeIdsOf(this.host(node))
+      const left = members.filter(({ name, answers }) => answers && name !== member)
+      return [
+        ...problemsAgainstStop(details, { storeIds, members: member === undefined ? [] : [member] }),
+        ...(member === undefined || left.length > members.length / 2 ? [] : ['PD would lose its quorum']),
+      ]
+    },
     beginMaintenance: async name => {
       if (
         this.#having('node').some(host => host.address !== name && (host.isInMaintenance || !host.running.has('node')))

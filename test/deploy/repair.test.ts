@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import t from 'tap'
-import { configPathOf, services } from '../../src/deploy/layout.js'
+import { configPathOf } from '../../src/deploy/layout.js'
 import type { Service } from '../../src/deploy/layout.js'
-import { allowsRestart, healthOf } from '../../src/deploy/live-cluster.js'
+import { allowsRestart } from '../../src/deploy/live-cluster.js'
 import { deploy, reload, restart, start, stop, upgrade } from '../../src/deploy/operations.js'
-import { isDead, outstanding, stopObstacles } from '../../src/deploy/restart-safety.js'
+import { isDead, outstanding, stillAway } from '../../src/deploy/restart-safety.js'
+import { problemsAgainstStop } from '../../src/health/stop-problems.js'
 import type { Problem } from '../../src/meta/problems.js'
 import { folder } from '../cli/kit.js'
 import { assertSettled, runningCount, set, stopAll, texts } from './model-checks.js'
@@ -40,20 +41,11 @@ t.test('what holds up a stop', async t => {
     isInMaintenance: false,
     stores: [{ id, host: `h${id}`, isOffline: false, responds: id !== 3 }],
   }))
-  const held = (problems: Problem[], count = 3, restarted: (number | string)[] = []): string => {
-    const members = Array.from({ length: count }, (_, at) => ({
-      name: `pd-h${at + 1}`,
-      isLeader: at === 0,
-      answers: true,
-    }))
-    const health = healthOf({ members, problems })
-    return services
-      .filter(
-        one =>
-          stopObstacles(health, nodes, { address: 'h1', services: [one], restarted: new Set(restarted) }).length > 0,
-      )
+  const stops = { pd: { storeIds: [], members: ['pd-h1'] }, node: { storeIds: [1], members: [] } }
+  const held = (problems: Problem[]): string =>
+    Object.entries(stops)
+      .flatMap(([service, stopped]) => (problemsAgainstStop(problems, stopped).length > 0 ? service : []))
       .join()
-  }
   for (const kind of [
     ...['missing-replicas', 'extra-replicas', 'placement', 'pending-replicas', 'down-replicas'].map(
       one => `region-${one}`,
@@ -66,15 +58,12 @@ t.test('what holds up a stop', async t => {
     const cases = [[1], [2], [1, 2]].map(ids => held(ids.map(id => problem(kind, id))))
     t.same(cases, ['', 'node', ''], `${kind}: here, elsewhere, and both`)
   }
-  const twoDisks = [{ ...nodes[0]!, stores: [1, 4].map(id => ({ ...nodes[0]!.stores[0]!, id })) }, ...nodes.slice(1)]
   const besideHung = (...ids: number[]): string[] =>
-    stopObstacles(healthOf({ members: [], problems: ids.map(id => problem('store-disk-hangs', id)) }), twoDisks, {
-      address: 'h1',
-      services: ['node'],
-      restarted: new Set(),
-    })
+    problemsAgainstStop(
+      ids.map(id => problem('store-disk-hangs', id)),
+      { storeIds: [1, 4], members: [] },
+    )
   t.same([besideHung(1, 2), besideHung(1, 4, 2)], [['store-disk-hangs 2'], []], 'a healthy store completes quorums')
-  t.equal(held([problem('store-behind', 1), problem('store-behind', 2)]), 'node')
   const stalled = (region: number, store: number): Problem =>
     problem('region-cannot-apply', region, { storeIds: [store] })
   t.same([held([stalled(7, 1), stalled(7, 2)]), held([stalled(7, 1), stalled(8, 2)])], ['', 'node'])
@@ -83,9 +72,12 @@ t.test('what holds up a stop', async t => {
     ['pd-h1', 'pd-h2'].map(name => held([problem('master-key-lost', 1, { member: name })])),
     ['pd', ''],
   )
-  const member = [problem('pd-member-down', 'pd-h2')]
-  t.same([held(member), held(member, 5), held(member, 5, ['pd-h2'])], ['pd', '', 'pd,node'])
-  t.equal(held([problem('store-no-answer', 2)], 3, [2]), 'pd,node', 'a store that has not come back from its restart')
+  const away = [problem('pd-member-down', 'pd-h2'), problem('store-no-answer', 2), problem('store-behind', 3)]
+  t.same(
+    [stillAway(away, new Set(['pd-h2', 2, 3])), stillAway(away, new Set(['pd-h1', 1]))],
+    [away.map(one => one.text), []],
+    'services that have not come back from their restart',
+  )
   t.equal(held([problem('region-without-leader', 7)]), 'node')
   t.equal(held([problem('region-without-leader', 7), problem('store-down', 3)]), '')
   t.equal(held([problem('pd-without-leader')]), 'pd,node')
@@ -104,6 +96,17 @@ t.test('what holds up a stop', async t => {
     failures: ['store-down 2'],
     repairs: ['store-down 3'],
   })
+})
+
+t.test('a node that seems dead is not restarted if it has lost its master key', async t => {
+  const model = await deployed()
+  const { cluster } = model.session.world
+  const nodes = await cluster.nodes()
+  cluster.nodes = async () =>
+    nodes.map(node => ({ ...node, stores: node.stores.map(store => ({ ...store, responds: store.id !== 20 })) }))
+  model.problems = [problem('store-down', 20), problem('master-key-lost', 20)]
+  await t.rejects(restart(model.session, ['10.0.0.2']), /is not safe to stop after 30 s: master-key-lost 20/)
+  t.same(model.starts, [])
 })
 
 t.test('too many replicas are refused, and can be taken back where an older release has deployed them', async t => {

@@ -62,6 +62,8 @@ t.test('a node reports for its stores, restarts one, and takes them along when i
   ])
   await waitFor('/ready', readyMsMax, async () => (await node.get('/ready')).ok || undefined, 100)
   t.equal(Buffer.from((await raw.get('key')) ?? []).toString(), 'value')
+  const canStop = await node.get('/can-stop')
+  t.match([canStop.status, await canStop.text()], [503, /PD would lose its quorum, with 0 of 1 voters left/])
   const metrics = await (await node.get('/metrics')).text()
   t.equal(promtool(['check', 'metrics'], metrics), '')
   for (const { storeId } of stores)

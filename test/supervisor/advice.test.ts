@@ -254,6 +254,10 @@ t.test('PD: a member that waits for the others responds at its status address', 
   const first = site.pd('one', { ...group, name: 'one', 'peer-urls': one, 'status-addr': new URL(status).host })
   const response = await waitFor('a response', patienceMs, () => fetch(`${status}/status`).catch(() => undefined))
   t.same([response.status, await response.json()], [503, { error: 'the server is starting' }])
+  const codes = await Promise.all(
+    ['live', 'ready', 'can-stop'].map(async page => (await fetch(`${status}/${page}`)).status),
+  )
+  t.same(codes, [200, 503, 503])
   await Promise.all([first, site.pd('two', { ...group, name: 'two', 'peer-urls': two, 'status-addr': anyPort })])
   t.equal((await fetch(`${status}/status`)).status, 200)
 })

@@ -76,6 +76,7 @@ export const scheduleResponses: { readonly [N in keyof ScheduleResponses]: reado
       facts: ['a', 'b'],
       obstacles: ['c'],
       obstacleKinds: ['other'],
+      stoppedMembers: ['pd-1'],
       decisions: [{ scheduler: 'balance-leader', msAgo: 5, text: 'd', rejected: [rejection] }],
     },
   ],

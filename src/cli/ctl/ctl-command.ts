@@ -1,10 +1,12 @@
 /** `karst ctl`: registers the subcommands that inspect and manage a cluster. */
 import type { Command } from 'commander'
 import { physicalOf, storeId } from '../../common/ids.js'
+import { silentStores } from '../../health/silent-stores.js'
 import { diskLabel } from '../../meta/nodes.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { addressesOption, durationOption } from '../arguments.js'
 import { countRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
+import { addCanStop } from './ctl-can-stop.js'
 import { addCompact } from './ctl-compact.js'
 import { addConfig } from './ctl-config.js'
 import { addKeyspaces } from './ctl-keyspace.js'
@@ -26,7 +28,7 @@ import { addFeed } from './ctl-feed.js'
 import { addResolved } from './ctl-resolved.js'
 import { addScheduling } from './ctl-scheduler.js'
 import { addSlow } from './ctl-slow.js'
-import { addStatus, silentStores, stateText } from './ctl-status.js'
+import { addStatus, stateText } from './ctl-status.js'
 import { addStoreLifecycle, obstaclesOf } from './ctl-store-lifecycle.js'
 import { addUnsafeRecover, adviseUnsafeRecovery } from './ctl-unsafe-recover.js'
 import { printJson, printLine, printTable } from '../output.js'
@@ -37,6 +39,7 @@ export function register(program: Command): void {
   addStatus(ctl)
   addEvents(ctl)
   addNodes(ctl)
+  addCanStop(ctl)
   addStores(ctl)
   addRegions(ctl)
   addMembers(ctl)

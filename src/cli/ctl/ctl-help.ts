@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 
 const groups: Readonly<Record<string, readonly string[]>> = {
   'Health and diagnosis:': ['status', 'events', 'hot', 'slow', 'lock', 'mvcc', 'resolved', 'feed', 'tso'],
-  'Nodes and settings:': ['node', 'store', 'member', 'config', 'encryption'],
+  'Nodes and settings:': ['node', 'can-stop', 'store', 'member', 'config', 'encryption'],
   'Data and access:': ['keyspace', 'grant', 'gc', 'compact'],
   'Regions and scheduling:': ['region', 'placement', 'scheduler', 'operator', 'explain'],
   'Recovery:': ['recover-pd', 'unsafe-recover', 'declare-rewind'],
@@ -24,6 +24,8 @@ const examples: readonly (readonly [string, string?])[] = [
   ['node', 'list nodes with their stores, load and disk space'],
   ['node maintenance db-2', 'move all leaders off a node until it is safe to stop; undo it with --end'],
   ['node remove db-2 --wait', 'drain all stores of a node'],
+  ['can-stop db-2 --wait', 'wait until the host db-2 can stop without an outage'],
+  ['can-stop --member pd-2', 'check one PD member; also --store 4'],
   ['store', 'list stores with their leader and region counts'],
   ['region', 'list regions, leaders and replicas'],
   ['region --key hello', 'find the region of a key'],
@@ -59,7 +61,7 @@ const examples: readonly (readonly [string, string?])[] = [
   ['member replace pd-2', 'replace a lost member with an empty one of the same name'],
   ['declare-rewind', 'fail all feeds and watches after a start from a copy (dry run without --yes)'],
   ['mvcc hello', 'show the versions and the lock of a transactional key'],
-  ['lock', 'list lock waits and locks'],
+  ['lock --all', 'list the lock waits and locks of all keyspaces'],
   ['slow --since 10m', 'list the slowest requests with a time breakdown'],
   ['gc', 'show the GC safe point and what holds it back'],
   ['grant add shop-app shop', "limit the certificate shop-app to the keyspace shop; also 'list' and 'remove'"],

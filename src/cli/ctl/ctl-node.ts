@@ -16,8 +16,8 @@ import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 import { pause } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
-import { silentStores } from './ctl-status.js'
 import { checkedChange, untilKnown, untilRemoved } from './ctl-store-lifecycle.js'
+import { obstaclesToMaintenance } from '../../health/can-stop.js'
 import { quorumObstacles } from '../../health/pd-quorum.js'
 
 const pollMs = 250
@@ -104,32 +104,8 @@ async function list(_given: unknown, command: Command): Promise<void> {
   })
 }
 
-/** PD's reasons against stopping the node, and the stores and PD members that have failed too recently for PD to know. */
-async function stopObstacles(connection: Connection, node: NodeView): Promise<readonly Obstacle[]> {
-  const { pd } = connection
-  const [obstacles, stores, { stores: statuses }] = await Promise.all([
-    pd.explain('node-stop', node.name).then(obstaclesIn),
-    pd.getStores(),
-    pd.getScheduling(),
-  ])
-  const trusted = new Set<number>(
-    statuses.filter(one => one.liveness === 'up' && one.regions > 0).map(one => one.storeId),
-  )
-  const others = stores.filter(
-    ({ storeId }) => trusted.has(storeId) && node.stores.every(own => own.storeId !== storeId),
-  )
-  const [silent, ofQuorum] = await Promise.all([
-    silentStores(connection, others),
-    quorumObstacles(connection, node, obstacles),
-  ])
-  return [
-    ...new Set([...obstacles, ...ofQuorum]),
-    ...obstaclesOf(
-      'other',
-      silent.map(({ storeId, address }) => `store ${storeId} of another node does not respond at ${address}`),
-    ),
-  ]
-}
+const stopObstacles = (connection: Connection, { name }: NodeView): Promise<readonly Obstacle[]> =>
+  obstaclesToMaintenance(connection, { node: name })
 
 async function show(name: string, _given: unknown, command: Command): Promise<void> {
   await onCluster(command, async (connection, options) => {

@@ -8,7 +8,7 @@ import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
-import { attemptOf, storeRef } from '../../transport/api.js'
+import { attemptOf } from '../../transport/api.js'
 import type { CallFailure, NodeRef } from '../../transport/api.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
@@ -18,6 +18,7 @@ import { laggingReplicas } from '../../health/lagging-replicas.js'
 import { problemLines } from '../../health/problem-lines.js'
 import { repairProgress, repairText } from '../../health/repair-progress.js'
 import type { RepairProgress } from '../../health/repair-progress.js'
+import { silentStores } from '../../health/silent-stores.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
@@ -148,26 +149,6 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
     if (error instanceof PdUnavailableError && error.refusal !== 'WrongSecret') return undefined
     throw error
   }
-}
-
-/**
- * Pings the stores and returns those that do not respond. PD's own view lags, so it is not used.
- * @param failures  receives the reasons, by store id
- */
-export async function silentStores(
-  connection: Connection,
-  stores: readonly StoreMeta[],
-  failures?: Map<number, CallFailure>,
-): Promise<readonly StoreMeta[]> {
-  const polled = stores.filter(store => store.state !== 'tombstone')
-  const responses = await Promise.all(
-    polled.map(store =>
-      connection.channel(store.address, storeRef(store.storeId)).call('Ping', { sentAtMs: 0 }, attemptOf(requestMsMax)),
-    ),
-  )
-  for (const [at, response] of responses.entries())
-    if (!response.answered) failures?.set(polled[at]!.storeId, response.failure)
-  return polled.filter((_store, at) => responses[at]?.answered !== true)
 }
 
 export function memberProblems(members: readonly MemberView[], hasLeader: boolean): readonly Problem[] {

@@ -15,6 +15,8 @@ export interface PdVoter {
   readonly machineNames: readonly string[]
   /** False also if its disk stalls, because it then acknowledges no entry. */
   readonly isResponding: boolean
+  /** It lacks many committed entries, as after a long absence. */
+  readonly isBehind?: boolean
 }
 
 /** How every obstacle that concerns PD's quorum begins. */
@@ -56,23 +58,27 @@ export function votersOnHostOf(
 /**
  * Why stopping a node's host would cost PD its quorum; empty if it would not.
  * @param absenceOf  why another node counts as stopped
+ * @param stopped  the names of members that stop, wherever they run
  */
 export function pdQuorumObstacles(
-  node: NodeView,
+  node: NodeView | undefined,
   nodes: readonly NodeView[],
   voters: readonly PdVoter[],
   absenceOf: (node: NodeView) => string | undefined,
+  stopped: readonly string[] = [],
 ): readonly string[] {
   const hosts = nodesOfVoters(nodes, voters)
-  const here = voters.filter((_voter, at) => hosts[at]!.includes(node))
+  const here = voters.filter(({ name }, at) => stopped.includes(name) || hosts[at]!.some(host => host === node))
   const absences = voters.flatMap((voter, at) => {
     if (here.includes(voter)) return []
     if (!voter.isResponding) return `${voter.name} does not respond`
+    if (voter.isBehind === true) return `${voter.name} has not caught up`
     const [absence] = hosts[at]!.flatMap(host => absenceOf(host) ?? [])
     return absence === undefined ? [] : `${voter.name} counts as stopped because ${absence}`
   })
   const left = voters.length - here.length - absences.length
   if (here.length === 0 || isMajority(left, voters.length)) return []
-  const causes = [`this host runs ${listText(here.map(voter => voter.name))}`, ...absences].join(', and ')
+  const names = listText(here.map(voter => voter.name))
+  const causes = [node === undefined ? `${names} would stop` : `this host runs ${names}`, ...absences].join(', and ')
   return [`${pdQuorumText}, with ${left} of ${voters.length} voters left: ${causes}`]
 }

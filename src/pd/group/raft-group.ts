@@ -271,8 +271,13 @@ export class RaftGroup {
 
   /** On the leader: whether a transfer to this member would complete at once. */
   isInStep(memberId: number): boolean {
+    return this.isAlive(memberId, lateTicks) && this.hasCaughtUp(memberId)
+  }
+
+  /** On the leader: whether the member has nearly all committed entries. */
+  hasCaughtUp(memberId: number): boolean {
     const match = this.#node.matchOf(peerId(memberId))
-    return this.isAlive(memberId, lateTicks) && match > 0 && match + lagEntriesMax >= this.#node.committed
+    return match > 0 && match + lagEntriesMax >= this.#node.committed
   }
 
   /**

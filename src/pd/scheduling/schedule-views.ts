@@ -124,7 +124,7 @@ export function hotRegions({ coordinator, flows, routes }: Leadership): readonly
   return [...hot.values()].sort((left, right) => requestsOf(right) - requestsOf(left)).slice(0, hotRegionsMax)
 }
 
-/** Run it with `Leadership.inSlices`. @param voters  PD's own voters, which only the subject `node-stop` needs */
+/** Run it with `Leadership.inSlices`. @param voters  PD's own voters, which only the subjects `node-stop` and `member-stop` need */
 export function* explain(
   leadership: Leadership,
   subject: string,
@@ -133,11 +133,13 @@ export function* explain(
 ): Steps<Explained> {
   if (subject === 'scheduler') return explainScheduler(leadership, name)
   if (subject === 'node' || subject === 'node-stop') return yield* explainNode(leadership, name, subject, voters)
-  if (subject !== 'region' && subject !== 'store') {
+  if (subject === 'member-stop') return explainMemberStop(leadership, name, voters())
+  if (subject !== 'region' && subject !== 'store' && subject !== 'store-stop') {
     return invalid(`cannot explain ${quoted(subject)}: use region, store, node, node-stop or scheduler`)
   }
   if (!/^[1-9]\d{0,14}$/.test(name))
     return invalid(`the id of a ${subject} must be a whole number from 1 up, not ${quoted(name)}`)
+  if (subject === 'store-stop') return yield* explainStoreStop(leadership, storeId(Number(name)))
   return subject === 'region'
     ? explainRegion(leadership, regionId(Number(name)))
     : yield* explainStore(leadership, storeId(Number(name)))
@@ -231,6 +233,33 @@ function* explainStore({ coordinator, health, tree, scheduler: checker }: Leader
   return ok({ facts: [...facts, ...leaving], obstacles, decisions })
 }
 
+function unknownRegions({ coordinator, tree }: Leadership): string[] {
+  const unknown = coordinator.unknown() ?? (tree.coversAllKeys() ? undefined : 'some regions have not reported')
+  return unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`]
+}
+
+/** What blocks stopping one store for a while, with the rest of its host running. */
+function* explainStoreStop(leadership: Leadership, id: StoreId): Steps<Explained> {
+  const { coordinator, health, nodes } = leadership
+  if (nodes.of(id) === undefined) return invalid(`there is no store ${id} in service`)
+  const unknown = unknownRegions(leadership)
+  const ofRegions = yield* stopObstacles(() => coordinator.round(), [id])
+  const bars = stopBars(health.findings().filter(({ subject }) => subject.storeId === id))
+  return ok({ facts: [], ...obstacleLists(obstaclesOf('other', [...unknown, ...bars, ...ofRegions])), decisions: [] })
+}
+
+function explainMemberStop(
+  { coordinator, health, nodes }: Leadership,
+  name: string,
+  voters: readonly PdVoter[],
+): Explained {
+  const round = coordinator.round()
+  const ofQuorum = pdQuorumObstacles(undefined, nodes.all, voters, other => plannedAbsence(round, other), [name])
+  const bars = stopBars(health.findings().filter(({ subject }) => subject.member?.name === name))
+  const obstacles = [...obstaclesOf('other', bars), ...obstaclesOf('pd-quorum', ofQuorum)]
+  return ok({ facts: [], ...obstacleLists(obstacles), decisions: [] })
+}
+
 /** Explains a node's state and what blocks its removal or, with `node-stop`, what blocks stopping it for a while. */
 function* explainNode(
   leadership: Leadership,
@@ -238,16 +267,19 @@ function* explainNode(
   subject: 'node' | 'node-stop',
   votersNow: () => readonly PdVoter[],
 ): Steps<Explained> {
-  const { coordinator, health, tree } = leadership
+  const { coordinator, health } = leadership
   const storesOf = ({ stores }: Round, node: NodeView): StoreSums[] =>
     node.stores.map(({ storeId: id }) => stores.get(id)!)
   const checked = leadership.nodes.named(name)
   if (checked === undefined) return invalid(noNodeText(name, leadership.nodes))
-  const unknown = coordinator.unknown() ?? (tree.coversAllKeys() ? undefined : 'some regions have not reported')
+  const unknown = unknownRegions(leadership)
   const first = coordinator.round()
   const ofRegions = yield* subject === 'node'
     ? removalObstacles(first, storesOf(first, checked))
-    : stopObstacles(() => coordinator.round(), checked)
+    : stopObstacles(
+        () => coordinator.round(),
+        checked.stores.map(store => store.storeId),
+      )
   // Those steps may have taken a while, so everything else is read afterwards.
   const [{ nodes }, round, voters] = [leadership, coordinator.round(), votersNow()]
   const node = nodes.named(name)
@@ -261,7 +293,7 @@ function* explainNode(
   const isOnHost = ({ subject: { storeId: id, member } }: Finding): boolean =>
     node.stores.some(store => store.storeId === id) || members.some(voter => voter.name === member?.name)
   const obstacles = [
-    ...obstaclesOf('other', unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`]),
+    ...obstaclesOf('other', unknown),
     ...obstaclesOf(
       'scheduling-paused',
       coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : [],
@@ -278,7 +310,8 @@ function* explainNode(
         ]),
   ]
   const decisions = decisionsOf(coordinator, one => stores.some(store => one.storeIds.includes(store.storeId)))
-  return ok({ facts, ...obstacleLists(obstacles), decisions })
+  const stopped = subject === 'node-stop' && { stoppedMembers: members.map(voter => voter.name) }
+  return ok({ facts, ...obstacleLists(obstacles), decisions, ...stopped })
 }
 
 /** The label is `host`, because every series has a `node` label already: the address of the process that serves it. */

@@ -44,6 +44,7 @@ import { MemberBootstrap } from './member-bootstrap.js'
 import { configureHandler } from './pd-config.js'
 import { PdIdentityKeeper } from '../../datadir/pd-identity.js'
 import type { PdIdentity } from '../../datadir/pd-identity.js'
+import { canStopPage } from '../../health/can-stop-page.js'
 import { LeaderPages } from '../../http/leader-pages.js'
 import { pdPages } from '../../http/pd-pages.js'
 import type { PdPageSource } from '../../http/pd-pages.js'
@@ -440,7 +441,12 @@ export class PdProcess implements PdPageSource {
     })
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, handler } = new LeaderPages(this.node, pages)
-    status.serve({ ...pages, page })
+    const canStop = canStopPage(() => ({
+      pdAddresses: this.clientAddresses,
+      tls: this.#tls?.credentials,
+      target: { member: this.name },
+    }))
+    status.serve({ ...pages, page, canStop })
     return {
       ForwardHttp: handler,
       Configure: withEncryption(encryption, configureHandler(this.node, page, this.config)),

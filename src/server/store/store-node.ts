@@ -35,6 +35,7 @@ import { NodeMetrics } from '../../metrics/metrics.js'
 import { openNodeEnv } from '../process/node-env.js'
 import { checkOpenFiles, connectionLimits, openFilesMax } from '../../runtime/process/open-files.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
+import { canStopPage } from '../../health/can-stop-page.js'
 import { StatusServer } from '../../http/status-http.js'
 import type { NodeState, StatusPages } from '../../http/status-http.js'
 import { startupErrorOf } from '../../runtime/files/folder-errors.js'
@@ -474,7 +475,19 @@ export class StoreNode implements StorePageSource {
     })
     this.pages = pages
     const { statusAddress, adminHosts } = settings
-    const status = await StatusServer.listen(statusAddress, pages, undefined, [], this.#tls?.acceptor, adminHosts)
+    const canStop = canStopPage(() => ({
+      pdAddresses: this.settings.pdAddresses,
+      tls: this.#tls?.credentials,
+      target: { store: this.storeId },
+    }))
+    const status = await StatusServer.listen(
+      statusAddress,
+      { ...pages, canStop },
+      undefined,
+      [],
+      this.#tls?.acceptor,
+      adminHosts,
+    )
     this.#status = status
     this.#closers.add(() => {
       status.close()

@@ -4102,6 +4102,8 @@ export function writeExplainResponse(w: FrameWriter, v: Responses['Explain']): n
   }
   if (v.obstacleKinds === undefined) w.absent(t, 12)
   else w.strings(t + 20, v.obstacleKinds)
+  if (v.stoppedMembers === undefined) w.absent(t, 14)
+  else w.strings(t + 24, v.stoppedMembers)
   return t
 }
 
@@ -4112,6 +4114,7 @@ export function readExplainResponse(r: BodyReader, t: number): Responses['Explai
     obstacles: r.strings(t, vt, 8),
     decisions: r.tables(t, vt, 10, readDecisionRecord),
     obstacleKinds: r.strings(t, vt, 12),
+    stoppedMembers: r.strings(t, vt, 14),
   }
 }
 

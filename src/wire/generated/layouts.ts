@@ -2189,13 +2189,14 @@ export const explainRequestLayout: Layout = {
 }
 
 export const explainResponseLayout: Layout = {
-  name: 'ExplainResponse', isResponse: true, tableBytes: 24, vtable: [14, 24, 4, 8, 12, 16, 20],
+  name: 'ExplainResponse', isResponse: true, tableBytes: 28, vtable: [16, 28, 4, 8, 12, 16, 20, 24],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'facts', slot: 6, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'obstacles', slot: 8, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'decisions', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => decisionRecordLayout },
     { path: 'obstacleKinds', slot: 12, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'stoppedMembers', slot: 14, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1069,6 +1069,7 @@ export interface ExplainResponse {
   readonly obstacles: readonly string[]
   readonly decisions: readonly (DecisionRecord)[]
   readonly obstacleKinds?: readonly string[] | undefined
+  readonly stoppedMembers?: readonly string[] | undefined
 }
 export interface ScatterRegionsRequest {
   readonly regionIds: readonly number[]

@@ -15,18 +15,30 @@ interface Case {
   /** The host of each member. The first one leads, and a fourth is a learner. */
   readonly hosts: string
   readonly silent?: string
+  readonly leaderless?: string
+  /** The members that PD's leader has found on the host. */
+  readonly stopped?: readonly string[]
+  readonly fourth?: string
   readonly evicted?: number
   readonly ofPd?: readonly string[]
 }
 
 /** @returns why host `a` is not safe to stop */
-async function obstacles({ hosts, silent, evicted, ofPd = [] }: Case): Promise<string> {
+async function obstacles({
+  hosts,
+  silent,
+  leaderless,
+  stopped,
+  fourth = 'learner',
+  evicted,
+  ofPd = [],
+}: Case): Promise<string> {
   const members = hosts.split('').map((host, at) => ({
     name: `p${at + 1}`,
     clientUrls: [`http://${host}:${at + 1}`],
     peerUrls: [],
     isLeader: at === 0,
-    role: at < 3 ? 'voter' : 'learner',
+    role: at < 3 ? 'voter' : fourth,
   }))
   const schedulers = evicted === undefined ? [] : [{ name: `evict-leader-${evicted}`, isPaused: false }]
   const connection = {
@@ -35,9 +47,12 @@ async function obstacles({ hosts, silent, evicted, ofPd = [] }: Case): Promise<s
       getStores: () => Promise.resolve(stores),
       getScheduling: () => Promise.resolve({ schedulers, stores: [] }),
     },
-    channel: (address: string) => ({ call: () => Promise.resolve({ answered: address !== silent }) }),
+    channel: (address: string) => {
+      const result = { ok: true, value: { members: address === leaderless ? [] : members } }
+      return { call: () => Promise.resolve({ answered: address !== silent, result }) }
+    },
   } as unknown as Connection
-  return (await quorumObstacles(connection, new Nodes(stores).all[0]!, obstaclesIn({ obstacles: ofPd })))
+  return (await quorumObstacles(connection, new Nodes(stores).all[0]!, obstaclesIn({ obstacles: ofPd }), stopped))
     .map(({ text }) => text)
     .join()
 }
@@ -48,6 +63,14 @@ t.test('a leader that reports no obstacle, as release 0.4.0 never does', async t
   t.match(await obstacles({ hosts: 'abc', silent: 'c:3' }), /p3 does not respond/)
   t.match(await obstacles({ hosts: 'abc', evicted: 2 }), /p2 counts as stopped because node store-2 is in maintenance/)
   t.equal(await obstacles({ hosts: 'bac', silent: 'b:1' }), '', 'the leader has just responded')
+})
+
+t.test('members that are known by another name, know no leader, or are being removed', async t => {
+  t.equal(await obstacles({ hosts: 'xyz', silent: 'z:3' }), '')
+  t.match(await obstacles({ hosts: 'xyz', silent: 'z:3', stopped: ['p2'] }), /runs p2, and p3 does not respond/)
+  t.match(await obstacles({ hosts: 'abc', leaderless: 'b:2' }), /1 of 3 voters left/)
+  t.equal(await obstacles({ hosts: 'abcd', stopped: ['p1'] }), '')
+  t.match(await obstacles({ hosts: 'abcd', stopped: ['p1'], fourth: 'leaving' }), /still removing its member p4/)
 })
 
 t.test("PD's own obstacle is not repeated", async t => {

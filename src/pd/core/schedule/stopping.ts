@@ -28,32 +28,34 @@ function absencesIn({ cluster, views, nowMs }: Round): Map<StoreId, string> {
   const { conditions, liveness, settings } = cluster
   const absences = new Map<StoreId, string>()
   for (const [id, view] of views) {
-    const absence = !view.standing.isResponsive
-      ? `store ${id} is ${view.standing.liveness}`
-      : liveness.isOverdue(id, nowMs)
-        ? `store ${id} has missed a heartbeat`
-        : conditions.has(id, 'stopping')
-          ? `store ${id} is stopping`
-          : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node)
-            ? `node ${view.node.name} is in maintenance`
-            : undefined
+    const isRemoved = view.meta.state === 'tombstone'
+    const absence =
+      isRemoved || !view.standing.isResponsive
+        ? `store ${id} is ${isRemoved ? 'removed' : view.standing.liveness}`
+        : liveness.isOverdue(id, nowMs)
+          ? `store ${id} has missed a heartbeat`
+          : conditions.has(id, 'stopping')
+            ? `store ${id} is stopping`
+            : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node)
+              ? `node ${view.node.name} is in maintenance`
+              : undefined
     if (absence !== undefined) absences.set(id, absence)
   }
   return absences
 }
 
 /**
- * Why stopping all stores of a node would cost a region its quorum; empty if it would not. Another node that is stopping or in
+ * Why stopping these stores of one node would cost a region its quorum; empty if it would not. Another node that is stopping or in
  * maintenance counts as stopped, so that two nodes are never cleared for it at once. If a further store becomes absent during the
  * steps, they start again, so the result holds for the stores as they are in the last step.
  */
-export function* stopObstacles(roundNow: () => Round, node: NodeView): Steps<readonly string[]> {
+export function* stopObstacles(roundNow: () => Round, stores: readonly StoreId[]): Steps<readonly string[]> {
   const absences = new Map<StoreId, string>()
   for (let obstacles: readonly string[] | undefined; ; ) {
     const [round, before] = [roundNow(), absences.size]
     for (const [id, absence] of absencesIn(round)) absences.set(id, absence)
     if (obstacles !== undefined && (obstacles.length > 0 || absences.size === before)) return obstacles
-    obstacles = yield* quorumLosses(round.cluster.tree, node, absences)
+    obstacles = yield* quorumLosses(round.cluster.tree, new Set(stores), absences)
   }
 }
 
@@ -65,8 +67,11 @@ function hasSpareVoter(region: RegionRecord, stopped: ReadonlySet<StoreId>): boo
   return count <= 1
 }
 
-function* quorumLosses(tree: RegionTree, node: NodeView, absences: ReadonlyMap<StoreId, string>): Steps<string[]> {
-  const here = new Set(node.stores.map(({ storeId }) => storeId))
+function* quorumLosses(
+  tree: RegionTree,
+  here: ReadonlySet<StoreId>,
+  absences: ReadonlyMap<StoreId, string>,
+): Steps<string[]> {
   const stopped = new Set([...here, ...absences.keys()])
   const isHere = ({ storeId }: PeerRef): boolean => here.has(storeId)
   const regionsByCause = new Map<string, Set<number>>()
