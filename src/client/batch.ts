@@ -16,7 +16,7 @@ import {
 import { newProgress } from './progress.js'
 import { withTimeLeft } from './routing/region-call.js'
 import type { CallSettings, Outcome } from './routing/region-call.js'
-import type { Route } from './routing/region-cache.js'
+import type { Route } from './routing/route.js'
 import type { Router } from './routing/router.js'
 import { withBytes } from './flow/store-window.js'
 

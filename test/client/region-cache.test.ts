@@ -3,7 +3,8 @@ import { compareBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import { epochIsStale, regionContains, regionsOverlap, sameEpoch } from '../../src/common/cluster/region.js'
 import type { Region } from '../../src/common/cluster/region.js'
-import { RegionCache, Route } from '../../src/client/routing/region-cache.js'
+import { bytesOfRoute, RegionCache } from '../../src/client/routing/region-cache.js'
+import { Route } from '../../src/client/routing/route.js'
 import { fc } from '../fast-check.js'
 import { makeRegion } from './kit.js'
 
@@ -181,15 +182,50 @@ t.test('contexts are kept while nothing changes', async t => {
 })
 
 t.test('a full cache evicts its oldest routes, a hundredth at a time', async t => {
-  const cache = new RegionCache(300)
   const keyOf = (at: number): string => `k${2_000 - at}`
+  const cache = new RegionCache(300 * bytesOfRoute(new Route(makeRegion(1, keyOf(1), keyOf(0)), undefined)))
   const routes = Array.from({ length: 1_000 }, (_, at) => {
     const route = cache.insert(makeRegion(at + 1, keyOf(at + 1), keyOf(at)), undefined)!
     return { route, size: cache.size }
   })
-  t.strictSame(new Set(routes.slice(299).map(({ size }) => size)), new Set([298, 299, 300]))
+  t.strictSame(new Set(routes.slice(299).map(({ size }) => size)), new Set([297, 298, 299, 300]))
   const kept = routes.slice(-cache.size).map(({ route }) => route)
   t.strictSame(cache.all(), kept.toReversed())
   t.equal(routes.filter(({ route }) => route.isCurrent).length, kept.length)
   t.equal(cache.get(regionId(1)), undefined)
+})
+
+t.test('a route that was packed is still current, and has its region and its leader', async t => {
+  // One route stays unpacked.
+  const cache = new RegionCache(1_000)
+  const roles = ['voter', 'learner', 'incomingVoter', 'demotingVoter'] as const
+  const peers = roles.map((role, at) => ({ peerId: peerId(2 ** 52 + at), storeId: storeId(at + 1), role }))
+  const region = { ...regionOf(1, 0, 0xfe, 2 ** 40), peers }
+  const route = cache.insert(region, peers[2])!
+  const other = cache.insert(regionOf(2, 0xfe, 0, 1), undefined)!
+  const afterPacking = (): Route => {
+    t.equal(other.region.regionId, 2)
+    return cache.find(point(5))!
+  }
+  t.not(afterPacking().region, region)
+  t.strictSame([afterPacking().region, route.leader, route.isCurrent], [region, peers[2], true])
+  t.ok(afterPacking().isLedBy(peers[2]!))
+  const newcomer = { peerId: peerId(7), storeId: storeId(9), role: 'voter' } as const
+  afterPacking().setLeader(newcomer)
+  t.strictSame(afterPacking().leader, newcomer)
+  t.equal(cache.firstLedBy(storeId(9)), afterPacking())
+  cache.storeLost(storeId(9))
+  t.strictSame([route.leader, route.region, cache.firstLedBy(storeId(9))], [undefined, region, undefined])
+})
+
+t.test('the limit is in bytes, so it also holds for long keys', async t => {
+  const cache = new RegionCache(100_000)
+  const keyOf = (at: number): string => `${1_000 + at}`.padEnd(4_000, 'k')
+  for (let at = 1; at < 30; at++) cache.insert(makeRegion(at, keyOf(at), keyOf(at + 1)), undefined)
+  t.equal(cache.size, 10)
+})
+
+t.test('a region with an empty range is not cached', async t => {
+  const cache = new RegionCache()
+  t.same([cache.insert(regionOf(1, 5, 5, 1), undefined), cache.size], [undefined, 0])
 })

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Route } from '../../src/client/routing/region-cache.js'
+import { Route } from '../../src/client/routing/route.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { regionContains } from '../../src/common/cluster/region.js'
 import { fc } from '../fast-check.js'

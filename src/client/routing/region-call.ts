@@ -41,7 +41,8 @@ import type { LocalStores } from './local-stores.js'
 import { countRequest, Rank, sameDeadlineMs, sharesDeadline } from '../progress.js'
 import type { FirstCall } from '../progress.js'
 import type { Refusals } from '../refusals.js'
-import type { RegionCache, Route } from './region-cache.js'
+import type { RegionCache } from './region-cache.js'
+import type { Route } from './route.js'
 import { reactTo } from './region-errors.js'
 import type { Reaction } from './region-errors.js'
 import type { RetryPauses } from '../flow/retry-pauses.js'
@@ -249,7 +250,8 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   #guessLeader(route: Route): PeerRef | undefined {
-    return route.target(storeId => this.#parts.pool.isSuspect(storeId))
+    const { pool } = this.#parts
+    return route.target(storeId => pool.isSuspect(storeId) || pool.isUnfit(storeId, true))
   }
 
   #connect(route: Route, peer: PeerRef): void {
@@ -472,7 +474,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   /** Sends to the peer that the call has queued for, unless the route has changed meanwhile. */
   #resume(route: Route, peer: PeerRef): void {
     const channel = this.#parts.pool.ready(peer.storeId)
-    if (channel !== undefined && route.isCurrent && (peer === route.leader || peer === this.#replica))
+    if (channel !== undefined && route.isCurrent && (route.isLedBy(peer) || peer === this.#replica))
       this.#send(channel, route, peer)
     else this.#attempt()
   }
@@ -566,7 +568,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     if (error.kind === 'ReadIndexNotReady' && nowMs - this.#replicaAtMs >= slowReplicaMs) pool.doubt(peer.storeId)
     return (
       replicaTroubles.has(error.kind) ||
-      (error.kind === 'NotLeader' && error.leader === undefined && peer !== route.leader)
+      (error.kind === 'NotLeader' && error.leader === undefined && !route.isLedBy(peer))
     )
   }
 
@@ -586,7 +588,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
 
   /** Stops treating the peer as the leader. */
   #leave(route: Route, peer: PeerRef): void {
-    if (route.leader === peer) route.setLeader(undefined)
+    if (route.isLedBy(peer)) route.setLeader(undefined)
   }
 
   /** Retries at once, but backs off after every `hopsMax` such retries. */

@@ -7,7 +7,7 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type { Counts } from '../counts.js'
 import { Fifo } from '../flow/fifo.js'
-import { Route } from './region-cache.js'
+import { Route } from './route.js'
 import type { RegionCache } from './region-cache.js'
 
 /** The region of the engine key `key`. With `isBefore`, the region of the greatest key below it (empty: the last region). */
@@ -83,7 +83,7 @@ export class RouteFinder {
    * @param isLocalToo  also query the stores in the client's zone, because PD may be unreachable
    */
   review(route: Route, nowMs: number, isLocalToo: boolean): void {
-    if (nowMs - route.reviewedAtMs < reviewMs) return
+    if (nowMs - (route.reviewedAtMs ?? -Infinity) < reviewMs) return
     const { startKey: key, epoch } = route.region
     const take = (found: RegionRoute | undefined): void => {
       if (found !== undefined && !sameEpoch(found.region.epoch, epoch)) this.#cache.insert(found.region, found.leader)
@@ -121,7 +121,7 @@ export class RouteFinder {
 
   /** Whether PD reports a new leader for a region that this store leads according to the cache. */
   async isSucceeded(storeId: StoreId): Promise<boolean> {
-    const route = this.#cache.all().find(({ leader }) => leader?.storeId === storeId)
+    const route = this.#cache.firstLedBy(storeId)
     const leader = route && (await this.#pd.getRegion(route.region.startKey))?.leader
     return leader !== undefined && leader.storeId !== storeId
   }

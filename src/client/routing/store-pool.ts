@@ -116,7 +116,7 @@ export class StorePool {
     return link !== undefined && link.suspectUntilMs > this.#options.env.clock.monotonicMs()
   }
 
-  /** Whether replica reads should skip a store. One that is down is dialled in the background, so that they need not wait for that. */
+  /** Whether a call that has a choice should skip a store. One that is down is dialled in the background, so that no call waits. */
   isUnfit(storeId: StoreId, isStale: boolean): boolean {
     const link = this.#links.get(storeId)
     if (link === undefined) return false

@@ -1,5 +1,5 @@
-import { RegionIndex } from './region-index.js'
-import type { KeySpan } from './region-index.js'
+import { SpanIndex } from '../../../common/cluster/span-index.js'
+import type { KeySpan } from '../../../common/cluster/span-index.js'
 
 interface Versioned extends KeySpan {
   readonly version: number
@@ -10,7 +10,7 @@ interface Versioned extends KeySpan {
  * grows, so this lets PD reject a late heartbeat of a merged region that would otherwise fill a hole left by a later split.
  */
 export class RegionHoles {
-  readonly #holes = new RegionIndex<Versioned>()
+  readonly #holes = new SpanIndex<Versioned>()
 
   hasNewerThan(region: Versioned): boolean {
     return this.#holes.overlapping(region).some(hole => hole.version > region.version)

@@ -5,8 +5,8 @@ import type { Region } from '../../../common/cluster/region.js'
 import type { RegionBeat } from '../../../wire/messages.js'
 import { keyBytes, keyText } from '../key-text.js'
 import { RegionHoles } from './region-holes.js'
-import { RegionIndex } from './region-index.js'
-import type { RegionRun } from './region-index.js'
+import { SpanIndex } from '../../../common/cluster/span-index.js'
+import type { RegionRun } from '../../../common/cluster/span-index.js'
 import { RegionRecord } from './region-record.js'
 import { StoreRegions } from '../stores/store-regions.js'
 
@@ -35,7 +35,7 @@ export type PutResult = 'accepted' | 'stale'
  * holes, right after PD starts or between the reports of a split's two halves.
  */
 export class RegionTree {
-  #byStart = new RegionIndex<RegionRecord>()
+  #byStart = new SpanIndex<RegionRecord>()
   #holes = new RegionHoles()
   #byId = new Map<RegionId, RegionRecord>()
   #counts = new Map<StoreId, Counts>()

@@ -1,6 +1,6 @@
-import { assert } from '../../../common/assert.js'
+import { assert } from '../assert.js'
 
-/** [start, end) as `keyText` strings. An empty end is unbounded. */
+/** [start, end) as strings with one character for each byte. An empty end is unbounded. */
 export interface KeySpan {
   readonly start: string
   readonly end: string
@@ -19,7 +19,7 @@ export interface RegionRun<T> {
  * an insert moves at most one leaf, and the root (4,000 leaves for a million regions) once in 256 inserts.
  * Start keys are unique.
  */
-export class RegionIndex<T extends KeySpan> {
+export class SpanIndex<T extends KeySpan> {
   /** No leaf is empty, unless it is the only one. */
   #leaves: T[][] = [[]]
   #size = 0
@@ -55,14 +55,14 @@ export class RegionIndex<T extends KeySpan> {
   /** The last record that starts at or before `start`. */
   floor(start: string): T | undefined {
     const leaf = this.#leaves[this.#leafOf(start)]!
-    return leaf[RegionIndex.#rankIn(leaf, start) - 1]
+    return leaf[SpanIndex.#rankIn(leaf, start) - 1]
   }
 
   /** The last record that starts before `start`. */
   lower(start: string): T | undefined {
     const at = this.#leafOf(start)
     const leaf = this.#leaves[at]!
-    let rank = RegionIndex.#rankIn(leaf, start)
+    let rank = SpanIndex.#rankIn(leaf, start)
     if (leaf[rank - 1]?.start === start) rank--
     return rank > 0 ? leaf[rank - 1] : this.#leaves[at - 1]?.at(-1)
   }
@@ -74,7 +74,7 @@ export class RegionIndex<T extends KeySpan> {
   /** Visits the records that start after `start`, in ascending order, until `visit` returns false. */
   walkAfter(start: string, visit: (record: T) => boolean): void {
     let at = this.#leafOf(start)
-    let rank = RegionIndex.#rankIn(this.#leaves[at]!, start)
+    let rank = SpanIndex.#rankIn(this.#leaves[at]!, start)
     for (; at < this.#leaves.length; at++, rank = 0) {
       const leaf = this.#leaves[at]!
       for (; rank < leaf.length; rank++) if (!visit(leaf[rank]!)) return
@@ -103,9 +103,9 @@ export class RegionIndex<T extends KeySpan> {
   sample(start: string, end: string, runsMax: number): RegionRun<T>[] {
     const leaves = this.#leaves
     let at = this.#leafOf(start)
-    let rank = Math.max(0, RegionIndex.#rankIn(leaves[at]!, start) - 1)
+    let rank = Math.max(0, SpanIndex.#rankIn(leaves[at]!, start) - 1)
     const lastAt = this.#leafOf(end)
-    let left = RegionIndex.#rankIn(leaves[lastAt]!, end) - Number(this.floor(end)?.start === end) - rank
+    let left = SpanIndex.#rankIn(leaves[lastAt]!, end) - Number(this.floor(end)?.start === end) - rank
     for (let leaf = at; leaf < lastAt; leaf++) left += leaves[leaf]!.length
     const runs: RegionRun<T>[] = []
     while (left > 0) {
@@ -122,7 +122,7 @@ export class RegionIndex<T extends KeySpan> {
   put(record: T): void {
     const at = this.#leafOf(record.start)
     const leaf = this.#leaves[at]!
-    const rank = RegionIndex.#rankIn(leaf, record.start)
+    const rank = SpanIndex.#rankIn(leaf, record.start)
     if (rank > 0 && leaf[rank - 1]!.start === record.start) {
       leaf[rank - 1] = record
       return
@@ -138,7 +138,7 @@ export class RegionIndex<T extends KeySpan> {
   remove(start: string): void {
     const at = this.#leafOf(start)
     const leaf = this.#leaves[at]!
-    const rank = RegionIndex.#rankIn(leaf, start)
+    const rank = SpanIndex.#rankIn(leaf, start)
     assert(rank > 0 && leaf[rank - 1]!.start === start, 'the region to remove is not in the index')
     leaf.splice(rank - 1, 1)
     this.#size--
