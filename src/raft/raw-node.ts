@@ -360,6 +360,12 @@ export class RawNode {
     if (progress !== undefined) progress.recentActive = isActive
   }
 
+  /** On a leader: while a member is stalled, its heartbeat responses cause no repeated append. To Raft that is a lost message. */
+  reportStalled(id: NodeId, isStalled: boolean): void {
+    const progress = this.#raft.tracker.get(id)
+    if (progress !== undefined) progress.isStalled = isStalled
+  }
+
   /** On the leader: sends a follower a snapshot although the log could serve it. @returns false if one is in flight or none is available */
   sendSnapshot(id: NodeId): boolean {
     const raft = this.#raft
@@ -424,6 +430,14 @@ export class RawNode {
   isCaughtUp(id: NodeId): boolean {
     const progress = this.#raft.tracker.get(id)
     return progress?.match === this.#raft.log.lastIndex() && progress.state !== 'snapshot'
+  }
+
+  /** On a leader: what this member needs in order to catch up; undefined if it has the whole log, or a snapshot is on its way. */
+  needOf(id: NodeId): 'entries' | 'snapshot' | undefined {
+    const { tracker, log } = this.#raft
+    const progress = tracker.get(id)
+    if (progress === undefined || progress.state === 'snapshot' || progress.match === log.lastIndex()) return undefined
+    return progress.next < log.firstIndex() ? 'snapshot' : 'entries'
   }
 
   /** Entries up to this index are applied and, on a leader, replicated to all followers. Raft will not read them again in this role. */

@@ -70,6 +70,8 @@ export interface Machine {
   /** Of its latest start. */
   log?: RaftLog
   config?: StoreConfig
+  /** Default: the cluster's `availableBytes`. */
+  availableBytes?: number
   env: TestEnv
   store: StoreApi | undefined
   /** The engine applies nothing more, until `release`. */
@@ -193,7 +195,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       onFatal: error => {
         this.fatal.push(`store ${machine.id}: ${error.stack ?? error.message}`)
       },
-      diskSpace: () => ({ capacityBytes: 1e9, availableBytes: this.availableBytes }),
+      diskSpace: () => ({ capacityBytes: 1e9, availableBytes: machine.availableBytes ?? this.availableBytes }),
       validateBoundary: key => this.validateBoundary?.(key),
       boundaryOf: row => this.boundaryOf(row),
     })

@@ -34,6 +34,8 @@ export class Progress {
   flowPaused = false
   /** In the replicate state: appends are paused by RawNode.withhold. */
   isWithheld = false
+  /** Heartbeat responses do not resume the stream. See RawNode.reportStalled. */
+  isStalled = false
   isLearner = false
   /** The highest commit index sent. It decreases when an append is lost or rejected. */
   sentCommit = 0
@@ -72,7 +74,7 @@ export class Progress {
     this.next = next
     this.state = 'probe'
     this.pendingSnapshot = 0
-    this.recentActive = false
+    this.recentActive = this.isStalled = false
     this.flowPaused = this.isWithheld = false
     this.sentCommit = this.guardMs = 0
     this.inflights.reset()

@@ -3,6 +3,7 @@ import { haveMajority, isJoint } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { logIndex } from '../../common/ids.js'
 import type { PeerId, RegionId, StoreId, Term } from '../../common/ids.js'
+import { DiskState } from '../../meta/conditions.js'
 import type { RawNode } from '../../raft/raw-node.js'
 import type { Notice } from '../../wire/lease-heartbeat.js'
 import type { ReplicaState } from '../apply/applier.js'
@@ -11,6 +12,14 @@ import type { TickRation } from './tick-ration.js'
 
 /** A follower that has acknowledged no entry may be waiting for a Raft snapshot. Its promise is requested only once in this many ticks. */
 const requestTicks = 10
+/**
+ * A follower on a full or hung disk is *stalled* once it has lagged for this many ticks without any progress. One without a promise gets
+ * time for several requests, which it refuses only if it is uninitialized or does not exist. It then cannot campaign either.
+ */
+const stallTicks = { promised: 10, unpromised: 3 * requestTicks } as const
+
+const isStalled = ({ status, match, stalledTicks }: FollowerPromise): boolean =>
+  status === 'granted' ? stalledTicks >= stallTicks.promised : match === 0 && stalledTicks >= stallTicks.unpromised
 
 /** The parts of a Peer that this file needs. */
 interface Leader {
@@ -39,6 +48,8 @@ export class LeaderPromises {
   /** The ticks since the leader's last turn, while it is awake. */
   #waitedTicks = 0
   #reviews = 0
+  /** The commit index at the last review. */
+  #committed = 0
   #isReleased = false
   /** The argument of `untilMs`, for `ackedIndex`. */
   #readMs = -1
@@ -91,21 +102,44 @@ export class LeaderPromises {
       'only the leader of their term requests promises, until it releases them',
     )
     if (members !== this.#members) this.#follow(members, supportOf)
+    this.#reviewStalls()
     const asksAll = this.#reviews++ % requestTicks === 0
     for (const promise of this.#promises)
-      if (promise.status === 'none' && (asksAll || node.matchOf(promise.follower) > 0)) promise.support.notify(promise)
+      if (promise.status === 'none' && (promise.match > 0 || (asksAll && !isStalled(promise))))
+        promise.support.notify(promise)
     if (!this.#isSettled()) {
       this.wake({ isUrgent: false })
       return this.#awaitsTurn(ration)
     }
     // Even without new entries: a follower may have caught up, and its last notice had a lower commit index.
     if (!this.#isQuiet || node.lastIndex !== this.#quietIndex)
-      for (const promise of this.#promises) promise.support.notify(promise)
+      for (const promise of this.#promises)
+        if (promise.status === 'granted' || !isStalled(promise)) promise.support.notify(promise)
     this.#quietIndex = node.lastIndex
     this.#isQuiet = true
     this.#waitedTicks = 0
     this.#reportActivity()
     return true
+  }
+
+  /** Stops repeating appends to the stalled followers, unless the region cannot commit without them. */
+  #reviewStalls(): void {
+    const { node } = this.#leader
+    const isCommitting = node.committed === node.lastIndex || node.committed > this.#committed
+    this.#committed = node.committed
+    for (const promise of this.#promises) {
+      const match = node.matchOf(promise.follower)
+      if (match !== promise.match || !this.#isHeldUpByDisk(promise)) promise.stalledTicks = 0
+      promise.match = match
+      node.reportStalled(promise.follower, isCommitting && isStalled(promise))
+    }
+  }
+
+  /** A store that is only below its reserve accepts entries, but no Raft snapshot. */
+  #isHeldUpByDisk({ follower, support: { diskState, isInContact } }: FollowerPromise): boolean {
+    if (diskState < DiskState.Full || !isInContact) return false
+    const need = this.#leader.node.needOf(follower)
+    return need === 'snapshot' || (need === 'entries' && diskState > DiskState.Full)
   }
 
   /** Whether a leader that is awake must skip this tick. Its quorum check then relies on the stores' heartbeats. */
@@ -117,6 +151,7 @@ export class LeaderPromises {
     if (!mayWait || ration.grants(this.#waitedTicks + 1)) {
       this.recordContacts()
       this.#waitedTicks = 0
+      for (const promise of this.#promises) if (this.#isHeldUpByDisk(promise)) promise.stalledTicks++
       return false
     }
     this.#waitedTicks++
@@ -138,19 +173,23 @@ export class LeaderPromises {
             follower,
             support: supportOf(storeId),
             status: 'none',
+            match: 0,
+            stalledTicks: 0,
           },
       )
     for (const promise of this.#promises) promise.support.add(promise)
   }
 
-  /** Whether no work is pending, and the followers in contact are a quorum, have all promised, and have the whole log. */
+  /** Whether no work is pending, a quorum has promised, and each follower in contact is stalled, or has promised and has the whole log. */
   #isSettled(): boolean {
     const { node, state, hasOwnWork, damagedMembers } = this.#leader
     if (hasOwnWork || node.timeoutNowSent || state?.visibleIndex !== node.lastIndex || isJoint(this.#members))
       return false
-    for (const { follower, status, support } of this.#promises) {
+    for (const promise of this.#promises) {
+      const { follower, status, support } = promise
       if (!support.isInContact) continue
-      if (status !== 'granted' || damagedMembers.has(follower) || !node.isCaughtUp(follower)) return false
+      if (damagedMembers.has(follower)) return false
+      if (!isStalled(promise) && (status !== 'granted' || !node.isCaughtUp(follower))) return false
     }
     return this.hasQuorum
   }
@@ -207,7 +246,10 @@ export class LeaderPromises {
   /** Ends the lease, and releases the followers. A replica that still leads goes on with Raft heartbeats. */
   release(): void {
     this.wake({ isUrgent: true })
-    for (const promise of this.#promises) promise.support.release(promise)
+    for (const promise of this.#promises) {
+      promise.support.release(promise)
+      this.#leader.node.reportStalled(promise.follower, false)
+    }
     this.#promises = []
     this.#isReleased = true
   }

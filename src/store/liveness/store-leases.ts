@@ -121,9 +121,16 @@ export class StoreLeases {
     const body = decodeLease(envelope)
     if (body === undefined || envelope.to.storeId !== this.#shared.deps.storeId) return false
     if ('notices' in body) this.#onHeartbeat(storeId, body)
-    else if (this.#received.get(storeId)?.onResponse(body) === true)
-      this.#shared.disks.onMessage(storeId, envelope.message)
+    else this.#onResponse(envelope, body)
     return true
+  }
+
+  #onResponse({ from: { storeId }, message }: RaftEnvelope, response: LeaseResponse): void {
+    const { disks } = this.#shared
+    const support = this.#received.get(storeId)
+    if (support?.onResponse(response) !== true) return
+    disks.onMessage(storeId, message)
+    support.onDiskState(disks.reportOf(storeId))
   }
 
   #onHeartbeat(storeId: StoreId, heartbeat: LeaseHeartbeat): void {

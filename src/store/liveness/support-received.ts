@@ -1,6 +1,7 @@
 import { assert } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { PeerId, RegionId } from '../../common/ids.js'
+import { DiskState } from '../../meta/conditions.js'
 import type { HorizonSource } from '../../raft/horizon.js'
 import { noticesMax, releaseOf } from '../../wire/lease-heartbeat.js'
 import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../wire/lease-heartbeat.js'
@@ -25,6 +26,10 @@ export interface FollowerPromise {
   readonly support: SupportReceived
   /** `granted` always refers to the current epoch of `support`. */
   status: 'none' | 'requested' | 'granted'
+  /** The follower's last acknowledged index at the leader's last review. */
+  match: number
+  /** The leader's ticks since then in which the follower lagged, and its disk explained that. */
+  stalledTicks: number
 }
 
 interface Batch {
@@ -68,6 +73,7 @@ export class SupportReceived {
   #respondedMissed = 0
   #untilMs = -Infinity
   #horizonMs = 0
+  #diskState: DiskState = DiskState.Healthy
 
   constructor(ports: Ports) {
     this.#ports = ports
@@ -89,6 +95,10 @@ export class SupportReceived {
   /** The horizon that the store has accepted in this epoch. */
   get horizonMs(): number {
     return this.#horizonMs
+  }
+  /** What the store has reported in its last response. */
+  get diskState(): DiskState {
+    return this.#diskState
   }
   get isUnused(): boolean {
     return this.#promises.size === 0 && this.#due.size === 0 && this.#inFlight.length === 0
@@ -189,6 +199,18 @@ export class SupportReceived {
     return true
   }
 
+  /** Call it for each response that is not out of date. A disk that has improved may accept what its followers lack. */
+  onDiskState(state: DiskState): void {
+    const hasImproved = state < this.#diskState && this.#diskState >= DiskState.Full
+    this.#diskState = state
+    if (!hasImproved) return
+    for (const [id, promise] of this.#promises) {
+      if (promise.stalledTicks === 0) continue
+      promise.stalledTicks = 0
+      this.#ports.recheck(id)
+    }
+  }
+
   #resend({ notices }: Batch): void {
     for (const { regionId } of notices) this.#due.add(regionId)
   }
@@ -198,6 +220,7 @@ export class SupportReceived {
     this.#epoch = epoch
     for (const batch of this.#inFlight.splice(0)) this.#resend(batch)
     for (const [id, promise] of this.#promises) {
+      promise.stalledTicks = 0
       revoke(promise)
       this.notify(promise)
       this.#ports.recheck(id)
@@ -222,5 +245,7 @@ export class SupportReceived {
 
 function revoke(promise: FollowerPromise): void {
   promise.leader.recordContacts()
+  // A follower that takes back its promise has something to report in a Raft heartbeat.
+  if (promise.status === 'granted') promise.stalledTicks = 0
   promise.status = 'none'
 }
