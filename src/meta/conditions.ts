@@ -21,7 +21,7 @@ export const DiskState = {
   Healthy: 0,
   /** The store cannot reach PD. In an outage of PD all stores have this state, so it must not hide a slow disk. */
   WithoutPd: 1,
-  /** Log syncs or engine writes take far too long, or the store is very far from its regions' quorums. */
+  /** Log syncs, engine writes or event-loop iterations take far too long, or the store is very far from its regions' quorums. */
   Slow: 2,
   /** The free space is below the reserve, so the store rejects client writes that store a value. */
   Full: 3,
@@ -69,7 +69,7 @@ export interface ConditionRow {
   /** Makes the store move its leaders to stores with a lower signal. */
   readonly signal?: DiskState
   /** What such a store must also have been measured as better in, since the condition began. */
-  readonly comparedBy?: 'sync' | 'distance'
+  readonly comparedBy?: 'sync' | 'distance' | 'loop'
   /** The condition begins after its sign has lasted this long. */
   readonly afterMs?: number
   /** It ends this long after its last sign. */
@@ -215,6 +215,22 @@ const rows = {
     comparedBy: 'distance',
     // A distance is the lowest of eight pings, so a store with more connections notices a delay seconds before the others.
     evictAfterMs: 5_000,
+  },
+  'loop-slow': {
+    ...measuredSlowness,
+    text: 'has a slow event loop',
+    label: 'slow',
+    problem: 'store-loop-slow',
+    event: ['warn', 'loop-slow'],
+    endEvent: ['loop-recovered', 'no longer has a slow event loop'],
+    log: ['store.loop-slow', 'store.loop-recovered'],
+    remedy:
+      'moves the leaders of a store whose timers are all 200 ms late to stores with at most a quarter of that delay',
+    advice: 'check whether the host swaps, or the process is short of CPU',
+    barsLeaders: 'relative',
+    comparedBy: 'loop',
+    afterMs: 3_000,
+    evictAfterMs: 2_000,
   },
   /** The status lists each such replica instead, because each has its own cause and repair (pd/stalled-replicas.ts). */
   'apply-stalled': {

@@ -79,6 +79,8 @@ const rows = {
   // A distant site may be intended.
   'store-links-slow': { meaning: 'a store is far from its quorums',
     impact: 'lasting', alert: 'KarstStoreLinksSlow', plural: 'have slow links' },
+  'store-loop-slow': { meaning: "a store's event loop is slow",
+    impact: 'lasting', alert: 'KarstProblemPersists', plural: 'have a slow event loop' },
   'store-cannot-apply': { meaning: 'a store has more stalled replicas than it lists',
     impact: 'fault', alert: 'KarstApplyStalled' },
   'store-behind': { meaning: "a store's replicas lack committed entries, and receive none",

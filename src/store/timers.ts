@@ -122,6 +122,7 @@ export class StoreTimers {
   /** @returns whether another tick is needed even if no replica is due */
   #tick(lateness: Lateness): boolean {
     const { shared, turn, pressure } = this.#ports
+    this.#health.loop.onTick(lateness.lag * shared.timing.tickMs)
     if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
       const stats = shared.engine.stats()
       shared.backlog.update(stats)

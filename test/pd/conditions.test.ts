@@ -123,6 +123,16 @@ const cases: Record<ConditionKind, Case> = {
     event: 'links-slow',
     leaders: 'leave',
   },
+  // With writes, PD would also find the store's log syncs slow.
+  'loop-slow': {
+    strike: async (c, names) => {
+      await c.pd.changeScheduling({ action: 'pause', scheduler: 'evict-slow-store' })
+      for (const name of names) c.machine(name).node.iterationMs = 400
+    },
+    problem: 'store-loop-slow',
+    event: 'loop-slow',
+    leaders: 'leave',
+  },
   // stalled-replicas.test.ts causes real stalls, and checks the problems of their regions.
   'apply-stalled': {
     strike: each((c, name) => {

@@ -116,7 +116,8 @@ t.test('the idle period waits for each condition that keeps leaders off a store 
     const pd = { leadership: { health: { findings: () => [{ kind }] } } }
     return isRecovering({ pdHosts: [{ node: { isAlive: true }, pd }] } as unknown as ClusterWorld)
   }
-  for (const kind of ['links-slow', 'disk-slow', 'engine-slow', 'reads-hung'] as const) t.ok(waitsFor(kind), kind)
+  for (const kind of ['links-slow', 'loop-slow', 'disk-slow', 'engine-slow', 'reads-hung'] as const)
+    t.ok(waitsFor(kind), kind)
   t.notOk(waitsFor('overloaded'), 'it moves no leaders')
   t.notOk(waitsFor('disk-full'), 'it ends with its fault')
 })

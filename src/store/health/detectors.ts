@@ -17,6 +17,8 @@ export interface Vitals {
   readonly unflushedMs: number
   /** The round-trip time to the quorums of most of the store's regions. */
   readonly quorumRttMs: number
+  /** How late the most punctual tick since the last poll was. */
+  readonly loopDelayMs: number
   readonly isPdUnreachable: boolean
   /** The interval of store heartbeats. */
   readonly heartbeatMs: number
@@ -37,6 +39,8 @@ const slowFlushMs = 10_000
  * A few commands on one key then outlast a client's time limit.
  */
 const remoteMs = 700
+/** A request needs several event-loop iterations, so with this delay a write takes about a second. */
+const slowLoopMs = 200
 /** The allowance for polls and reports, when stores compare their states. */
 const marginMs = 2_000
 
@@ -74,6 +78,8 @@ const detectors: readonly Detector[] = [
       detail: `a round trip to its regions' quorums takes ${ms} ms`,
       fields: { rttMs: ms },
     },
+  ({ loopDelayMs: ms }) =>
+    ms >= slowLoopMs && { kind: 'loop-slow', ms, detail: `its timers are ${ms} ms late`, fields: { delayMs: ms } },
   // Stores notice the beginning and the end of an outage of PD up to a heartbeat interval apart.
   ({ isPdUnreachable, heartbeatMs }) =>
     isPdUnreachable && { kind: 'pd-unreachable', detail: '', spreadMs: heartbeatMs + marginMs },

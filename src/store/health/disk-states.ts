@@ -3,7 +3,14 @@ import { DiskState } from '../../meta/conditions.js'
 import { haveMajority } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { Message } from '../../raft/types.js'
-import { diskStateIn, quorumRttIn, withDiskState, withQuorumRtt } from '../peer/heartbeat-signals.js'
+import {
+  diskStateIn,
+  loopDelayIn,
+  quorumRttIn,
+  withDiskState,
+  withLoopDelay,
+  withQuorumRtt,
+} from '../peer/heartbeat-signals.js'
 
 export { DiskState }
 
@@ -26,10 +33,11 @@ export const diskStateText = [
 export class DiskStates {
   readonly #storeId: StoreId
   /** The last report of each store, and its age in polls. */
-  readonly #reports = new Map<StoreId, { state: DiskState; age: number; quorumRttMs: number }>()
+  readonly #reports = new Map<StoreId, { state: DiskState; age: number; quorumRttMs: number; loopDelayMs: number }>()
   #listedFull: ReadonlySet<StoreId> = new Set()
   own: DiskState = DiskState.Healthy
   ownQuorumRttMs = 0
+  ownLoopDelayMs = Infinity
   /** Whether a sync of this store's Raft log hangs. `own` is also `Hung` if only reads do. */
   isLogHung = false
   /** Whether another store is known to lack space. */
@@ -54,6 +62,11 @@ export class DiskStates {
   /** How far another store has reported to be from its quorums; 0 if it is near, or runs an older release. */
   quorumRttMsOf(storeId: StoreId): number {
     return this.#reports.get(storeId)?.quorumRttMs ?? 0
+  }
+
+  /** How late another store has reported its timers to be; Infinity if it has not measured that, or runs an older release. */
+  loopDelayMsOf(storeId: StoreId): number {
+    return this.#reports.get(storeId)?.loopDelayMs ?? Infinity
   }
 
   get isAnyReportedDegraded(): boolean {
@@ -81,7 +94,7 @@ export class DiskStates {
 
   /** Adds this store's state to an outgoing heartbeat response. */
   marked(message: Message): Message {
-    return withQuorumRtt(withDiskState(message, this.own), this.ownQuorumRttMs)
+    return withLoopDelay(withQuorumRtt(withDiskState(message, this.own), this.ownQuorumRttMs), this.ownLoopDelayMs)
   }
 
   onMessage(from: StoreId, message: Message): void {
@@ -89,13 +102,15 @@ export class DiskStates {
     if (reported === undefined) return
     const state = Math.min(reported, DiskState.Hung) as DiskState
     const quorumRttMs = quorumRttIn(message)
+    const loopDelayMs = loopDelayIn(message)
     const report = this.#reports.get(from)
     if (report?.state === state) {
       report.age = 0
       report.quorumRttMs = quorumRttMs
+      report.loopDelayMs = loopDelayMs
       return
     }
-    this.#reports.set(from, { state, age: 0, quorumRttMs })
+    this.#reports.set(from, { state, age: 0, quorumRttMs, loopDelayMs })
     this.#update()
   }
 

@@ -11,6 +11,7 @@ import { hungMsMin, signsOf } from './detectors.js'
 import type { Vitals } from './detectors.js'
 import type { DiskWatch } from './disk-watch.js'
 import { LeaderEviction } from './leader-eviction.js'
+import { LoopWatch } from './loop-watch.js'
 import { ReadWatch } from './read-watch.js'
 
 type Shared = Pick<
@@ -50,6 +51,7 @@ export class HealthMonitor {
   readonly #ports: HealthMonitorPorts
   readonly #eviction: LeaderEviction
   readonly #reads: ReadWatch
+  readonly loop: LoopWatch
   /** The number of completed syncs at the last poll, if one was in progress then. */
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
@@ -59,6 +61,7 @@ export class HealthMonitor {
   constructor(ports: HealthMonitorPorts) {
     this.#ports = ports
     this.#reads = new ReadWatch(ports.shared.deps.engine)
+    this.loop = new LoopWatch(ports.shared.env.clock)
     this.#eviction = new LeaderEviction(ports.shared, ports.handOver, ports.turn)
   }
 
@@ -73,7 +76,9 @@ export class HealthMonitor {
     const reported = shared.deps.detectConditions?.() ?? []
     // The round trips of an overloaded store include the waits for its own event loop, which say nothing about its links.
     const isOverloaded = [...reported, ...conditions.active].some(({ kind }) => kind === 'overloaded')
-    const signs = [...signsOf(isOverloaded ? { ...vitals, quorumRttMs: 0 } : vitals), ...reported]
+    // Its load would also follow its leaders, and slow down the next store, unless the delays come from waiting for a core.
+    const unloaded = { ...vitals, quorumRttMs: 0, loopDelayMs: this.loop.isStarved ? vitals.loopDelayMs : 0 }
+    const signs = [...signsOf(isOverloaded ? unloaded : vitals), ...reported]
     const { begun, ended } = conditions.poll(signs, storeLimits.pollMs)
     const { active } = conditions
     this.#log(active, vitals)
@@ -99,6 +104,8 @@ export class HealthMonitor {
     this.#unflushedMs = memtableBytes >= config.memtableBytesMax ? this.#unflushedMs + storeLimits.pollMs : 0
     const quorumRtt = neighbours.measureQuorumRtt()
     shared.disks.ownQuorumRttMs = Math.round(quorumRtt.mostMs)
+    const loopDelay = this.loop.poll()
+    shared.disks.ownLoopDelayMs = loopDelay.mostMs
     return {
       disk,
       hungMs,
@@ -108,6 +115,7 @@ export class HealthMonitor {
       applyMs: Math.round(diskMsOf(applyLatency, busy)),
       unflushedMs: this.#unflushedMs,
       quorumRttMs: Math.round(quorumRtt.leastMs),
+      loopDelayMs: loopDelay.leastMs,
       isPdUnreachable: deps.pd.isUnreachable === true,
       heartbeatMs: Math.min(config.storeHeartbeatMs, storeLimits.storeHeartbeatMsMax),
     }

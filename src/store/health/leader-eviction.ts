@@ -32,7 +32,7 @@ const roundPeersMax = 64
 const roundMs = 25
 /** A store whose last report is this many polls old is asked for a new one. A slow or hung store asks at every poll. */
 const probeAge = 2
-/** A target must sync this many times faster. Single syncs of equally slow disks differ by less. */
+/** A target must sync, or run its timers, this many times faster. Single syncs of equally slow disks differ by less. */
 const fasterFactor = 4
 /** A target must be this many times nearer to its quorums. */
 const nearerFactor = 2
@@ -103,6 +103,7 @@ export class LeaderEviction {
     if (evictAfterMs !== undefined && this.#shared.disks.ageOf(store) > 1) return false
     if (comparedBy === undefined) return true
     if (comparedBy === 'distance') return nearerFactor * this.#shared.disks.quorumRttMsOf(store) <= ms
+    if (comparedBy === 'loop') return fasterFactor * this.#shared.disks.loopDelayMsOf(store) <= ms
     const syncMs = this.#probes.syncMsOf(store)
     return (signal === DiskState.Hung || (syncMs < slowSyncMs && ms >= slowSyncMs)) && fasterFactor * syncMs < ms
   }

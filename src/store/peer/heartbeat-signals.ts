@@ -11,11 +11,12 @@
  *   sleep index    heartbeat and response      `index`    0: stay awake
  *   disk state     response                    `logTerm`  0: healthy
  *   distance       response                    `commit`   0: near its quorums
+ *   loop delay     response                    `vote`     0: unknown
  *
  * This encoding is released. Other message types use the same fields for Raft, so each function checks the type. `rejectHint` is not
  * free either: it carries the group's timing (raft/group-timing.ts).
  */
-import { logIndex, term } from '../../common/ids.js'
+import { logIndex, peerId, term } from '../../common/ids.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
 
@@ -52,3 +53,10 @@ export const withQuorumRtt = (message: Message, ms: number): Message =>
   ms > 0 && isResponse(message) ? { ...message, commit: logIndex(ms) } : message
 
 export const quorumRttIn = (message: Message): number => (isResponse(message) ? message.commit : 0)
+
+/** @param ms  how late the timers of the sender's store are, as a whole number; Infinity if that is unknown */
+export const withLoopDelay = (message: Message, ms: number): Message =>
+  ms < Infinity && isResponse(message) ? { ...message, vote: peerId(ms + 1) } : message
+
+export const loopDelayIn = (message: Message): number =>
+  isResponse(message) && message.vote > 0 ? message.vote - 1 : Infinity

@@ -1,6 +1,6 @@
 // Stores of different releases exchange these signals, so the expected fields are literals that must never change.
 import t from 'tap'
-import { storeId } from '../../../src/common/ids.js'
+import { peerId, storeId } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
 import type { Message } from '../../../src/raft/types.js'
@@ -8,9 +8,11 @@ import { DiskState, DiskStates } from '../../../src/store/health/disk-states.js'
 import {
   damagedRowsIn,
   diskStateIn,
+  loopDelayIn,
   sleepIndexIn,
   withDamagedRows,
   withDiskState,
+  withLoopDelay,
   withSleepIndex,
 } from '../../../src/store/peer/heartbeat-signals.js'
 
@@ -43,6 +45,13 @@ t.test("Raft's own use of the fields is neither overwritten nor read as a signal
     t.equal(withAll(other), other)
     t.strictSame(signalsIn(other), [undefined, 0, undefined])
   }
+})
+
+t.test('a loop delay of 0 differs from the unknown one of an older release', async t => {
+  t.strictSame(withLoopDelay(response, 0), { ...response, vote: 1 })
+  t.equal(withLoopDelay(heartbeat, 300), heartbeat)
+  const messages = [withLoopDelay(response, 300), withLoopDelay(response, Infinity), { ...heartbeat, vote: peerId(5) }]
+  t.strictSame(messages.map(loopDelayIn), [300, Infinity, Infinity])
 })
 
 t.test('a ReadIndex round carries no sleep index', async t => {
