@@ -13,7 +13,7 @@ import { overloadRows } from './overload/rows.js'
 import { fewRegions, spreadParts } from './regions/parts.js'
 import { methodOf } from './scale-out/method.js'
 import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/rows.js'
-import { shapeMibMin, shapeRows } from './shape/rows.js'
+import { fullParts, shapeMibMin, shapeRows, sizesMin } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
 import { targets } from './targets/rows.js'
 import {
@@ -158,7 +158,7 @@ const specials: readonly Special[] = [
   },
   {
     name: 'coprocessor',
-    about: 'six push-down queries over --rows rows, uncached and cached; takes --vs postgres',
+    about: 'six push-down queries over --rows rows, uncached and cached; takes --vs postgres or a checkout',
     run: async (...of) => await (await import('./coprocessor/queries.js')).runQueries(...of),
   },
   {
@@ -230,6 +230,9 @@ shape [ROW...] measures a store's background work with a tenth of --mib and with
 of 2,048 has the files, levels and regions of 1 TiB. It exits with 1 if a row is invalid, or if its cost grows with the data.
 ${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+shape full [${fullParts.join('] [')}] counts the bytes that a store with 8,192 --mib of rows reads, with a small and cold cache.
+shape miniature drops a tenth of a scaled-down store with 13,000 --regions. Both exit with 1 if a measure misses its required value.
+
 --vs tikv --tikv-dir FOLDER [ROW...] runs karst and TiKV in turn, with 16 regions and 50,000 keys. It exits with 1 if an operation fails.
 A row is any optimistic transaction workload, or one of these. The default is all of these but the -spread rows:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
@@ -292,7 +295,7 @@ export function register(program: Command): void {
     .option('--rows <n>', 'coprocessor, bulk: rows in the table', parse.records, 1_000_000)
     .option(
       '--mib <n>',
-      'bulk: size of the rows to back up and restore; shape: of the larger store; sustained: of the load',
+      'bulk: size of the rows to back up and restore; shape: of the store; sustained: of the load',
       parse.mib,
       2_048,
     )
@@ -308,6 +311,7 @@ export function register(program: Command): void {
       [],
     )
     .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
+    .option('--keep', 'shape full, shape miniature: keep the loaded store in --dir, or reuse the one that is there')
     .option('--open-loop', 'overload: send at a fixed rate above the capacity of capped stores')
     .option('--parallel <n>', 'overload --open-loop: run this many rows at once, on separate clusters', parse.parallel)
     .option('--random-order', 'scale: load the keys in random order, with values of 1 KiB by default')
@@ -416,6 +420,8 @@ async function main(
   if ((options.withTls === true || options.withNode !== undefined) && special?.name !== 'targets') {
     command.error('error: --with-tls and --with-node need the workload targets', usage)
   }
+  if (options.keep === true && special?.name !== 'full' && special?.name !== 'miniature')
+    command.error('error: --keep needs shape full or shape miniature', usage)
   if (options.profile === true && special?.name !== 'sql')
     command.error('error: --profile needs the workload sql', usage)
   if (options.warmUpOps !== undefined && special !== undefined && !['tikv', 'client-go', 'sql'].includes(special.name))
@@ -676,11 +682,24 @@ function feedOf(names: readonly string[], options: BenchOptions, command: Comman
 }
 
 function shapeOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const [store, ...parts] = names
+  const isLarge = store === 'full' || store === 'miniature'
   const known = shapeRows.map(row => row.name)
-  const unknown = names.find(name => !known.some(one => one === name))
-  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${known.join(' ')}`, usage)
+  const choices: readonly string[] = isLarge ? (store === 'full' ? fullParts : []) : known
+  const unknown = (isLarge ? parts : names).find(name => !choices.includes(name))
+  if (unknown !== undefined)
+    command.error(`error: unknown row ${unknown}; choose from ${choices.join(' ') || 'none'}`, usage)
   if (options.pd || options.vs !== undefined || options.set)
     command.error('error: shape starts and configures its own clusters; remove --pd, --vs and --set', usage)
+  if (isLarge) {
+    const size = store === 'full' ? 'mib' : 'regions'
+    if (command.getOptionValueSource(size) !== 'default' && options[size] < sizesMin[size])
+      command.error(`error: shape ${store} needs --${size} ${sizesMin[size]} or more, not ${options[size]}`, usage)
+    const chosen = fullParts.filter(part => parts.length === 0 || parts.includes(part))
+    return store === 'full'
+      ? { name: store, run: async (...of) => await (await import('./shape/full.js')).runFull(chosen, ...of) }
+      : { name: store, run: async (...of) => await (await import('./shape/miniature.js')).runMiniature(...of) }
+  }
   if (options.mib < shapeMibMin)
     command.error(`error: shape needs --mib ${shapeMibMin} or more, not ${options.mib}`, usage)
   const rows = known.filter(name => names.length === 0 || names.includes(name))

@@ -48,16 +48,17 @@ export class LoadedStore {
 
   static async use<T>(
     options: BenchOptions,
-    { signal, withIndex }: { signal: AbortSignal; withIndex: boolean },
+    { signal, withIndex, program }: { signal: AbortSignal; withIndex: boolean; program?: string },
     run: (store: LoadedStore) => Promise<T>,
   ): Promise<T> {
-    const folder = join(resolve(options.dir), `karst-${process.pid}`)
+    const folder = join(resolve(options.dir), `${program === undefined ? 'karst' : 'before'}-${process.pid}`)
     const data = temporaryFolder(folder)
     const flags = (options.set ?? []).flatMap(one => ['--set', one])
     const processes = await ProcessCluster.start({
       folder,
       stores: 1,
       flags,
+      program,
       pdFlags: ['--set', 'replication.max-replicas=1'],
     })
     let cluster: KarstCluster | undefined

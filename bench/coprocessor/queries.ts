@@ -1,14 +1,16 @@
-/** `karst bench coprocessor`: push-down queries, one at a time, beside PostgreSQL. */
+/** `karst bench coprocessor`: push-down queries, one at a time, beside PostgreSQL or another checkout. */
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { isAbsolute, resolve } from 'node:path'
 import { BenchError, median } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { Machine } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
+import { programOf, type BenchOptions } from '../harness/options.js'
 import { residentBytes } from '../harness/processes.js'
 import { asTable, markdownTable, summarize } from '../harness/report.js'
 import type { Measurement, Summary } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
+import { printSection } from '../harness/section.js'
+import { sectionOf, type Measure } from '../harness/verdicts.js'
 import { filterSum, loadSql, quantityOf, works } from './data.js'
 import type { Work } from './data.js'
 import { cpuMs, LoadedStore, patient } from './loaded-store.js'
@@ -31,16 +33,17 @@ interface Contender {
   readonly run: (run: number) => Promise<{ readonly lines: () => string[]; readonly ms?: number }>
 }
 
+const pushedDown = (system: string, work: Work, store: LoadedStore, cache: boolean): Contender => ({
+  system,
+  pid: store.pid,
+  run: async run => {
+    const rows = await work.query(store.sales.query(), run).toArray({ ...patient, cache })
+    return { lines: () => rows.map(row => Object.values(row).join('|')) }
+  },
+})
+
 function contendersOf(work: Work, store: LoadedStore, postgres: Postgres | undefined): Contender[] {
-  const pushed = (system: string, cache: boolean): Contender => ({
-    system,
-    pid: store.pid,
-    run: async run => {
-      const rows = await work.query(store.sales.query(), run).toArray({ ...patient, cache })
-      return { lines: () => rows.map(row => Object.values(row).join('|')) }
-    },
-  })
-  const contenders = [pushed('karst', false), pushed(cached, true)]
+  const contenders = [pushedDown('karst', work, store, false), pushedDown(cached, work, store, true)]
   if (postgres !== undefined) {
     contenders.push({
       system: peer,
@@ -164,9 +167,37 @@ function report(
   writeFileSync(options.json, `${JSON.stringify(figures, undefined, 1)}\n`)
 }
 
+/** The stores' CPU time for queries that find their rows in no cache, and so decompress every block. */
+async function compareCheckouts(checkout: string, given: BenchOptions, context: RunContext): Promise<void> {
+  const options = { ...given, set: ['storage.block-cache.capacity=1MiB', ...(given.set ?? [])] }
+  const use = { signal: context.signal, withIndex: false }
+  const results: Measure[] = []
+  await LoadedStore.use(options, use, own =>
+    LoadedStore.use(options, { ...use, program: programOf(checkout) }, async other => {
+      for (const work of works.slice(0, 2)) {
+        const contenders = [pushedDown('karst', work, own, false), pushedDown('before', work, other, false)]
+        const runs = await measure(work.name, contenders, options, context.signal)
+        const [now, before] = contenders.map(({ system }) =>
+          runs.filter(run => run.system === system).map(run => run.serverCpuUs / 1_000),
+        ) as [number[], number[]]
+        results.push({
+          name: `${work.name}: the store's CPU time ÷ before`,
+          unit: '×',
+          rounds: now.map((ms, round) => ms / before[round]!),
+          required: 1.5,
+          note: `${median(now).toFixed(0)} and ${median(before).toFixed(0)} ms, with ${options.set.join(' ')} and no column cache`,
+        })
+      }
+    }),
+  )
+  printSection(sectionOf(results), describe(machineFacts(resolve(options.dir))), options, context)
+}
+
 export async function runQueries(options: BenchOptions, context: RunContext): Promise<void> {
   const [{ rows, vs }, { signal }] = [options, context]
-  if (vs !== undefined && vs !== peer) throw new BenchError('coprocessor can be compared only with postgres')
+  if (vs !== undefined && isAbsolute(vs)) return await compareCheckouts(vs, options, context)
+  if (vs !== undefined && vs !== peer)
+    throw new BenchError('coprocessor can be compared only with postgres or a checkout')
   if (vs === peer) findPostgres()
   const machine = machineFacts(resolve(options.dir))
   await LoadedStore.use(options, { signal, withIndex: true }, async store => {

@@ -25,6 +25,8 @@ export interface BenchOptions {
   readonly theta: number
   readonly seed: number
   readonly regions: number
+  /** `shape full` and `shape miniature` keep their load in `dir`, and reuse it. */
+  readonly keep?: true
   readonly randomOrder?: true
   readonly openLoop?: true
   /** How many rows of the open loop run at once. */

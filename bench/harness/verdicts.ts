@@ -4,8 +4,8 @@ import type { Section } from './section.js'
 
 export interface Measure {
   readonly name: string
-  readonly unit: 'ms' | 's' | 'MiB' | '×'
-  /** One value for each round. Their median must not exceed `required`. */
+  readonly unit: 'ms' | 's' | 'KiB' | 'MiB' | '×' | ''
+  /** One value for each round. Their median must not exceed `required`, which is Infinity if there is no limit. */
   readonly rounds: readonly number[]
   readonly required: number
   /** The limit applies to the worst round, and not to the median. */
@@ -27,7 +27,8 @@ export function isMet(measure: Measure): boolean {
 export function sectionOf(results: readonly Measure[]): Section {
   const rows = results.map(result => {
     const { name, unit, rounds, required } = result
-    const shown = (value: number): string => value.toFixed(unit === '×' || unit === 's' ? 2 : 0)
+    const shown = (value: number): string =>
+      Number.isFinite(value) ? value.toFixed(unit === '×' || unit === 's' ? 2 : 0) : '–'
     const { median, low, high } = ratioOf(rounds)
     const figures = [shown(median), `${shown(low)}–${shown(high)}`, shown(worstOf(result)), shown(required)]
     return [name, unit, String(rounds.length), ...figures, isMet(result) ? 'met' : 'MISSED']

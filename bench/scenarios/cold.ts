@@ -1,11 +1,11 @@
-import { readdirSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { spawnSync } from 'node:child_process'
 import { BenchError, metric, type LoadFigures } from '../harness/figures.js'
 import { smallCache } from '../systems/karst-cluster.js'
 import { KarstSystem } from '../systems/karst-system.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'
+import { dropPageCache } from '../harness/page-cache.js'
 import { asTable, markdownTable } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
 import { stampOf } from '../workloads/templates.js'
@@ -95,18 +95,6 @@ export async function runCold(options: BenchOptions, context: RunContext): Promi
   } finally {
     await system.stop()
   }
-}
-
-/** The kernel forgets what it has cached of each file; no rights are needed for files of one's own. */
-function dropPageCache(folder: string): number {
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter(
-    entry => entry.isFile() && entry.name.endsWith('.sst'),
-  )
-  for (const file of files) {
-    const path = join(file.parentPath, file.name)
-    spawnSync('dd', [`of=${path}`, 'oflag=nocache', 'conv=notrunc,fdatasync', 'count=0'], { stdio: 'ignore' })
-  }
-  return files.length
 }
 
 async function countsOf(system: KarstSystem): Promise<Counts[]> {

@@ -17,6 +17,8 @@ export interface Shape {
 export interface Cost {
   /** By all read calls: from tables, the Raft log, the program's own files and some sockets. */
   readonly readBytes: number
+  /** The part of `readBytes` that is from tables. */
+  readonly tableReadBytes: number
   /** To the store's folder: tables, the Raft log and the engine's metadata. */
   readonly writtenBytes: number
   /** The part of `writtenBytes` that is the output of compactions. */

@@ -5,17 +5,23 @@
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
-import { Cf, type Engine, type StageDone } from '../../src/engine/api.js'
+import { batchRecordHeaderBytes, Cf, type Engine, type StagedRows, type StageDone } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
+import type { Compression } from '../../src/engine/table-layout.js'
 import { shortValueBytesMax } from '../../src/mvcc/write.js'
-import { storedValue } from '../../src/rawkv/codec.js'
+import { storedValue, wirePrefixBytes } from '../../src/rawkv/codec.js'
 import { recordsOf } from '../../src/txn/direct-ingest.js'
-import { keyOf, type Data, type Rows } from './data.js'
-import { scale } from './scale.js'
+import { keyOf, poolRows, type Data, type Rows } from './data.js'
 
-const batchRows = 1_024
-const ingestRows = 32 * batchRows
+const batchBytes = 1 << 20
+/** An ingest ends at the first region border after this many rows. */
+const ingestRowsMin = 32_768
+/** The offsets of a key's digits in its record, from the last one. An engine key has a marker after every eight bytes. */
+const digitOffsets = Array.from({ length: 10 }, (_, digit) => {
+  const at = wirePrefixBytes + keyOf(0).length - 1 - digit
+  return batchRecordHeaderBytes + at + (at >> 3)
+})
 
 export interface Load {
   /** The engine's folder. */
@@ -24,41 +30,88 @@ export interface Load {
   readonly levels: 'lowest' | 'upper'
   readonly commitTs: Ts
   readonly signal: AbortSignal
+  readonly onIngested?: ((rows: number) => void) | undefined
 }
 
-export async function loadLevels({ path, data, levels, commitTs, signal }: Load): Promise<void> {
-  // Staged rows get the files of a Raft snapshot. Half the scale gives the lowest level the larger ones of an import.
-  const engine = openRocksEngine({ path, scale: levels === 'lowest' ? scale / 2 : scale })
+/** Some of the rows in [first, end). Row `index` gets the value of row `index + valueShift`. */
+export interface Selection {
+  readonly rows: Rows
+  readonly first: number
+  readonly end: number
+  readonly has: (index: number) => boolean
+  readonly valueShift: number
+}
+
+export async function loadLevels(load: Load): Promise<void> {
+  const selections = [load.data.raw, load.data.txn].flatMap(rows => {
+    const heights = Array.from({ length: rows.levels }, (_, height) => height)
+    return (load.levels === 'lowest' ? [0] : heights.slice(1)).map(height => {
+      const has = (index: number): boolean => rows.heightOf(index) === height
+      return { rows, first: 0, end: rows.count, has, valueShift: 0 }
+    })
+  })
+  await loadRows(load, selections, load.levels === 'lowest' ? undefined : 'lz4')
+}
+
+/** @param codec  that of the files' level. Staged files otherwise get that of the lowest one. */
+export async function loadRows(load: Load, selections: readonly Selection[], codec?: Compression): Promise<void> {
+  const scale = load.data.txn.layout.loadScales[load.levels]
+  const engine = openRocksEngine({ path: load.path, scale, compression: codec && { default: codec, write: codec } })
   try {
-    for (const rows of [data.raw, data.txn]) {
-      const [first, end] = levels === 'lowest' ? [0, 1] : [1, rows.levels]
-      for (let height = first; height < end; height++) {
-        for (const indexes of chunksOf(rows.rowsOfLevel(height), ingestRows)) {
-          signal.throwIfAborted()
-          await ingest(engine, rows, indexes, commitTs)
-        }
-      }
-    }
+    for (const selection of selections) await ingest(engine, selection, load)
   } finally {
     await engine.close()
   }
 }
 
-async function ingest(engine: Engine, rows: Rows, indexes: readonly number[], commitTs: Ts): Promise<void> {
-  const staged = engine.stage(emptyBytes, emptyBytes)
-  const batches = [...chunksOf(indexes, batchRows)]
-  await Promise.all(batches.map(batch => finished(done => staged.add(recordsFor(rows, batch, commitTs), done))))
-  await finished(done => staged.seal(done))
-  await finished(done => staged.ingest(done))
+async function ingest(engine: Engine, selection: Selection, { commitTs, signal, onIngested }: Load): Promise<void> {
+  const { rows, first, end, has, valueShift } = selection
+  const pool = poolRecords(rows, commitTs)
+  const recordBytes = pool.length / poolRows
+  // The batch follows the pool in one buffer, so that a row costs one copy and its digits, and no object.
+  const buffer = Buffer.concat([pool], pool.length + batchBytes)
+  let staged: StagedRows | undefined
+  let adding = Promise.resolve()
+  let [at, count] = [pool.length, 0]
+  /** The engine writes one batch while the next is built. */
+  const add = async (): Promise<void> => {
+    const target = (staged ??= engine.stage(emptyBytes, emptyBytes))
+    const before = adding
+    adding = finished(done => target.add(buffer.subarray(pool.length, at), done))
+    adding.catch(() => {})
+    at = pool.length
+    await before
+    signal.throwIfAborted()
+  }
+  for (let index = first; index < end; ) {
+    for (const border = Math.min(end, index + rows.layout.regionRows); index < border; index++) {
+      if (!has(index)) continue
+      if (at + recordBytes > buffer.length) await add()
+      const from = ((index + valueShift) % poolRows) * recordBytes
+      buffer.copyWithin(at, from, from + recordBytes)
+      for (let digit = 0, left = index; left > 0; digit++, left = Math.floor(left / 10))
+        buffer[at + digitOffsets[digit]!] = 48 + (left % 10)
+      at += recordBytes
+      count++
+    }
+    if (count < (index < end ? ingestRowsMin : 1)) continue
+    await add()
+    await finished(done => staged!.seal(done))
+    await finished(done => staged!.ingest(done))
+    onIngested?.(count)
+    staged = undefined
+    count = 0
+  }
 }
 
-function recordsFor(rows: Rows, indexes: readonly number[], commitTs: Ts): Uint8Array {
-  if (rows.mode === 'txn') {
-    const packed = PackedRows.of(indexes.map(index => ({ key: rows.wireKey(keyOf(index)), value: rows.value(index) })))
-    return recordsOf(packed, commitTs, shortValueBytesMax, emptyBytes)
-  }
+/** A record of the same size for each value, all with the key of row 0. */
+function poolRecords(rows: Rows, commitTs: Ts): Uint8Array {
+  const values = Array.from({ length: poolRows }, (_, at) => rows.value(at))
+  const [key, engineKey] = [rows.wireKey(keyOf(0)), rows.engineKey(keyOf(0))]
+  if (rows.mode === 'txn')
+    return recordsOf(PackedRows.of(values.map(value => ({ key, value }))), commitTs, shortValueBytesMax, emptyBytes)
   const writer = new BatchWriter()
-  for (const index of indexes) writer.put(Cf.Default, rows.engineKey(keyOf(index)), storedValue(rows.value(index), 0))
+  for (const value of values) writer.put(Cf.Default, engineKey, storedValue(value, 0))
   return writer.finish()
 }
 
@@ -66,13 +119,3 @@ const finished = (start: (done: StageDone) => void): Promise<void> =>
   new Promise((resolve, reject) => {
     start(error => (error === undefined ? resolve() : reject(error)))
   })
-
-function* chunksOf(indexes: Iterable<number>, size: number): Generator<number[]> {
-  let chunk: number[] = []
-  for (const index of indexes) {
-    if (chunk.push(index) < size) continue
-    yield chunk
-    chunk = []
-  }
-  if (chunk.length > 0) yield chunk
-}

@@ -12,9 +12,9 @@ const columns: readonly (readonly [head: string, cell: (cost: Cost) => string])[
   ['Longest stall, ms', cost => cost.stallMs.toFixed(0)],
 ]
 
-const count = (value: number): string => Math.round(value).toLocaleString('en')
+export const count = (value: number): string => Math.round(value).toLocaleString('en')
 
-const shapeText = ({ bytes, files, levels, regions }: Shape): string =>
+export const shapeText = ({ bytes, files, levels, regions }: Shape): string =>
   `${count(bytes / 2 ** 20)} MiB in ${count(files)} files, ${levels} ${levels === 1 ? 'level' : 'levels'} and ` +
   `${count(regions)} regions`
 

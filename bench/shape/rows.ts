@@ -13,3 +13,11 @@ export type RowName = (typeof shapeRows)[number]['name']
 
 /** With less, the ranges that the rows change would overlap in the smaller store. */
 export const shapeMibMin = 120
+
+/** The parts of `karst bench shape full`, in the order in which they run. */
+export const fullParts = ['gc', 'jobs', 'reads', 'move'] as const
+
+export type FullPart = (typeof fullParts)[number]
+
+/** With less, a region of the full store is too small for a file, or the miniature has no old table. */
+export const sizesMin = { mib: 8, regions: 40 } as const

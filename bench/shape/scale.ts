@@ -11,11 +11,17 @@ export const baseLevelBytes = (128 << 20) / scale
 
 export type Settings = Readonly<Record<string, string | number>>
 
+export const debtLimitKey = 'storage.flow-control.soft-pending-compaction-bytes-limit'
+
 /** The memtables, files and levels have no setting this small. The engine divides them by its own `scale` option. */
+export const sizesAt = (factor: number): Settings => ({
+  'coprocessor.region-split-size': defaultStoreConfig.regionSplitBytes / factor,
+  'coprocessor.region-split-keys': defaultStoreConfig.regionSplitKeys / factor,
+  [debtLimitKey]: defaultStoreConfig.compactionBytesMax / factor,
+})
+
 export const scaledSettings: Settings = {
-  'coprocessor.region-split-size': regionBytes,
-  'coprocessor.region-split-keys': defaultStoreConfig.regionSplitKeys / scale,
-  'storage.flow-control.soft-pending-compaction-bytes-limit': defaultStoreConfig.compactionBytesMax / scale,
+  ...sizesAt(scale),
   'storage.block-cache.capacity': '8MiB',
   'storage.reserve-space': 0,
   // These two are at their minimum.

@@ -9,24 +9,27 @@ import { BenchError } from '../harness/figures.js'
 import { cpuSeconds, startProcess, stopProcess } from '../harness/processes.js'
 import type { Cost } from './bounds.js'
 import { FolderWatch } from './folder-watch.js'
-import { fastTimers, quietMs, scaledSettings } from './scale.js'
+import { fastTimers, quietMs, scaledSettings, type Settings } from './scale.js'
 import type { ProbeCall, Probes } from './store-main.js'
 
 const mainPath = fileURLToPath(new URL('./store-main.js', import.meta.url))
 const pollMs = 200
 /** A wait fails if its condition does not hold although no table has changed for this long. */
-const stuckMs = 45_000
+const stuckMs = 120_000
 const waitMsMax = 600_000
 
 /** The store did not do the work that a row expects of it. The other rows can still run. */
 export class InvalidRow extends BenchError {}
 
 /** Totals of one process. */
-type Totals = Pick<Cost, 'readBytes' | 'writtenBytes' | 'compactedBytes' | 'cpuSeconds'>
+type Totals = Pick<Cost, 'readBytes' | 'tableReadBytes' | 'writtenBytes' | 'compactedBytes' | 'cpuSeconds'>
 
 export class ScaledStore {
   /** The engine's folder. */
   readonly path: string
+  /** The settings of the next start. */
+  settings: Settings = { ...scaledSettings, ...fastTimers }
+  readonly #scale: number
   readonly #processes: ProcessCluster
   readonly #node: NodeProcess
   readonly #signal: AbortSignal
@@ -36,7 +39,8 @@ export class ScaledStore {
   readonly #waiting: { resolve(value: unknown): void; reject(error: Error): void }[] = []
 
   /** @param node  gives the store its folder, addresses and log; `processes` must not launch it */
-  constructor(processes: ProcessCluster, node: NodeProcess, signal: AbortSignal) {
+  constructor(processes: ProcessCluster, node: NodeProcess, scale: number, signal: AbortSignal) {
+    this.#scale = scale
     this.path = join(node.dataDir, 'db')
     this.#processes = processes
     this.#node = node
@@ -52,15 +56,14 @@ export class ScaledStore {
     this.#signal.throwIfAborted()
     const [processes, node] = [this.#processes, this.#node]
     const settings = {
-      ...scaledSettings,
-      ...fastTimers,
+      ...this.settings,
       'server.addr': node.address,
       'server.status-addr': node.statusAddress,
       'server.standard-grpc-addr': '127.0.0.1:0',
       'pd.endpoints': processes.pdAddresses,
       'storage.data-dir': node.dataDir,
     }
-    const args = ['--enable-source-maps', mainPath, JSON.stringify(settings)]
+    const args = [mainPath, JSON.stringify(settings), String(this.#scale)]
     const environment = { HOME: processes.folder }
     this.#child = startProcess(process.execPath, args, processes.logPath(node), environment, { hasIpc: true })
       .on('message', ({ value }: { readonly value?: unknown }) => this.#waiting.shift()?.resolve(value))
@@ -85,11 +88,14 @@ export class ScaledStore {
     if (this.#child !== undefined) await stopProcess(this.#child, signal, waitMsMax)
   }
 
-  probe<Name extends keyof Probes>(name: Name, ...args: Parameters<Probes[Name]>): Promise<ReturnType<Probes[Name]>> {
+  probe<Name extends keyof Probes>(
+    name: Name,
+    ...args: Parameters<Probes[Name]>
+  ): Promise<Awaited<ReturnType<Probes[Name]>>> {
     if (this.#child?.connected !== true) return Promise.reject(this.#exited())
     // If the message cannot be sent, the process has exited, and that rejects the call.
     this.#child.send({ name, args } satisfies ProbeCall, () => {})
-    return this.#answer() as Promise<ReturnType<Probes[Name]>>
+    return this.#answer() as Promise<Awaited<ReturnType<Probes[Name]>>>
   }
 
   #answer(): Promise<unknown> {
@@ -118,15 +124,15 @@ export class ScaledStore {
     return performance.now() - Math.max(sinceMs, this.#folder!.tableChangedAtMs)
   }
 
-  /** Waits until no compaction is queued or running, and the store's timers have started none for `quietMs`. */
-  async settle(): Promise<void> {
+  /** Waits until no compaction is queued or running, and the store's timers have started none for `forMs`. */
+  async settle(forMs = quietMs): Promise<void> {
     const sinceMs = performance.now()
     await this.until('its background work has ended', async () => {
-      if (this.#quietSince(sinceMs) < quietMs) return false
+      if (this.#quietSince(sinceMs) < forMs) return false
       const { rangeCompactions, diskBytes } = await this.probe('stats')
       this.#folder!.rescan()
       // The output of a running compaction is on disk before it is part of the engine.
-      return rangeCompactions!.pending === 0 && diskBytes === this.tableBytes && this.#quietSince(sinceMs) >= quietMs
+      return rangeCompactions!.pending === 0 && diskBytes === this.tableBytes && this.#quietSince(sinceMs) >= forMs
     })
   }
 
@@ -146,6 +152,7 @@ export class ScaledStore {
     folder.rescan()
     return {
       readBytes: grown('readBytes'),
+      tableReadBytes: grown('tableReadBytes'),
       writtenBytes: grown('writtenBytes') + folder.metadataWrittenBytes - metadataWrittenBytes,
       compactedBytes: grown('compactedBytes'),
       extraDiskBytes: folder.peakBytes - bytes,
@@ -158,10 +165,12 @@ export class ScaledStore {
 
   /** No figure depends on the page cache. `writtenBytes` lacks the engine's metadata, which the folder watch counts. */
   async #totals(): Promise<Totals> {
-    const { flushed, ingested, compactionWritten } = (await this.probe('stats')).tableBytes!
+    const { tableBytes, tableReads } = await this.probe('stats')
+    const { flushed, ingested, compactionWritten } = tableBytes!
     const pid = this.#child!.pid!
     return {
       readBytes: Number(/^rchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1]),
+      tableReadBytes: tableReads!.bytes,
       writtenBytes: flushed + ingested + compactionWritten + (await this.probe('logAppendedBytes')),
       compactedBytes: compactionWritten,
       cpuSeconds: cpuSeconds(pid),

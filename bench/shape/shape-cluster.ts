@@ -1,16 +1,17 @@
 /** PD and the scaled-down store, which holds the only replica of every region. */
+import { cpSync, linkSync, renameSync, rmSync } from 'node:fs'
 import { errorText } from '../../src/common/error-text.js'
 import type { StoreId } from '../../src/common/ids.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { Cf } from '../../src/engine/api.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
-import type { Requests, RpcName } from '../../src/wire/messages.js'
+import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
 import { BenchError } from '../harness/figures.js'
 import { temporaryFolder } from '../harness/processes.js'
 import { KarstCluster, untilReady } from '../systems/karst-cluster.js'
 import type { Shape } from './bounds.js'
-import { isInLowestLevel, keyspace, type Data, type Rows } from './data.js'
+import { keyspace, type Data, type Mode, type Rows } from './data.js'
 import { loadLevels, type Load } from './load.js'
 import { tablesOf } from './manifest.js'
 import { ScaledStore } from './scaled-store.js'
@@ -19,7 +20,7 @@ import { ScaledStore } from './scaled-store.js'
 export const emptyRegions = { txn: 1, raw: 2 } as const
 
 /** PD changes nothing by itself: only the rows move replicas and the safe point. */
-const pdSettings = [
+export const pdSettings = [
   'replication.max-replicas=1',
   'schedule.leader-schedule-limit=0',
   'schedule.region-schedule-limit=0',
@@ -27,7 +28,17 @@ const pdSettings = [
   'gc.life-time=0',
 ]
 /** Long enough for PD to scan the locks of all regions on a busy machine. */
-const timeoutMs = 120_000
+export const timeoutMs = 120_000
+
+/** Tables never change, so the copy shares them. */
+function copyCluster(from: string, to: string): void {
+  const isCopied = (source: string, target: string): boolean => {
+    if (!source.endsWith('.sst')) return true
+    linkSync(source, target)
+    return false
+  }
+  cpSync(from, to, { recursive: true, filter: isCopied })
+}
 
 export class ShapeCluster {
   readonly store: ScaledStore
@@ -45,14 +56,19 @@ export class ShapeCluster {
   ) {
     this.#processes = processes
     this.#folder = temporaryFolder(processes.folder)
-    this.store = new ScaledStore(processes, processes.stores[0]!, signal)
+    this.store = new ScaledStore(processes, processes.stores[0]!, data.txn.layout.scale, signal)
   }
 
-  /** Starts nothing yet. The caller must `close` the result. */
-  static async prepare(folder: string, data: Data, signal: AbortSignal): Promise<ShapeCluster> {
+  /** Starts nothing yet. The caller must `close` the result. @param kept  a folder that `keep` has written */
+  static async prepare(folder: string, data: Data, signal: AbortSignal, kept?: string): Promise<ShapeCluster> {
+    if (kept !== undefined) copyCluster(kept, folder)
     const pdFlags = pdSettings.flatMap(setting => ['--set', setting])
     const flags = ['--set', 'storage.reserve-space=0', '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms']
-    return new ShapeCluster(await ProcessCluster.prepare({ folder, stores: 2, pdFlags, flags }), data, signal)
+    return new ShapeCluster(
+      await ProcessCluster.prepare({ folder, stores: 2, pdFlags, flags, mapsSources: false }),
+      data,
+      signal,
+    )
   }
 
   get client(): KarstClient {
@@ -62,15 +78,29 @@ export class ShapeCluster {
     return this.#cluster!.connection.pd
   }
 
-  /** Starts PD and the store, and creates the empty regions. */
-  async start(): Promise<void> {
+  /** Starts the store, and PD unless it is running, and connects to them. */
+  async open(): Promise<KarstCluster> {
     const { pd, folder } = this.#processes
     this.#processes.launch(pd)
     await this.store.start()
-    const cluster = (this.#cluster = await KarstCluster.open({ pd: [pd.address], folder, keyspace, timeoutMs }))
+    await this.untilServing()
+    return (this.#cluster ??= await KarstCluster.open({ pd: [pd.address], folder, keyspace, timeoutMs }))
+  }
+
+  /** Starts a new cluster, and creates the empty regions. */
+  async start(empty: Readonly<Record<Mode, number>> = emptyRegions): Promise<void> {
+    const cluster = await this.open()
     await this.store.until('PD has enabled ingests', () => this.store.probe('canIngest'))
-    await cluster.split(this.data.raw.boundaries(emptyRegions.raw))
-    await cluster.splitTxns(this.data.txn.boundaries(emptyRegions.txn))
+    await cluster.split(this.data.raw.boundaries(empty.raw))
+    await cluster.splitTxns(this.data.txn.boundaries(empty.txn))
+  }
+
+  /** Stops PD, and copies the cluster for later runs. The store must be stopped. */
+  async keep(folder: string): Promise<void> {
+    await this.#processes.stop(this.#processes.pd)
+    rmSync(`${folder}.new`, { recursive: true, force: true })
+    copyCluster(this.#processes.folder, `${folder}.new`)
+    renameSync(`${folder}.new`, folder)
   }
 
   /** Loads these levels, and waits until the store has nothing left to do with them. */
@@ -91,7 +121,11 @@ export class ShapeCluster {
     const node = this.#processes.stores[1]!
     this.#processes.launch(node)
     await untilReady(node)
-    return (await this.pd.getStores()).find(({ address }) => address === node.address)!.storeId
+    const { storeId } = (await this.pd.getStores()).find(({ address }) => address === node.address)!
+    await this.store.until('PD has a heartbeat of the new store', async () =>
+      (await this.pd.getHealth()).stores.some(store => store.storeId === storeId && store.liveness === 'up'),
+    )
+    return storeId
   }
 
   async untilServing(): Promise<void> {
@@ -116,8 +150,8 @@ export class ShapeCluster {
   }
 
   /** Whether the store must have this row with the value that was loaded. */
-  isAsLoaded({ mode }: Rows, index: number): boolean {
-    return (this.#hasUpperLevels || isInLowestLevel(index)) && (mode === 'raw' || !this.changed.has(index))
+  isAsLoaded(rows: Rows, index: number): boolean {
+    return (this.#hasUpperLevels || rows.heightOf(index) === 0) && (rows.mode === 'raw' || !this.changed.has(index))
   }
 
   routeOf(key: Uint8Array): ReturnType<KarstCluster['routeOf']> {
@@ -125,11 +159,12 @@ export class ShapeCluster {
   }
 
   /** Sends a request to the scaled-down store. */
-  async call<Name extends RpcName>(name: Name, request: Requests[Name]): Promise<void> {
+  async call<Name extends RpcName>(name: Name, request: Requests[Name]): Promise<Responses[Name]> {
     const channel = this.#cluster!.connection.channel(this.store.address)
     const answer = await channel.call(name, request, { timeoutMs })
     if (!answer.answered) throw new BenchError(`${name} failed: ${answer.failure.kind} ${answer.failure.reason}`)
     if (!answer.result.ok) throw new BenchError(`${name} failed: ${errorText(answer.result.error)}`)
+    return answer.result.value
   }
 
   async shape(): Promise<Shape> {

@@ -1,6 +1,7 @@
 /**
  * The process of the measured store: a `karst store` whose engine is scaled down, which no flag or setting can do.
- * Its argument is a JSON object of settings. It answers its parent's calls to `probes`, and exits with its parent.
+ * Its arguments are a JSON object of settings, and the scale.
+ * It answers its parent's calls to `probes`, and exits with its parent.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -17,11 +18,12 @@ import { tuneStoreProcess } from '../../src/server/process/store-tuning.js'
 import { StoreNode } from '../../src/server/store/store-node.js'
 import { storeLimits } from '../../src/store/config.js'
 import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
-import { scale, type Settings } from './scale.js'
+import type { Settings } from './scale.js'
 
 const stallSampleMs = 10
 const stalls = monitorEventLoopDelay({ resolution: stallSampleMs })
 const values = mustLoadConfig(storeSchema, { flags: {}, keys: JSON.parse(process.argv[2]!) as Settings })
+const scale = Number(process.argv[3])
 const config = new LiveConfig(values)
 const settings = storeSettings(values)
 let engine: Engine
@@ -43,9 +45,13 @@ const probes = {
     stalls.reset()
     return longestMs
   },
-  versions: (key: string): number =>
-    engine.scan({ cf: Cf.Write, start: fromHex(key), end: afterVersions(fromHex(key)), rowsMax: 16, bytesMax: 1 << 20 })
-      .rows.length,
+  versions: (key: string): Promise<number> =>
+    new Promise((resolve, reject) => {
+      const range = { start: fromHex(key), end: afterVersions(fromHex(key)) }
+      engine.scanLater({ cf: Cf.Write, ...range, rowsMax: 16, bytesMax: 1 << 20 }, result =>
+        result.ok ? resolve(result.value.rows.length) : reject(result.error),
+      )
+    }),
 }
 
 export type Probes = typeof probes
@@ -61,8 +67,11 @@ Object.assign(backlogLimits.ingestWait, { bytesMin: backlogLimits.ingestWait.byt
 Object.assign(backlogLimits.apply, { debtBytesMin: backlogLimits.apply.debtBytesMin / scale })
 
 process.on('disconnect', () => process.exit(1))
+let answered = Promise.resolve()
 process.on('message', ({ name, args }: ProbeCall) => {
-  process.send!({ value: (probes[name] as (...all: readonly unknown[]) => unknown)(...args) })
+  answered = answered.then(async () => {
+    process.send!({ value: await (probes[name] as (...all: readonly unknown[]) => unknown)(...args) })
+  })
 })
 tuneStoreProcess()
 stalls.enable()

@@ -22,10 +22,11 @@ const sampledRows = 200
 const readers = 32
 
 /** Keys with the values that a read must return. */
-type Expected = readonly (readonly [key: string, value: Uint8Array | undefined])[]
+export type Expected = readonly (readonly [key: string, value: Uint8Array | undefined])[]
 
-const range = (first: number, count: number): number[] => Array.from({ length: count }, (_, at) => first + at)
-const loaded = (rows: Rows, indexes: readonly number[]): Expected => indexes.map(at => [keyOf(at), rows.value(at)])
+export const range = (first: number, count: number): number[] => Array.from({ length: count }, (_, at) => first + at)
+export const loaded = (rows: Rows, indexes: readonly number[]): Expected =>
+  indexes.map(at => [keyOf(at), rows.value(at)])
 
 /** Measures `work` and all background work that follows from it. */
 const measure = ({ store }: ShapeCluster, work: () => Promise<void>): Promise<Cost> =>
@@ -34,7 +35,7 @@ const measure = ({ store }: ShapeCluster, work: () => Promise<void>): Promise<Co
     await store.settle()
   })
 
-async function checkRows({ client }: ShapeCluster, { mode }: Rows, expected: Expected): Promise<void> {
+export async function checkRows({ client }: ShapeCluster, { mode }: Rows, expected: Expected): Promise<void> {
   const snapshot = client.snapshot()
   await inParallel(expected.length, readers, async at => {
     const [key, value] = expected[at]!
@@ -45,7 +46,7 @@ async function checkRows({ client }: ShapeCluster, { mode }: Rows, expected: Exp
 }
 
 /** The number of versions that the engine has of each transactional key. */
-const versionsOf = ({ store, data }: ShapeCluster, keys: readonly string[]): Promise<number[]> =>
+export const versionsOf = ({ store, data }: ShapeCluster, keys: readonly string[]): Promise<number[]> =>
   Promise.all(keys.map(key => store.probe('versions', toHex(data.txn.engineKey(key)))))
 
 /** Commits a transaction, and waits for its secondary keys, which the client commits in the background. */
@@ -147,7 +148,7 @@ async function dropTable(cluster: ShapeCluster): Promise<Cost> {
   return cost
 }
 
-async function moveTo(cluster: ShapeCluster, key: Uint8Array, storeId: StoreId): Promise<void> {
+export async function moveTo(cluster: ShapeCluster, key: Uint8Array, storeId: StoreId): Promise<void> {
   const { pd, store } = cluster
   const {
     regionId,

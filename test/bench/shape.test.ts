@@ -33,7 +33,7 @@ function run(regions: number, cost: Partial<Cost>): Run {
     regions,
     levelFiles: { write: [], default: [] },
   }
-  const bytes = { readBytes: 0, writtenBytes: 0, compactedBytes: 0, extraDiskBytes: 0 }
+  const bytes = { readBytes: 0, tableReadBytes: 0, writtenBytes: 0, compactedBytes: 0, extraDiskBytes: 0 }
   return { shape, cost: { ...bytes, tablesWritten: 0, cpuSeconds: 1, stallMs: 0, seconds: 1, ...cost } }
 }
 
