@@ -1,6 +1,10 @@
 /** A destruction of many regions waits for a continuous backup once, and restores stay exact around it. */
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
+import { RegionFeeds } from '../../src/logbackup/store/region-feeds.js'
+import { destructionsAfter } from '../../src/meta/files/ingest-history.js'
+import { Scheduler } from '../../src/txn/scheduler.js'
+import { Timestamps } from '../../src/txn/timestamps.js'
 import { longOnly, rounds } from '../long.js'
 import { engineKey, refusalOf } from '../pd/cluster-kit.js'
 import { scenario } from '../txn/watch/importer.js'
@@ -57,6 +61,101 @@ scenario(
   },
   { ...oneStore, logBackup: stalled.host },
 )
+
+const sequential = new SimLog()
+scenario(
+  'destructions in a row leave few above the checkpoint, because a replica of 0.7.0 would coalesce more',
+  async (t, one) => {
+    await sequential.start(one.c)
+    await sequential.catchUp(one.c)
+    await one.client.destroyKeys({ prefix: 'k' }, { only: 'raw' })
+    t.same((await one.history('k')).ranges, [], 'raw keys need no record')
+    const counts: number[] = []
+    for (const prefix of numbered(20)) {
+      await one.client.destroyKeys({ prefix }, { only: 'txn' })
+      counts.push(destructionsAfter(await one.history(prefix), sequential.checkpoint!.checkpointTs).length)
+    }
+    t.equal(Math.max(...counts), 8)
+  },
+  { ...oneStore, logBackup: sequential.host },
+)
+
+const failing = new SimLog()
+scenario(
+  "a region whose rows cannot be read stays the store's problem while other regions succeed",
+  async (t, one) => {
+    const { c, client } = one
+    await one.split('m')
+    const [update, all] = [Reflect.get(RegionFeeds.prototype, 'update'), new Set<RegionFeeds>()]
+    t.capture(RegionFeeds.prototype, 'update', function (this: RegionFeeds) {
+      all.add(this)
+      update.call(this)
+    })
+    await failing.start(c)
+    await failing.catchUp(c)
+    const feeds = [...all].at(-1)!
+    const { regionId } = (await one.leader('a')).context
+    const store = c.stores.get('store-1')!
+    await client.destroyKeys({ prefix: 'a' }, { only: 'txn' })
+    const read = store.read.bind(store)
+    store.read = (context, range, done) =>
+      context.regionId === regionId ? done({ ok: false, error: { kind: 'StaleCommand' } }) : read(context, range, done)
+    await c.until('the failure', () => feeds.problem !== '')
+    const problems = new Set<string>()
+    const samples = c.load(() => Promise.resolve(void problems.add(feeds.problem)), 20)
+    for (const name of numbered(4)) await client.destroyKeys({ prefix: `x${name}` }, { only: 'txn' })
+    await c.sleep(3_000)
+    await samples()
+    t.same(
+      [...problems].map(text => text.includes(`in region ${regionId}:`)),
+      [true],
+    )
+    store.read = read
+    await failing.catchUp(c)
+    t.equal(feeds.problem, '')
+  },
+  { ...oneStore, logBackup: failing.host },
+)
+
+type Deletion = Parameters<Scheduler['deleteRange']>
+type Stamped = Parameters<Timestamps['fresh']>[0]
+
+for (const fault of ['a leader change', 'a split', 'a lack of timestamps']) {
+  const log = new SimLog()
+  scenario(
+    `a restore to just after a destruction lacks its rows, though ${fault} has kept its range open`,
+    async (t, one) => {
+      const { c } = one
+      await log.start(c)
+      await write(one, ['k1', 'k5', 'other'])
+      await log.catchUp(c)
+      const { store, context } = await one.leader('k1')
+      const [leader, other] = [c.stores.get(store)!, c.storeIds.get(store === 'store-1' ? 'store-2' : 'store-1')!]
+      const fresh = Reflect.get(Timestamps.prototype, 'fresh')
+      const deleteRange = Reflect.get(Scheduler.prototype, 'deleteRange')
+      const deletes = t.capture(Scheduler.prototype, 'deleteRange', function (this: Scheduler, ...args: Deletion) {
+        const [request, done, term] = args
+        deletes.restore()
+        const interrupt: typeof done = result => {
+          const untilMs = c.now + (fault === 'a lack of timestamps' ? 4_000 : 1_000)
+          t.capture(Timestamps.prototype, 'fresh', function (this: Timestamps, stamped: Stamped) {
+            if (c.now >= untilMs) fresh.call(this, stamped)
+            else void c.sleep(100).then(() => stamped(undefined))
+          })
+          if (fault === 'a leader change') leader.transferLeader(context, other, () => {})
+          if (fault === 'a split') leader.splitRegion(context, [engineKey('k3', 'x')], () => {})
+          done(result)
+        }
+        deleteRange.call(this, request, interrupt, term)
+      })
+      await one.client.destroyKeys({ prefix: 'k' }, { only: 'txn' })
+      const after = await one.now()
+      await log.catchUp(c)
+      t.same(await log.rows(after), { other: '1' })
+    },
+    { ...(fault !== 'a leader change' && oneStore), logBackup: log.host },
+  )
+}
 
 /** Of the regions `k0` to `k4`, `k1` and `k2` wait for the log. */
 const faults: Record<string, (one: Importer) => Promise<unknown>> = {

@@ -381,7 +381,7 @@ await t.test('a bad record fails one ingest, and leaves the region open', async 
     store: store!,
     record: ({ write }) => {
       write(store!.termOf(regionId(1))!, respond => {
-        respond()
+        respond(true)
       })
     },
     checkTs: (_ts, done) => {

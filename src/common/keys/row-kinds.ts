@@ -1,4 +1,13 @@
+import { utf8 } from '../encoding/bytes.js'
+import { encodeBytes } from '../encoding/memcomparable.js'
+import type { KeyRange } from './key-range.js'
 import { tsBytes } from './ts-codec.js'
+
+/** All transactional engine keys: TiDB's unprefixed ones, and those of every keyspace, which include the V1 view. */
+export const txnRanges: readonly KeyRange[] = ['mn', 'tu', 'xy'].map(pair => ({
+  start: encodeBytes(utf8(pair[0]!)),
+  end: encodeBytes(utf8(pair[1]!)),
+}))
 
 /** The prefix under which clients of API V1 keep both raw and transactional keys (gateway/keys/v1-keys.ts). */
 export const sharedSpace = Uint8Array.of(0x78, 0xff, 0xff, 0xfe)

@@ -2,7 +2,7 @@ import { KarstError } from '../../client/errors.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
-import { refuse } from './region-errors.js'
+import { refuse, Refused } from './region-errors.js'
 import { withRefusals, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys, deleteEndOf } from '../keys/txn-keys.js'
@@ -18,7 +18,13 @@ export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Del
     checkTxnKeys(clientContext, [startKey])
     const context = calls.contextOf(clientContext)
     const end = boundOf(deleteEndOf(startKey, endKey))
-    if (!notifyOnly) await calls.send('KvDeleteRange', { context, start: boundOf(startKey), end }, caller)
+    try {
+      if (!notifyOnly) await calls.send('KvDeleteRange', { context, start: boundOf(startKey), end }, caller)
+    } catch (error) {
+      // The request may be repeated. Every client does so after a region error, and none takes that for a failure of the store.
+      const isUndetermined = error instanceof Refused && error.refusal.kind === 'Undetermined'
+      throw isUndetermined ? new Refused({ kind: 'StaleCommand' }) : error
+    }
     return {}
   }),
   /**

@@ -7,9 +7,11 @@ import type { ServerError } from '../../common/errors.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { overlaps } from '../../common/keys/key-range.js'
+import { txnRanges } from '../../common/keys/row-kinds.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { destructionsAfter } from '../../meta/files/ingest-history.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionStore } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -20,11 +22,11 @@ import { continuousTaskName } from '../etcd-keys.js'
 import { sleep } from './api.js'
 import type { DroppedRanges } from './dropped-ranges.js'
 import type { LogBackup } from './log-backup.js'
-import { brKeys, txnRanges } from './task-keys.js'
+import { brKeys } from './task-keys.js'
 
 export interface GuardPorts {
   readonly env: Env
-  readonly store: Pick<RegionStore, 'supports'>
+  readonly store: Pick<RegionStore, 'supports' | 'ingestHistory'>
   readonly pd: Pick<PdClient, 'tso'>
   readonly log: LogBackup
   readonly dropped: Pick<DroppedRanges, 'has'>
@@ -33,8 +35,13 @@ export interface GuardPorts {
 }
 
 const waitMsMax = 10_000
-/** Behind an older checkpoint nothing is destroyed, so a stalled log collects no destructions, which keep their regions from merging. */
+/** A request waits for an older checkpoint to advance. So a stalled log collects no destructions, which keep regions from merging. */
 const checkpointAgeMsMax = 60_000
+/**
+ * A request also waits if its region has this many destructions above the checkpoint. A replica of 0.7.0 coalesces two neighbours of one
+ * kind when its history has over 64 ranges of all kinds. With so few unlogged ones, it finds a pair that the log already has.
+ */
+const unloggedMax = 8
 const waitingMax = 1_024
 const pollMs = 200
 const occupiedMs = 20
@@ -80,13 +87,14 @@ async function destroyWhenLogged(
   checkpointTs: Ts,
   untilMs: number,
 ): Promise<Response> {
-  const { env, pd, destructions } = ports
+  const { env, store, pd, destructions } = ports
   let unfence: (() => void) | undefined
   let late = lagging
   try {
     const requestTs = await pd.tso(1)
     const isRecent = checkpointTs !== tsZero && physicalOf(requestTs) - physicalOf(checkpointTs) <= checkpointAgeMsMax
-    for (let ts = isRecent ? checkpointTs : requestTs; ; ) {
+    const unlogged = destructionsAfter(store.ingestHistory(request.context.regionId), checkpointTs)
+    for (let ts = isRecent && unlogged.length < unloggedMax ? checkpointTs : requestTs; ; ) {
       const logged = await awaitCheckpoint(ports, ts, untilMs, late)
       if (!logged.ok) return logged
       const outcome = await new Promise<Result<DestructionOutcome, ServerError>>(resolve => {

@@ -106,8 +106,8 @@ export class RegionFeeds {
   #imageReaders = 0
   #pauses = 0
   #isClosed = false
-  /** Why the rows of a bulk write cannot be read, or empty. */
-  problem = ''
+  /** The last bulk write whose rows could not be read, until its region succeeds. */
+  #failure: { readonly regionId: RegionId; readonly doneTs: Ts; readonly reason: string } | undefined
   /** An interrupted scan has made progress that no flush has reported. */
   hasScanProgress = false
 
@@ -139,6 +139,11 @@ export class RegionFeeds {
         this.#onError(tag, error)
       },
     })
+  }
+
+  /** Why the rows of a bulk write cannot be read, or empty. The checkpoint shows whether another region or store has logged them. */
+  get problem(): string {
+    return this.#failure !== undefined && this.#ports.checkpointTs() < this.#failure.doneTs ? this.#failure.reason : ''
   }
 
   get all(): Iterable<RegionFeed> {
@@ -254,6 +259,7 @@ export class RegionFeeds {
   async #logBulkWrites(feed: Feed): Promise<void> {
     this.#awaitingImage.delete(feed)
     const { bulkWrites } = feed
+    const { regionId } = feed.region
     try {
       while (this.#isLive(feed) && bulkWrites.length > 0 && feed.resolvedTs >= bulkWrites[0]!.doneTs) {
         await this.#logBulkWrite(feed, bulkWrites[0]!)
@@ -261,12 +267,12 @@ export class RegionFeeds {
         if (bulkWrites.length === 0) advance(feed, feed.resolvedTs)
         else if (bulkWrites.every(next => next.doneTs > doneTs && next.isPrompt)) advance(feed, doneTs)
       }
-      this.problem = ''
+      if (this.#failure?.regionId === regionId) this.#failure = undefined
     } catch (error) {
       if (error instanceof AssertionError) reportException(this.#ports.env, error)
       await sleep(this.#ports.env, retryMs)
-      const reason = `cannot read the rows of an ingest in region ${feed.region.regionId}: ${(error as Error).message}`
-      this.problem = this.#isLive(feed) ? reason : ''
+      const reason = `cannot read the rows of an ingest in region ${regionId}: ${(error as Error).message}`
+      if (this.#isLive(feed)) this.#failure = { regionId, doneTs: bulkWrites[0]?.doneTs ?? feed.resolvedTs, reason }
       this.#end(feed)
     }
     if (this.#isLive(feed) && bulkWrites.length > 0) this.#awaitingImage.add(feed)

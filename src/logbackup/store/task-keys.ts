@@ -1,11 +1,10 @@
 /** Which keys a task logs, and their form in its files. */
-import { compareBytes, utf8 } from '../../common/encoding/bytes.js'
-import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { containsKey } from '../../common/keys/key-range.js'
-import { sharedSpace } from '../../common/keys/row-kinds.js'
+import { sharedSpace, txnRanges } from '../../common/keys/row-kinds.js'
 import { readU64 } from '../../common/keys/ts-codec.js'
 import { userKey } from '../../mvcc/keys.js'
 import type { PartScope } from '../format/log-file.js'
@@ -19,14 +18,7 @@ export interface TaskKeys {
   place(regionId: RegionId, engineKey: Uint8Array): { readonly key: Uint8Array; readonly scope: PartScope } | undefined
 }
 
-const encoded = (text: string): Uint8Array => encodeBytes(utf8(text))
 const wholeLog: PartScope = { id: '', regionId: 0, tableId: 0n, isMeta: false }
-
-/** All transactional keys: TiDB's unprefixed ones, and those of every keyspace, which include the V1 view. */
-export const txnRanges: readonly KeyRange[] = ['mn', 'tu', 'xy'].map(pair => ({
-  start: encoded(pair[0]!),
-  end: encoded(pair[1]!),
-}))
 
 /** The keys of `karst backup`. */
 export const continuousKeys: TaskKeys = {

@@ -49,9 +49,9 @@ export interface RecordedIngest {
   readonly isVoid?: (() => boolean) | undefined
   /**
    * Writes the versions, in this term or not at all. It calls `ended` once it will propose nothing more, with the function that responds
-   * to the client.
+   * to the client. If `isClosed` is false, some of the range may still be open, and so get a timestamp that is after the response.
    */
-  readonly write: (term: Term, ended: (respond: () => void) => void) => void
+  readonly write: (term: Term, ended: (respond: (isClosed: boolean) => void) => void) => void
   /** Nothing was ingested. */
   readonly refuse: (refusal: { readonly ok: false; readonly error: ServerError }) => void
 }
@@ -214,7 +214,7 @@ export class IngestRecorder implements RegionObserver {
         if (!viewed.ok) return refuse(viewed)
         write(viewed.value.term, respond => {
           if (ingest.destroyedEnd === undefined) this.#unrecordedTs = timestamps.estimate ?? this.#unrecordedTs
-          respond()
+          respond(true)
         })
       })
     }
@@ -260,8 +260,9 @@ export class IngestRecorder implements RegionObserver {
   #open(round: Round, ingest: CheckedIngest): void {
     const { store } = this.#ports
     const { context, range, oldestTs, isStamped = false, destroyedEnd, write, refuse } = ingest
-    const ended = (respond: () => void): void => {
-      if (round.finish(ingest, respond)) this.#close(round)
+    const ended = (respond: (isClosed: boolean) => void): void => {
+      // After a split, the round closes only the part that this region has kept.
+      if (round.finish(ingest, () => respond(round.closedInVersion === context.epoch.version))) this.#close(round)
     }
     const fail = (error: ServerError): void => {
       ended(() => {
@@ -331,6 +332,7 @@ export class IngestRecorder implements RegionObserver {
         if (ingestedTs === undefined) return again()
         round.beginClosing()
         write(recordsOf({ kind: 'close', ingestedTs, safePoint: store.safePoint }), () => {
+          round.closedInVersion = region.epoch.version
           // A merge may have added open ranges since.
           this.#end(round, !this.#hasOpenRange(regionId))
         })

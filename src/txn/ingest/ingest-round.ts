@@ -27,6 +27,8 @@ export class IngestRound<Ingest> {
   readonly regionId: RegionId
   /** The ingests that have arrived since this round began. They form the next one. */
   readonly waiting: Ingest[] = []
+  /** The region's version at the entry with which this round has closed its ranges, if it has. */
+  closedInVersion: number | undefined
   #status: RoundStatus
   readonly #unfinished: Set<Ingest>
   readonly #responses: (() => void)[] = []

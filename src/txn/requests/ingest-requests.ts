@@ -2,7 +2,9 @@ import { endWithin } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { Term } from '../../common/ids.js'
+import { overlaps } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
+import { txnRanges } from '../../common/keys/row-kinds.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -26,6 +28,11 @@ import type { Respond } from './responses.js'
 
 /** Above the engine keys of all key modes. */
 const afterAllKeys = new Uint8Array(64).fill(0xff)
+/** The log records a destruction at the timestamp that closes its range. Until then, a restore to the present would have the rows. */
+const unclosed = err<ServerError>({
+  kind: 'Undetermined',
+  reason: 'the range was destroyed, but that is not yet recorded for the continuous backup: repeat the request',
+})
 
 export interface IngestRequestPorts {
   readonly store: RegionStore
@@ -95,7 +102,9 @@ export class IngestRequests {
     const { context, start } = request
     const remove = (then: typeof done, term?: Term): void =>
       isVoid?.() === true ? then(err({ kind: 'StaleCommand' })) : this.#scheduler.deleteRange(request, then, term)
-    const region = this.#subscriptions.settings.recordsDestructions ? this.#store.regionAt(start) : undefined
+    // Nothing limits the destructions of raw keys, so their records could push the others out of the history.
+    const isLogged = this.#subscriptions.settings.recordsDestructions && txnRanges.some(one => overlaps(one, request))
+    const region = isLogged ? this.#store.regionAt(start) : undefined
     if (region === undefined) return remove(done)
     const clipped = endWithin(request.end, region)
     const end = clipped.length === 0 ? afterAllKeys : clipped
@@ -110,7 +119,8 @@ export class IngestRequests {
       oldestTs: tsMax,
       isVoid,
       refuse: done,
-      write: (term, ended) => remove(result => ended(() => done(result)), term),
+      write: (term, ended) =>
+        remove(result => ended(isClosed => done(result.ok && !isClosed ? unclosed : result)), term),
     })
   }
 }

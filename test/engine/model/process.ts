@@ -149,7 +149,7 @@ export class Process {
       const handler = ingestFiles({
         store,
         bar: () => ({ isDisturbed: () => false, lift: () => {} }),
-        record: ingest => ingest.write(1 as never, respond => respond()),
+        record: ingest => ingest.write(1 as never, respond => respond(true)),
         checkTs: (_, done) => done(ok(undefined)),
       })
       handler(
