@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <optional>
 
 #include "../common/bytes.h"
 #include "checked_iterator.h"
@@ -147,6 +148,22 @@ bool ReadManyRows(const Engine& engine, RowCache& rows, const rocksdb::ReadOptio
   return true;
 }
 
+/** As ReadMany, without MultiGet. */
+Failure ReadOneByOne(const Engine& engine, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family,
+                     const std::vector<rocksdb::Slice>& keys, uint64_t bytesMax, const Sink& sink, int32_t* answer) {
+  std::optional<rocksdb::ManagedSnapshot> snapshot;
+  if (options.snapshot == nullptr) options.snapshot = snapshot.emplace(engine.db()).snapshot();
+  std::vector<rocksdb::PinnableSlice> values(keys.size());
+  std::vector<rocksdb::Status> statuses(keys.size(), rocksdb::Status::Aborted());
+  uint64_t bytes = 0;
+  for (size_t i = 0; i < keys.size() && bytes <= bytesMax; i++) {
+    statuses[i] = GetRow(engine.db(), options, family, keys[i], &values[i]);
+    if (statuses[i].ok()) bytes += values[i].size();
+    else if (!statuses[i].IsNotFound()) break;
+  }
+  return PutValues(values, statuses, bytesMax, sink, answer);
+}
+
 }  // namespace
 
 void RangeIterator::Place(const Engine& engine, rocksdb::ColumnFamilyHandle* family, rocksdb::ReadOptions options) {
@@ -214,15 +231,11 @@ Failure ReadMany(const Engine& engine, rocksdb::ReadOptions& options, rocksdb::C
                  std::vector<rocksdb::Slice>& keys, uint64_t bytesMax, const Sink& sink, int32_t* answer) {
   // Behind the limit RocksDB reads nothing and answers Aborted.
   options.value_size_soft_limit = bytesMax;
-  // The batched MultiGet of RocksDB 7.8 reads the disk even in the cache tier, and before 9.0 it can return a wrong value for a duplicate key.
+  // MultiGet reads the disk even in the cache tier, and before 9.0 it can return a wrong value for a duplicate key.
   if (options.read_tier == rocksdb::kBlockCacheTier || (kRocksVersion < 900 && HasDuplicate(keys))) {
     RowCache* rows = RowsFor(engine, options, family);
     if (Failure failure; rows != nullptr && ReadManyRows(engine, *rows, options, keys, bytesMax, sink, answer, &failure)) return failure;
-    const std::vector<rocksdb::ColumnFamilyHandle*> families(keys.size(), family);
-    std::vector<std::string> values;
-    const CacheTierScope scope(options.read_tier);
-    const std::vector<rocksdb::Status> statuses = engine.db()->MultiGet(options, families, keys, &values);
-    return PutValues(values, statuses, bytesMax, sink, answer);
+    return ReadOneByOne(engine, options, family, keys, bytesMax, sink, answer);
   }
   std::vector<rocksdb::PinnableSlice> values(keys.size());
   std::vector<rocksdb::Status> statuses(keys.size());
