@@ -15,10 +15,12 @@ import { rawExpiring } from '../rawkv/codec.js'
 import type { CheckPoint, Pin } from '../store/api.js'
 
 const knobs = {
-  /** A page is read on another thread, and hashed in one event-loop turn. */
-  rowsMax: knob('store.digest.rows', { usual: 512, least: 1 }),
-  bytesMax: knob('store.digest.bytes', { usual: 256 << 10, least: 1 }),
+  /** A page is read on another thread. It is large because its seek, which bypasses the cache, reads a block of each level again. */
+  rowsMax: knob('store.digest.rows', { usual: 8_192, least: 1 }),
+  bytesMax: knob('store.digest.bytes', { usual: 1 << 20, least: 1 }),
 }
+/** Rows that are hashed in one event-loop iteration. */
+const sliceRows = 512
 
 export const digestParts = ['raw rows', 'locks', 'versions', 'long values'] as const
 
@@ -87,7 +89,13 @@ class PinReader {
       const { rows, more, resume } = await this.#read<ScanPage>(done =>
         this.pin.scanLater({ cf, start, end, ...this.#limits, isOnce: true }, done),
       )
-      yield rows
+      for (let at = 0; at < rows.length; at += sliceRows) {
+        if (at > 0)
+          await new Promise<void>(resolve => {
+            this.env.defer(resolve)
+          })
+        yield rows.slice(at, at + sliceRows)
+      }
       if (!more) return
       start = resume ?? concatBytes(rows.at(-1)!.key, Uint8Array.of(0))
     }
