@@ -71,6 +71,16 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./scenarios/mass-start.js')).runMassStart(...of),
   },
   {
+    name: 'reboot',
+    about: 'a store catches up after it has missed 1 GiB (--mib) in 2,000 --regions; takes a checkout as --vs',
+    run: async (...of) => await (await import('./scenarios/reboot.js')).runReboot(0, ...of),
+  },
+  {
+    name: 'reboot-hot',
+    about: 'the same, with 90% of the writes in one region',
+    run: async (...of) => await (await import('./scenarios/reboot.js')).runReboot(0.9, ...of),
+  },
+  {
     name: 'pd',
     about: 'PD with 500,000 modelled regions: GC, backup, splits, a lost host, idle stores, failover',
     run: async (...of) => await (await import('./scenarios/pd-scale.js')).runPdScale(...of),
@@ -295,7 +305,7 @@ export function register(program: Command): void {
     .option('--rows <n>', 'coprocessor, bulk: rows in the table', parse.records, 1_000_000)
     .option(
       '--mib <n>',
-      'bulk: size of the rows to back up and restore; shape: of the store; sustained: of the load',
+      'bulk: size of the rows to back up and restore; shape: of the store; sustained, reboot: of the load',
       parse.mib,
       2_048,
     )

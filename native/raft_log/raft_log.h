@@ -43,6 +43,11 @@ class RaftLog {
   std::vector<uint64_t> OldestRegions(size_t limit);
   /** Frees segments that nothing needs, rewrites stragglers. Cheap when there is nothing to do. */
   void Collect();
+  /** From now on, Collect rewrites a region's entries only once between two truncations. */
+  void RewriteOnlyOnce() { rewritesOnce_ = true; }
+  /** Writes a region's whole log again at the end. */
+  Failure Rewrite(uint64_t id);
+  uint64_t EntryBytes(uint64_t id) const;
 
   struct RewriteProgress {
     uint64_t bytes = 0;
@@ -71,7 +76,7 @@ class RaftLog {
   Failure BeginRun(const uint8_t* body, Position at);
   Failure RecordEncryption(uint32_t nextSegment);
   Failure ApplyScanned(const Record& record, Position position, const Keystream& stream);
-  bool RewriteRegions(uint32_t oldest, uint64_t regionBytesMax);
+  bool RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOnce);
   Failure RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records);
   Failure ReadEntries(const RegionState& region, size_t from, size_t to, std::string* records);
 
@@ -84,6 +89,7 @@ class RaftLog {
   /** A rewrite is under way until this group is durable. */
   uint64_t rewriteSequence_ = 0;
   bool collectLater_ = true;
+  bool rewritesOnce_ = false;
   /** The region whose long log keeps a segment: nothing is looked for before it has moved on. */
   uint64_t pinningRegion_ = 0;
   uint64_t rewrittenBytes_ = 0;

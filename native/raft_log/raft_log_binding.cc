@@ -140,6 +140,31 @@ napi_value LogOldest(napi_env env, napi_callback_info info) {
   return result;
 }
 
+/** logEntryBytes(handle, region): the size of its entries on disk. */
+napi_value LogEntryBytes(napi_env env, napi_callback_info info) {
+  const Args<2> args(env, info);
+  LogSession* session = nullptr;
+  if (Failure failure = LogOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
+  return Number(env, static_cast<double>(session->log()->EntryBytes(args.U64(1))));
+}
+
+/** logRewriteRegion(handle, region): moves its records to the end of the log. Page cache or disk. */
+napi_value LogRewriteRegion(napi_env env, napi_callback_info info) {
+  const Args<2> args(env, info);
+  LogSession* session = nullptr;
+  if (Failure failure = LogOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
+  if (Failure failure = session->log()->Rewrite(args.U64(1)); !failure.ok()) return Throw(env, failure);
+  return nullptr;
+}
+
+/** logRewriteOnlyOnce(handle) */
+napi_value LogRewriteOnlyOnce(napi_env env, napi_callback_info info) {
+  LogSession* session = nullptr;
+  if (Failure failure = LogOf(env, Args<1>(env, info).Int(0), &session); !failure.ok()) return Throw(env, failure);
+  session->log()->RewriteOnlyOnce();
+  return nullptr;
+}
+
 /** logStats(handle): figures in the order of native-raft-log.ts. */
 napi_value LogStatsOf(napi_env env, napi_callback_info info) {
   const Args<1> args(env, info);
@@ -205,6 +230,9 @@ void InitRaftLog(napi_env env, napi_value exports) {
   Export<LogRead>(env, exports, "logRead");
   Export<LogDump>(env, exports, "logDump");
   Export<LogOldest>(env, exports, "logOldest");
+  Export<LogEntryBytes>(env, exports, "logEntryBytes");
+  Export<LogRewriteRegion>(env, exports, "logRewriteRegion");
+  Export<LogRewriteOnlyOnce>(env, exports, "logRewriteOnlyOnce");
   Export<LogStatsOf>(env, exports, "logStats");
   Export<LogBytesByKey>(env, exports, "logBytesByKey");
   Export<LogRewrite>(env, exports, "logRewrite");

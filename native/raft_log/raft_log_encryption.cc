@@ -52,7 +52,7 @@ Failure RaftLog::RewriteOutdated(bool isFirstStep, RewriteProgress* progress) {
     writer_.EndSegment();
   } else if (!index_.segments().empty() && index_.segments().begin()->first <= newest && rewriteSequence_ <= writer_.DurableSequence()) {
     const uint64_t before = rewrittenBytes_;
-    RewriteRegions(index_.segments().begin()->first, kMovedRegionBytesMax);
+    RewriteRegions(index_.segments().begin()->first, kMovedRegionBytesMax, false);
     progress->bytes = rewrittenBytes_ - before;
   }
   // A segment is freed once what made it obsolete is durable.

@@ -33,8 +33,8 @@ bool HasEntriesIn(const RegionState& region, uint32_t oldest) {
   return !region.entries.empty() && region.entries.front().position.segment <= oldest;
 }
 
-bool Pins(const RegionState& region, uint32_t oldest, uint64_t bytesMax = kRegionBytesMax) {
-  return HasEntriesIn(region, oldest) && region.entryBytes > bytesMax;
+bool Pins(const RegionState& region, uint32_t oldest, uint64_t bytesMax, bool isOnce) {
+  return HasEntriesIn(region, oldest) && (region.entryBytes > bytesMax || (isOnce && region.isRewritten));
 }
 
 }  // namespace
@@ -54,18 +54,34 @@ void RaftLog::Collect() {
   if (!collectLater_ || segments.size() <= kYoungSegments || rewriteSequence_ > durable) return;
   const auto oldest = segments.begin();
   if (oldest->first >= active || oldest->second.liveBytes > options_.segmentBytes / kAliveShare) return;
-  if (const RegionState* region = index_.Find(pinningRegion_); region != nullptr && Pins(*region, oldest->first)) return;
+  const RegionState* pinning = index_.Find(pinningRegion_);
+  if (pinning != nullptr && Pins(*pinning, oldest->first, kRegionBytesMax, rewritesOnce_)) return;
   pinningRegion_ = 0;
   // Not looked at again before something was compacted or freed.
-  collectLater_ = RewriteRegions(oldest->first, kRegionBytesMax);
+  collectLater_ = RewriteRegions(oldest->first, kRegionBytesMax, rewritesOnce_);
+}
+
+Failure RaftLog::Rewrite(uint64_t id) {
+  if (!open_) return Failure::Of(Code::closed, "raft log is closed");
+  const RegionState* region = index_.Find(id);
+  if (region == nullptr || region->entries.empty()) return {};
+  std::string records;
+  if (Failure failure = RewriteRegion(id, *region, region->entries.front().position.segment, &records); !failure.ok()) return failure;
+  rewrittenBytes_ += records.size();
+  return Append(reinterpret_cast<const uint8_t*>(records.data()), records.size(), false, &rewriteSequence_);
+}
+
+uint64_t RaftLog::EntryBytes(uint64_t id) const {
+  const RegionState* region = index_.Find(id);
+  return region == nullptr ? 0 : region->entryBytes;
 }
 
 /** @returns true when there is more to do after what was written is durable */
-bool RaftLog::RewriteRegions(uint32_t oldest, uint64_t regionBytesMax) {
+bool RaftLog::RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOnce) {
   std::vector<uint64_t> ids;
   for (const auto& [id, region] : index_.regions()) {
     const bool entries = HasEntriesIn(region, oldest);
-    if (Pins(region, oldest, regionBytesMax)) {
+    if (Pins(region, oldest, regionBytesMax, isOnce)) {
       pinningRegion_ = id;
       return false;
     }

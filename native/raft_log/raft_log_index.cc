@@ -76,10 +76,13 @@ void LogIndex::Apply(const Record& record, Position position, uint64_t sequence)
       Born(position.segment, StateBytes(state), Part::small);
       break;
     }
-    case kReset:
+    case kReset: {
+      const bool isRewrite = !region.entries.empty() && record.index() == region.truncatedIndex;
       DropEntriesFrom(region, region.first);
       SetBase(region, &record, position.segment);
+      region.isRewritten = isRewrite;
       break;
+    }
     case kRemove:
       DropEntriesFrom(region, region.first);
       DropHardState(region);
@@ -119,6 +122,7 @@ void LogIndex::ApplyCompact(RegionState& region, const Record& record, Position 
 void LogIndex::SetBase(RegionState& region, const Record* record, uint32_t segment) {
   if (region.baseSegment != 0) Dead(region.baseSegment, kRecordHeaderBytes, Part::start);
   region.baseKnown = true;
+  region.isRewritten = false;
   region.truncatedIndex = record == nullptr ? 0 : record->index();
   region.truncatedTerm = record == nullptr ? 0 : record->term();
   region.first = region.truncatedIndex + 1;

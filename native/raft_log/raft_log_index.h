@@ -28,6 +28,8 @@ struct RegionState {
   uint64_t first = 1;  // index of entries.front(), or of the next entry
   std::deque<EntryAt> entries;
   uint64_t entryBytes = 0;
+  /** The entries were rewritten, and not truncated since. */
+  bool isRewritten = false;
   uint32_t baseSegment = 0;  // where the Compact or Reset record is; 0 = none needed
   uint32_t baseBytes = 0;
 

@@ -77,7 +77,7 @@ function fittedLimits(limits: StoreLimits, memoryBytes: number): Record<string, 
   return fitted
 }
 
-/** The defaults of V8 and malloc that a small share lowers. None of them is a limit at which an allocation fails. */
+/** The defaults of V8, malloc and the Raft log's index that a small share lowers. None of them is a limit at which an allocation fails. */
 function processBudgets(limits: StoreLimits, memoryBytes: number): Record<string, number> {
   const workers = limits.get(workersKey)
   const heaps = 1 + workers + Math.ceil(workers / 4)
@@ -86,6 +86,7 @@ function processBudgets(limits: StoreLimits, memoryBytes: number): Record<string
   const budgets = {
     [semiSpaceKey]: Math.max(2 * mib, semiSpaceBytes),
     [mallocTrimKey]: Math.max(2, Math.floor(memoryBytes / 128 / mib)) * mib,
+    'raft-engine.memory-limit': Math.max(1, Math.floor(memoryBytes / 16 / mib)) * mib,
     // A host's memory is divided only nominally, and a store may borrow from the others. A stated limit has to hold for garbage too.
     ...(limits.isGiven(memoryLimitKey) && { [growthKey]: Math.max(100, Math.floor(memoryBytes / (5 * mib))) }),
   }

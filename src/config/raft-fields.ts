@@ -146,10 +146,11 @@ export const raftFields: readonly Field[] = [
   {
     key: 'raftstore.raft-log-gc-count-limit',
     kind: 'integer',
-    default: initial.logGcCountLimit,
+    default: 0,
     min: 1,
     max: 100_000_000,
-    doc: 'Maximum Raft entries kept for a lagging follower. A follower further behind needs a snapshot.',
+    mayBeZero: true,
+    doc: 'Maximum Raft entries that a region keeps for a lagging follower. A follower further behind needs a snapshot. 0: no limit.',
   },
   {
     key: 'raftstore.raft-log-gc-size-limit',
@@ -157,7 +158,27 @@ export const raftFields: readonly Field[] = [
     default: initial.logGcBytesLimit,
     min: mib,
     max: 64 * gib,
-    doc: 'Maximum size of the Raft entries kept for a lagging follower.',
+    doc:
+      "Size of a store's Raft log above which the entries that no replica needs are truncated. If you set it, it also limits the " +
+      'entries kept for lagging replicas, unless you set `raft-engine.purge-threshold` too.',
+  },
+  {
+    key: 'raft-engine.purge-threshold',
+    kind: 'size',
+    default: initial.keptLogBytesMax,
+    min: mib,
+    max: 16_384 * gib,
+    doc:
+      'Size up to which the Raft logs of all stores on a disk keep entries for absent or lagging replicas. A tenth of the free ' +
+      'space applies if that is less.',
+  },
+  {
+    key: 'raft-engine.memory-limit',
+    kind: 'size',
+    default: initial.keptIndexBytesMax,
+    min: mib,
+    max: 1_024 * gib,
+    doc: 'Memory limit for the index of the Raft entries that are kept for absent or lagging replicas. An entry takes 32 bytes.',
   },
   {
     key: 'raftstore.idle-flush-interval',

@@ -36,6 +36,12 @@ function logBytesLimit(values: ConfigValues): number {
   return Math.floor(Math.min(limit, Math.max(limit / 4, capacity / 16)))
 }
 
+/** A size limit that the operator has set binds kept entries too, unless they have a limit of their own. */
+function keptLogBytesMax(values: ConfigValues): number {
+  const [own, general] = ['raft-engine.purge-threshold', 'raftstore.raft-log-gc-size-limit']
+  return values.number(values.stated(own) === null && values.stated(general) !== null ? general : own)
+}
+
 export function raftConfig(values: ConfigValues): StoreConfig {
   const raftstore = (name: string): number => values.number(`raftstore.${name}`)
   return {
@@ -56,8 +62,10 @@ export function raftConfig(values: ConfigValues): StoreConfig {
     memtableBytesMax: values.number('storage.flow-control.memtables-size-limit'),
     compactionBytesMax: values.number('storage.flow-control.soft-pending-compaction-bytes-limit'),
     logGcTickMs: raftstore('raft-log-gc-tick-interval'),
-    logGcCountLimit: raftstore('raft-log-gc-count-limit'),
+    logGcCountLimit: raftstore('raft-log-gc-count-limit') || initial.logGcCountLimit,
     logGcBytesLimit: logBytesLimit(values),
+    keptLogBytesMax: keptLogBytesMax(values),
+    keptIndexBytesMax: values.number('raft-engine.memory-limit'),
     idleFlushMs: raftstore('idle-flush-interval'),
     snapshotChunkBytes: values.number('server.snap-chunk-size'),
     ingestBytesPerSecond: values.number('import.max-bytes-per-sec'),

@@ -517,6 +517,8 @@ const liveKeys = new Set([
   'raftstore.raft-log-gc-tick-interval',
   'raftstore.raft-log-gc-count-limit',
   'raftstore.raft-log-gc-size-limit',
+  'raft-engine.purge-threshold',
+  'raft-engine.memory-limit',
   'raftstore.idle-flush-interval',
   'coprocessor.region-split-size',
   'coprocessor.region-max-size',

@@ -118,8 +118,8 @@ export const unusedTikvKeys: Readonly<Record<string, string>> = {
     mvcc-amplification-threshold stop-load-threshold`,
   log: `enable-timestamp`,
   'coprocessor-v2': `coprocessor-plugin-directory`,
-  'raft-engine': `batch-compression-threshold bytes-per-sync compression-level enable enable-log-recycle format-version memory-limit
-    prefill-for-recycle prefill-limit purge-rewrite-garbage-ratio purge-rewrite-threshold purge-threshold recovery-read-block-size
+  'raft-engine': `batch-compression-threshold bytes-per-sync compression-level enable enable-log-recycle format-version
+    prefill-for-recycle prefill-limit purge-rewrite-garbage-ratio purge-rewrite-threshold recovery-read-block-size
     recovery-threads`,
   'backup.hadoop': `home linux-user`,
 }

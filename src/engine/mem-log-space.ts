@@ -18,6 +18,8 @@ interface RegionSpace {
   /** The index of entries[0]. */
   first: number
   entries: KeptEntry[]
+  /** The entries were rewritten, and not truncated since. */
+  isRewritten: boolean
   /** The record that holds the region's truncation point. */
   base: LiveRecord | undefined
   hardState: LiveRecord | undefined
@@ -47,6 +49,8 @@ export class MemLogSpace {
   #place = 0
   #liveBytes = 0
   #appendedBytes = 0
+  /** See `RaftLog.rewriteOnlyOnce`. */
+  rewritesOnce = false
 
   constructor(segmentBytes: number) {
     this.#segmentBytes = segmentBytes
@@ -60,6 +64,7 @@ export class MemLogSpace {
         id,
         {
           first: region.first,
+          isRewritten: region.isRewritten,
           entries: region.entries.map(entry => ({ ...entry })),
           base: copy(region.base),
           hardState: copy(region.hardState),
@@ -70,6 +75,7 @@ export class MemLogSpace {
     twin.#oldest = this.#oldest
     twin.#active = this.#active
     twin.#place = this.#place
+    twin.rewritesOnce = this.rewritesOnce
     twin.#liveBytes = this.#liveBytes
     return twin
   }
@@ -92,6 +98,16 @@ export class MemLogSpace {
       .sort(([, left], [, right]) => left.entries[0]!.place - right.entries[0]!.place)
       .slice(0, limit)
       .map(([id]) => id)
+  }
+
+  entryBytes(regionId: RegionId): number {
+    return bytesOf(this.#regions.get(regionId)?.entries ?? [])
+  }
+
+  rewrite(regionId: RegionId): void {
+    const region = this.#regions.get(regionId)
+    if (region !== undefined) this.#moveWhole(region)
+    this.#collect()
   }
 
   append(ops: readonly LogOp[], bytes: number): void {
@@ -145,7 +161,7 @@ export class MemLogSpace {
   #own(regionId: RegionId): RegionSpace {
     let region = this.#regions.get(regionId)
     if (region === undefined) {
-      region = { first: 1, entries: [], base: undefined, hardState: undefined, states: new Map() }
+      region = { first: 1, entries: [], isRewritten: false, base: undefined, hardState: undefined, states: new Map() }
       this.#regions.set(regionId, region)
     }
     return region
@@ -171,6 +187,7 @@ export class MemLogSpace {
   /** The truncation record pins its segment, but does not count toward `liveBytes`. */
   #setBase(region: RegionSpace, isKnown: boolean): void {
     const weight = recordBytes(0)
+    region.isRewritten = false
     if (region.base !== undefined) this.#liveBytes += weight
     this.#dead(region.base)
     region.base = isKnown ? this.#born(weight) : undefined
@@ -200,26 +217,37 @@ export class MemLogSpace {
     const oldest = this.#oldest
     if (this.#segments.get(oldest)!.live * aliveShare > this.#segmentBytes) return false
     const isHere = (record: LiveRecord | undefined): boolean => record !== undefined && record.segment === oldest
-    const moving: LiveRecord[] = []
-    for (const region of this.#regions.values()) {
-      const small = [region.base, region.hardState, ...region.states.values()].filter(one => one !== undefined)
-      if (!isHere(region.entries[0])) {
-        moving.push(...small.filter(isHere))
-        continue
-      }
-      if (region.entries.reduce((sum, { bytes }) => sum + bytes, 0) > movableBytesMax) return false
-      moving.push(...small, ...region.entries)
-      for (const entry of region.entries) entry.place = ++this.#place
+    const regions = [...this.#regions.values()]
+    const pins = ({ entries, isRewritten }: RegionSpace): boolean =>
+      isHere(entries[0]) && (bytesOf(entries) > movableBytesMax || (this.rewritesOnce && isRewritten))
+    if (regions.some(pins)) return false
+    for (const region of regions) {
+      if (isHere(region.entries[0])) this.#moveWhole(region)
+      else this.#move(smallRecordsOf(region).filter(isHere))
     }
-    for (const record of moving) {
+    return true
+  }
+
+  #moveWhole(region: RegionSpace): void {
+    this.#move([...smallRecordsOf(region), ...region.entries])
+    for (const entry of region.entries) entry.place = ++this.#place
+    region.isRewritten = true
+  }
+
+  #move(records: readonly LiveRecord[]): void {
+    for (const record of records) {
       this.#take(record.bytes)
       this.#segments.get(record.segment)!.live -= record.bytes
       this.#segments.get(this.#active)!.live += record.bytes
       record.segment = this.#active
     }
-    return true
   }
 }
+
+const bytesOf = (records: readonly LiveRecord[]): number => records.reduce((sum, { bytes }) => sum + bytes, 0)
+
+const smallRecordsOf = ({ base, hardState, states }: RegionSpace): LiveRecord[] =>
+  [base, hardState, ...states.values()].filter(one => one !== undefined)
 
 function copy(record: LiveRecord | undefined): LiveRecord | undefined {
   return record === undefined ? undefined : { ...record }

@@ -134,6 +134,15 @@ export class MemRaftLog implements RaftLog {
   oldestRegions(limit: number): readonly RegionId[] {
     return this.#visibleSpace.oldestRegions(limit)
   }
+  entryBytes(regionId: RegionId): number {
+    return this.#visibleSpace.entryBytes(regionId)
+  }
+  rewrite(regionId: RegionId): void {
+    this.#visibleSpace.rewrite(regionId)
+  }
+  rewriteOnlyOnce(): void {
+    this.#visibleSpace.rewritesOnce = this.#durableSpace.rewritesOnce = true
+  }
   get space(): LogSpace {
     return this.#visibleSpace.usage
   }

@@ -248,6 +248,25 @@ export class NativeRaftLog implements RaftLog {
     return addon.logOldest(this.#handle, limit) as RegionId[]
   }
 
+  entryBytes(regionId: RegionId): number {
+    this.#assertOpen()
+    return addon.logEntryBytes(this.#handle, regionId)
+  }
+
+  rewrite(regionId: RegionId): void {
+    this.#assertOpen()
+    try {
+      addon.logRewriteRegion(this.#handle, regionId)
+    } catch (error) {
+      throw storageError(error)
+    }
+  }
+
+  rewriteOnlyOnce(): void {
+    this.#assertOpen()
+    addon.logRewriteOnlyOnce(this.#handle)
+  }
+
   /** Writes and syncs all queued appends, and marks the end of the log. It blocks for that one sync. */
   close(): Promise<void> {
     this.#closing ??= new Promise(resolve => {

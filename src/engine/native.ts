@@ -186,6 +186,9 @@ export interface Addon {
   logRead(log: number, region: number, low: number, high: number, bytesMax: number): Uint8Array
   logDump(log: number): Uint8Array
   logOldest(log: number, limit: number): number[]
+  logEntryBytes(log: number, region: number): number
+  logRewriteRegion(log: number, region: number): void
+  logRewriteOnlyOnce(log: number): void
   logStats(log: number): number[]
   logBytesByKey(log: number): Uint8Array
   logRewrite(log: number, isFirstStep: number): number

@@ -483,6 +483,7 @@ export class PdServer {
       resourceControl: groups.forStores,
       slowScore: coordinator.cluster.conditions.of(to).slowScore,
       barredStoreIds: coordinator.cluster.conditions.barredFromLeading,
+      downStoreIds: liveness.downAmong(listed.stores, this.#nowMs),
     }
   }
 

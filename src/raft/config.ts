@@ -5,11 +5,18 @@ import type { HorizonSource } from './horizon.js'
 import { isLocalTarget } from './message.js'
 import type { Ticks } from './ticks.js'
 import type { RaftTrace } from './trace.js'
-import type { NodeId, RaftStorage } from './types.js'
+import type { Entry, NodeId, RaftStorage } from './types.js'
 import type { VoteGuard } from './vote-guard.js'
 
 /** `safe`: a quorum confirms the leader for each round of reads (Ongaro §6.4). `leaseBased`: relies on ticks; needs checkQuorum. */
 export type ReadOnlyOption = 'safe' | 'leaseBased'
+
+/** Limits the appends to a follower that is catching up: from a probe until it has been sent all committed entries. */
+export interface CatchUpPace {
+  /** The most bytes for the next append. 0: none now, and the implementation calls `RawNode.resumeAppends` later. */
+  allowance(to: NodeId, isProbe: boolean): number
+  onSent(to: NodeId, entries: readonly Entry[]): void
+}
 
 export interface RaftConfig {
   readonly id: NodeId
@@ -63,6 +70,7 @@ export interface RaftConfig {
    * has expired. It never changes the vote guard.
    */
   readonly extraTicks?: (ticks: number) => number
+  readonly catchUp?: CatchUpPace
   readonly trace?: (event: RaftTrace) => void
 }
 

@@ -21,10 +21,8 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
   const previousTerm = raft.log.term(previous)
   if (typeof previousTerm !== 'number') return maybeSendSnapshot(raft, to)
   // With a full window, send an empty append: it detects that all appends in flight were lost.
-  const entries =
-    to.state === 'replicate' && to.inflights.full
-      ? noEntries
-      : raft.log.entriesFrom(to.next, raft.config.maxSizePerMessage)
+  const entries = to.state === 'replicate' && to.inflights.full ? noEntries : nextEntries(raft, to)
+  if (entries === 'paced') return false
   if (entries === 'compacted') return maybeSendSnapshot(raft, to)
   if (entries.length === 0 && !sendIfEmpty) return false
   const append = draft(MessageType.Append, raft.id, to.id, raft.term)
@@ -36,7 +34,20 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
   raft.post(withHorizon(append, raft.horizon.ms))
   to.sentEntries(entries.length, payloadBytes(entries))
   to.sentCommit = raft.log.committed
+  if (to.next > raft.log.committed) to.isCatchingUp = false
   return true
+}
+
+function nextEntries({ log, config }: Raft, to: Progress): readonly Entry[] | 'compacted' | 'paced' {
+  const { catchUp, maxSizePerMessage } = config
+  if (to.state === 'probe') to.isCatchingUp = to.next <= log.committed
+  if (!to.isCatchingUp || catchUp === undefined || to.next > log.committed)
+    return log.entriesFrom(to.next, maxSizePerMessage)
+  const bytesMax = catchUp.allowance(to.id, to.state === 'probe')
+  if (bytesMax === 0) return 'paced'
+  const entries = log.entriesFrom(to.next, Math.min(bytesMax, maxSizePerMessage))
+  if (entries !== 'compacted') catchUp.onSent(to.id, entries)
+  return entries
 }
 
 export function sendAppend(raft: Raft, to: Progress): void {
@@ -76,10 +87,9 @@ export function withhold(raft: Raft, ids: readonly NodeId[]): void {
     isJoint(config)
   )
     return
-  for (const { id, state, isLearner, paused } of members)
-    if (!isLearner && !ids.includes(id) && (state !== 'replicate' || paused)) return
-  for (const progress of members)
-    if (progress.state === 'replicate' && ids.includes(progress.id)) progress.isWithheld = true
+  for (const { id, isReplicating, isLearner, paused } of members)
+    if (!isLearner && !ids.includes(id) && (!isReplicating || paused)) return
+  for (const progress of members) if (progress.isReplicating && ids.includes(progress.id)) progress.isWithheld = true
 }
 
 export function sendWithheld(raft: Raft): void {

@@ -20,7 +20,7 @@ import { jointCommittedIndex } from './quorum/joint.js'
 import type { AckedIndexes } from './quorum/majority.js'
 import { applyConfChange, confChangeRefusal } from './raft-confchange.js'
 import type { ConfChangeRefusal } from './raft-confchange.js'
-import { maybeSendSnapshot, sendCommit, sendWithheld, withhold } from './raft-replication.js'
+import { maybeSendAppend, maybeSendSnapshot, sendCommit, sendWithheld, withhold } from './raft-replication.js'
 import { proposeData } from './raft-leader.js'
 import { endPromise, promise } from './raft-promise.js'
 import type { PromiseRequest } from './raft-promise.js'
@@ -419,6 +419,17 @@ export class RawNode {
   }
   sendWithheld(): void {
     sendWithheld(this.#raft)
+  }
+
+  /** On a leader: sends a follower the append that `CatchUpPace` has refused, if it still needs one. */
+  resumeAppends(id: NodeId): void {
+    const to = this.#raft.role === 'leader' ? this.#raft.tracker.get(id) : undefined
+    if (to !== undefined) maybeSendAppend(this.#raft, to, false)
+  }
+
+  /** On a leader: see `Progress.isReplicating`. */
+  isReplicating(id: NodeId): boolean {
+    return this.#raft.tracker.get(id)?.isReplicating === true
   }
 
   /** On a leader: the last index that this member has acknowledged. */

@@ -456,6 +456,15 @@ class WatchedLog implements RaftLog {
   oldestRegions(limit: number): readonly RegionId[] {
     return this.#inner.oldestRegions(limit)
   }
+  entryBytes(regionId: RegionId): number {
+    return this.#inner.entryBytes(regionId)
+  }
+  rewrite(regionId: RegionId): void {
+    this.#inner.rewrite(regionId)
+  }
+  rewriteOnlyOnce(): void {
+    this.#inner.rewriteOnlyOnce()
+  }
   get space(): LogSpace {
     return this.#inner.space
   }

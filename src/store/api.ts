@@ -458,6 +458,8 @@ export interface StoreDependencies {
   readonly pd: StorePd
   /** The locations of the other stores. If omitted, all count as near, stable and equally fit to lead. */
   readonly topology?: Topology
+  /** Whether a store has been silent for so long that PD replaces its replicas. No Raft entries are kept for it then. */
+  readonly isStoreDown?: (storeId: StoreId) => boolean
   /** The detectors of the store's host, polled once a second. */
   readonly detectConditions?: (() => readonly Condition[]) | undefined
   /** The checksum for Raft snapshots. Default: wire/crc32c.ts, which is several times slower than the addon's. */
@@ -577,6 +579,8 @@ export interface StoreApi extends RegionStore {
   onFeatures(features: bigint): void
   /** Before a leader transfer to this replica: loads the entries from `fromIndex` on, which a follower lacks, into the log cache. */
   warmLog(regionId: RegionId, fromIndex: number, done: () => void): void
+  /** For each region that this store leads, the first log index that a member still needs; 0 for any other. */
+  logNeeds(regionIds: readonly RegionId[]): readonly number[]
   /** Incoming raft snapshot stream (handlers of the Snapshot* RPCs). */
   readonly snapshots: {
     begin(

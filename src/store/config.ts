@@ -21,8 +21,10 @@ export const defaultStoreConfig: StoreConfig = {
   memtableBytesMax: 512 * mebibyte,
   compactionBytesMax: 32_768 * mebibyte,
   logGcTickMs: 1_000,
-  logGcCountLimit: 100_000,
+  logGcCountLimit: Number.MAX_SAFE_INTEGER,
   logGcBytesLimit: 512 * mebibyte,
+  keptLogBytesMax: 10_240 * mebibyte,
+  keptIndexBytesMax: 512 * mebibyte,
   idleFlushMs: 30_000,
   snapshotChunkBytes: 256 << 10,
   snapshotBytesPerSecond: 100 * mebibyte,
@@ -119,7 +121,7 @@ export const storeLimits = {
   pinMsMax: 600_000,
   /** A follower keeps this many entries before its applied index, in case it becomes leader. */
   followerKeepEntries: 4096,
-  /** At this multiple of the size limit, the log is truncated even if a live follower still needs it. */
+  /** However small the budget for kept entries is, a live follower loses none below this multiple of the size limit. */
   logGcPatience: 4,
   /** An oversized log triggers an engine flush when 1/n of its size limit was appended since the last flush. */
   logGcFlushShare: 8,

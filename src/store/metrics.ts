@@ -8,6 +8,8 @@ import type { ApplyWatch } from './health/apply-watch.js'
 import type { CheckSchedule } from './health/check-schedule.js'
 import type { DiskWatch } from './health/disk-watch.js'
 import type { ExpirySweeper } from './gc/expiry-sweeper.js'
+import type { KeptEntries } from './gc/kept-entries.js'
+import type { CatchUp } from './peer/catch-up.js'
 import type { Ingests } from './ingest/ingests.js'
 import type { Lifecycle } from './membership/lifecycle.js'
 import { storeLoad } from './heartbeat/load-report.js'
@@ -50,6 +52,8 @@ export interface CountedParts {
   readonly shared: Shared
   readonly turn: { readonly pump: ApplyPump }
   readonly ingests: Ingests
+  readonly kept: KeptEntries
+  readonly catchUp: CatchUp
   readonly lifecycle: Lifecycle
   readonly quarantine: Quarantine
   readonly applyWatch: ApplyWatch
@@ -113,6 +117,8 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     raft_log_disk_bytes: space.diskBytes,
     raft_log_live_bytes: space.liveBytes,
     raft_log_pinned_bytes: space.pinnedBytes,
+    ...parts.kept.metrics(),
+    raft_catch_up_bytes_total: parts.catchUp.sentBytes,
     engine_disk_bytes: stats.diskBytes,
     engine_memtable_bytes: stats.memtableBytes,
     engine_pending_compaction_bytes: stats.pendingCompactionBytes,

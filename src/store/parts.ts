@@ -4,6 +4,8 @@ import type { RequestContext } from '../wire/messages.js'
 import type { RegionView, StoreDependencies } from './api.js'
 import { ContainedReader } from './contained-callbacks.js'
 import { ExpirySweeper } from './gc/expiry-sweeper.js'
+import { KeptEntries } from './gc/kept-entries.js'
+import { LogNeeds } from './gc/log-needs.js'
 import { VersionCollector } from './gc/version-collector.js'
 import { ApplyWatch } from './health/apply-watch.js'
 import { CheckPoints } from './health/check-points.js'
@@ -16,6 +18,7 @@ import { StoreLeases } from './liveness/store-leases.js'
 import { JointExit } from './membership/joint-exit.js'
 import { Lifecycle } from './membership/lifecycle.js'
 import { Merges } from './merge/merges.js'
+import { CatchUp } from './peer/catch-up.js'
 import { HandOver } from './peer/hand-over.js'
 import { Hibernation } from './peer/hibernation.js'
 import type { Peer, PeerContext } from './peer/peer.js'
@@ -48,6 +51,9 @@ export class StoreParts {
   readonly turn: Turn
   readonly pressure: WritePressure
   readonly disk: DiskWatch
+  readonly needs: LogNeeds
+  readonly kept: KeptEntries
+  readonly catchUp: CatchUp
   readonly applyWatch: ApplyWatch
   readonly splits: Splits
   readonly splitChecker: SplitChecker
@@ -85,6 +91,9 @@ export class StoreParts {
     const turn = (this.turn = new Turn(shared, this.#turnEvents()))
     const diskSpace = () => deps.diskSpace?.(true)
     const disk = (this.disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes, diskSpace, shared.disks))
+    this.needs = new LogNeeds(shared)
+    const kept = (this.kept = new KeptEntries(shared, this.needs, disk))
+    this.catchUp = new CatchUp(shared, markDirty)
     this.applyWatch = new ApplyWatch(shared)
     const splits = (this.splits = new Splits(shared, turn))
     this.splitChecker = new SplitChecker(shared, splits)
@@ -127,6 +136,7 @@ export class StoreParts {
       shared,
       disk,
       markDirty,
+      keepsFor: (peer, index, spentBytes) => kept.keepsFiles(peer, index, spentBytes),
       mergeTargetOf: peer => merges.mergeTargetOf(peer),
       onIngested: peer => this.#onIngested(peer),
       write: (...call) => this.writes.write(...call),
@@ -159,6 +169,7 @@ export class StoreParts {
       busy,
       leaderChoice,
       ttlClock,
+      catchUpOf: peer => this.catchUp.of(peer),
       onGrown: peer => this.splitChecker.note(peer),
       backlog,
       makeSnapshot: (peer, requestIndex, to) => this.snapshots.sender.make(peer, requestIndex, to),

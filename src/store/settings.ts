@@ -24,9 +24,13 @@ export interface StoreConfig {
   readonly memtableBytesMax: number
   readonly compactionBytesMax: number
   readonly logGcTickMs: number
-  /** Entries kept for slow followers before they need a snapshot. */
+  /** A region's entries that are kept for slow followers before they need a snapshot. */
   readonly logGcCountLimit: number
+  /** Above this size of the log, the engine is flushed and the entries that no replica needs are truncated. */
   readonly logGcBytesLimit: number
+  /** Limits on what is kept for absent or lagging replicas: the logs of all stores on a disk, and the memory for this store's index. */
+  readonly keptLogBytesMax: number
+  readonly keptIndexBytesMax: number
   /** An idle engine is flushed after this time, so that the Raft log can be truncated. */
   readonly idleFlushMs: number
   readonly snapshotChunkBytes: number

@@ -59,7 +59,7 @@ class Store implements StoreApi {
     this.unsafeRecovery = parts.unsafeRecovery
     const { sender, receiver, handlers } = parts.snapshots
     this.snapshots = handlers
-    const polled = [sender, receiver, parts.ingests, parts.checks, parts.lifecycle]
+    const polled = [sender, receiver, parts.ingests, parts.checks, parts.lifecycle, parts.catchUp]
     this.#timers = new StoreTimers(parts, polled, () => this.stats())
   }
 
@@ -222,6 +222,10 @@ class Store implements StoreApi {
     })
   }
 
+  logNeeds(regionIds: readonly RegionId[]): readonly number[] {
+    return this.#parts.needs.serve(regionIds)
+  }
+
   // --- raft ---------------------------------------------------------------------------------------------------------
 
   onRaft(envelope: RaftEnvelope): void {
@@ -290,7 +294,7 @@ class Store implements StoreApi {
   }
 
   stats(): StoreStats {
-    const { disk, applyWatch, snapshots } = this.#parts
+    const { disk, applyWatch, snapshots, kept, needs } = this.#parts
     if (disk.space.capacityBytes === 0) disk.update(this.#shared.deps.diskSpace?.())
     const { inconsistentReplicas } = this.checks.schedule
     const now = { isBusy: this.isBusy, receiving: snapshots.receiver.count, sending: snapshots.sender.count }
@@ -298,6 +302,7 @@ class Store implements StoreApi {
       ...storeStats(this.#shared, disk, now),
       ...applyWatch.stats(),
       inconsistentReplicas,
+      keptLog: { ...kept.usage, behind: needs.behind() },
       conditions: this.#shared.conditions.reported,
     }
   }

@@ -3,7 +3,9 @@ import type { StoreConfig } from './api.js'
 import { storeLimits } from './config.js'
 import type { ExpirySweeper } from './gc/expiry-sweeper.js'
 import { FileBorders } from './gc/file-borders.js'
+import type { KeptEntries } from './gc/kept-entries.js'
 import { LogGc } from './gc/log-gc.js'
+import type { LogNeeds } from './gc/log-needs.js'
 import type { VersionCollector } from './gc/version-collector.js'
 import type { ApplyWatch } from './health/apply-watch.js'
 import type { DiskWatch } from './health/disk-watch.js'
@@ -24,6 +26,8 @@ export interface TimerPorts extends TickPorts {
   readonly handOver: HandOver
   readonly pressure: WritePressure
   readonly disk: DiskWatch
+  readonly needs: LogNeeds
+  readonly kept: KeptEntries
   readonly applyWatch: ApplyWatch
   readonly splitChecker: SplitChecker
   readonly loads: LoadSplits
@@ -51,7 +55,7 @@ export class StoreTimers {
     this.#polled = polled
     this.#stats = stats
     this.#ticks = new PeerTicks(ports)
-    this.#logGc = new LogGc(ports.shared)
+    this.#logGc = new LogGc(ports.shared, ports.needs, ports.kept)
     this.#health = new HealthMonitor(ports)
   }
 

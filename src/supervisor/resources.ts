@@ -67,6 +67,7 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'server.answer-memory': same,
   'server.unfinished-frame-memory': same,
   'server.raft-queue-memory': same,
+  'raft-engine.memory-limit': same,
   'raftstore.capacity': same,
 }
 

@@ -16,7 +16,7 @@ import type { SchemaRequests, SchemaResponses } from './generated/messages.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { GcBarrier, GcStatus, PdPosition } from './pd-state-messages.js'
 import type { QueryRequests, QueryResponses } from './query-messages.js'
-import type { RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-messages.js'
+import type { KeptLog, RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
 import type { ResourceControl } from '../meta/resource-control.js'
@@ -148,6 +148,7 @@ export interface StoreStats {
   readonly inconsistentReplicas?: readonly InconsistentReplica[] | undefined
   /** The conditions that the store has detected itself. */
   readonly conditions?: readonly ReportedCondition[] | undefined
+  readonly keptLog?: KeptLog | undefined
 }
 
 export interface RegionBeat {
@@ -501,6 +502,8 @@ interface NarrowedResponses
     readonly placementDigest?: number | undefined
     /** Stores that should receive no leaders. */
     readonly barredStoreIds?: readonly StoreId[] | undefined
+    /** Stores that have been silent for `max-store-down-time`. No Raft entries are kept for them. */
+    readonly downStoreIds?: readonly StoreId[] | undefined
     /** The slow score in PD's verdict on this store, from 1 to 100. 0 or absent: not known. */
     readonly slowScore?: number | undefined
     /** The labels above `host` by which PD groups stores into nodes. */

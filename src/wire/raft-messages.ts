@@ -22,6 +22,16 @@ export interface RaftEnvelope {
   readonly isSteady?: boolean
 }
 
+/** What a store's Raft log keeps for absent or lagging replicas, on disk and in its index, and the limits. */
+export interface KeptLog {
+  readonly bytes: number
+  readonly bytesMax: number
+  readonly indexBytes: number
+  readonly indexBytesMax: number
+  /** What other stores lack of the regions that this store leads, and can get from its log. At most 64. */
+  readonly behind: readonly { readonly storeId: number; readonly regions: number; readonly entries: number }[]
+}
+
 interface Done {
   readonly kind?: undefined
 }
@@ -48,6 +58,7 @@ export interface SnapshotRequests {
   }
   SnapshotEnd: { readonly snapshotId: string; readonly chunks: number; readonly crc32c: number }
   WarmLog: { readonly regionId: RegionId; readonly fromIndex: number }
+  GetLogNeeds: { readonly regionIds: readonly RegionId[] }
 }
 
 export interface SnapshotResponses {
@@ -56,4 +67,5 @@ export interface SnapshotResponses {
   SnapshotChunk: Done
   SnapshotEnd: Done
   WarmLog: Done
+  GetLogNeeds: { readonly firstIndexes: readonly number[] }
 }

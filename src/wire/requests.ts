@@ -165,6 +165,8 @@ const table = {
     writes: true, response: small, keys: {} },
   DelegateSnapshot: { kind: 47, server: ['store'], role: 'admin', from: 'stores', work: 'control', priority: 'exempt',
     writes: true, response: small, keys: { envelope: 'nested' } },
+  GetLogNeeds: { kind: 315, server: ['store'], role: 'admin', from: 'stores', work: 'control', priority: 'exempt',
+    writes: false, response: small, keys: {} },
   WarmLog: { kind: 43, server: ['store'], role: 'admin', from: 'stores', work: 'control', priority: 'exempt',
     writes: false, response: small, keys: {} },
 

@@ -1,9 +1,10 @@
 // The defaults that follow from memory-usage-limit, and from the machine.
 import t from 'tap'
 import { LiveConfig } from '../../src/config/live.js'
-import { loadConfig, mustLoadConfig } from '../../src/config/load.js'
-import type { ConfigInput, ConfigValues } from '../../src/config/load.js'
+import { ConfigValues, loadConfig, mustLoadConfig } from '../../src/config/load.js'
+import type { ConfigInput } from '../../src/config/load.js'
 import { nodeSchema } from '../../src/config/node-schema.js'
+import { raftConfig } from '../../src/config/raft-settings.js'
 import { storeSchema } from '../../src/config/store-schema.js'
 import { memoryOptionsOf } from '../../src/config/tuning-fields.js'
 import { automaticCount, dividedValues, ownResources } from '../../src/supervisor/resources.js'
@@ -117,3 +118,16 @@ void t.test("Node gets the flag unless it needs none, or has the operator's", as
     [],
   )
 })
+
+void t.test(
+  'the budgets for kept Raft entries follow the memory, and a size limit that the operator has set',
+  async t => {
+    const [size, purge] = ['raftstore.raft-log-gc-size-limit', 'raft-engine.purge-threshold']
+    t.has(raftConfig(store({ [limit]: '1GiB' })), { keptLogBytesMax: 10 * gib, keptIndexBytesMax: 64 * mib })
+    t.equal(raftConfig(store({ [size]: '128MiB' })).keptLogBytesMax, 128 * mib)
+    t.equal(raftConfig(store({ [size]: '128MiB', [purge]: '2GiB' })).keptLogBytesMax, 2 * gib)
+    const ofNode = (stated: Record<string, number>): number =>
+      raftConfig(ConfigValues.derived(storeSchema, { [size]: gib, [purge]: 10 * gib }, stated, [])).keptLogBytesMax
+    t.same([ofNode({}), ofNode({ [size]: gib })], [10 * gib, gib])
+  },
+)

@@ -354,6 +354,27 @@ for (const [name, make] of subjects) {
       t.same(log.oldestRegions(5), [])
     })
 
+    check(
+      'a log that rewrites only once leaves old entries alone until it is told to move them',
+      async (t, log, subject) => {
+        const segmentBytes = segmentBytesOf(name)
+        log.rewriteOnlyOnce()
+        await durable(log, batch => batch.entries(region(1), entries(1, 3, 1, 10)))
+        const kept = show(log.entries(region(1), at(1), at(4), Infinity))
+        t.same([log.entryBytes(region(1)), log.entryBytes(region(9))], [log.space.liveBytes, 0])
+        for (let i = 1; i <= 12; i++) {
+          await durable(log, batch => batch.entries(region(2), entries(i, i, 1, Math.floor(segmentBytes * 0.6))))
+          await durable(log, batch => batch.compact(region(2), at(i), term(1)))
+        }
+        const { pinnedBytes } = log.space
+        t.ok(pinnedBytes > 4 * segmentBytes, `${pinnedBytes / segmentBytes} segments`)
+        log.rewrite(region(1))
+        await durable(log, () => {})
+        t.ok(log.space.pinnedBytes <= segmentBytes, `${log.space.pinnedBytes} are pinned`)
+        t.same(show((await subject.reopen()).entries(region(1), at(1), at(4), Infinity)), kept)
+      },
+    )
+
     check('the oldest regions are those whose first entry was appended first', async (t, log) => {
       for (const [id, count] of [
         [5, 1],

@@ -13,10 +13,12 @@ export { TestEnv, World }
 /** A disk that survives its process. What is not synced is lost by a crash, from some point on. */
 export class TestDisk {
   syncMs = 1
+  segmentBytes = 64 << 20
   #log: MemRaftLog | undefined
 
   open(env: TestEnv): RaftLog {
     const options = {
+      segmentBytes: this.segmentBytes,
       schedule: (run: () => void): void => {
         env.setTimer(this.syncMs * (0.5 + env.world.random()), run)
       },

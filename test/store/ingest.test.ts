@@ -163,27 +163,32 @@ for (const point of ['ingest.before-flush', 'ingest.flushed', 'ingest.ingested',
   })
 }
 
-await t.test(
-  'a replica that was down fetches the file, or gets a snapshot once the others have removed it',
-  async t => {
-    for (const downMs of [1_000, 15_000]) {
-      const stores = new Importing()
-      stores.kill(stores.on(3))
-      t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
-      stores.mustPut('b', 'after')
-      stores.world.runFor(downMs)
-      stores.start(stores.on(3))
-      stores.mustHave(t, { a: 'file', b: 'after' })
-      t.equal(stores.snapshots > 0, downMs > 5_000)
-      stores.mustPut('c', 'later')
-      stores.mustHave(t, { c: 'later' })
-    }
-  },
-)
+await t.test('a replica that was down fetches the file, or gets a snapshot once PD has counted it as down', async t => {
+  for (const [downMs, isDown, restarts] of [
+    [1_000, true, false],
+    [15_000, true, false],
+    [15_000, false, false],
+    [15_000, false, true],
+  ] as const) {
+    const stores = new Importing()
+    if (isDown) stores.downStores.add(3)
+    stores.kill(stores.on(3))
+    t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
+    stores.mustPut('b', 'after')
+    for (const store of restarts ? [1, 2] : []) stores.restart(store)
+    stores.world.runFor(downMs)
+    stores.start(stores.on(3))
+    stores.mustHave(t, { a: 'file', b: 'after' })
+    t.equal(stores.snapshots > 0, isDown && downMs > 5_000)
+    stores.mustPut('c', 'later')
+    stores.mustHave(t, { c: 'later' })
+  }
+})
 
 await t.test('a replica without the file keeps the region available while it is needed for the quorum', async t => {
   const stores = new Importing()
   stores.kill(stores.on(3))
+  stores.downStores.add(3)
   stores.ingest(rowsOf('file', 'a'))
   stores.world.runFor(15_000)
   stores.kill(stores.on(2))
@@ -215,6 +220,7 @@ await t.test('a merge source that lacks a file is replaced by a snapshot of the 
 await t.test('a snapshot that a crash interrupts is requested again', async t => {
   const stores = new Importing()
   stores.kill(stores.on(3))
+  stores.downStores.add(3)
   stores.ingest(rowsOf('file', 'a'))
   stores.world.runFor(15_000)
   stores.world.onFailpoint = (_node, name) => {

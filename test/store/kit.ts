@@ -118,6 +118,10 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   /** What is on in the cluster. */
   features = ownFeatures
   snapshots = 0
+  /** The stores that do not know GetLogNeeds, like 0.7.0. */
+  readonly oldStores = new Set<number>()
+  /** The stores that PD counts as down. */
+  readonly downStores = new Set<number>()
 
   constructor(
     count: number,
@@ -192,6 +196,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
       bulkChannel: to => this.#channel(machine, to),
       ...(this.topology && { topology: this.topology }),
+      isStoreDown: id => this.downStores.has(id),
       onFatal: error => {
         this.fatal.push(`store ${machine.id}: ${error.stack ?? error.message}`)
       },
@@ -276,6 +281,11 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
         return target.warmLog(id, fromIndex, () => {
           reply(undefined)
         })
+      }
+      if (name === 'GetLogNeeds') {
+        if (this.oldStores.has(to)) return reply({ kind: 'Unimplemented', what: name })
+        const firstIndexes = target.logNeeds((request as Requests['GetLogNeeds']).regionIds)
+        return answer({ answered: true, result: { ok: true, value: { firstIndexes } } as RpcResult<N> })
       }
       const handler = (target.ingests.handlers as RpcHandlers)[name] as RpcHandler<N> | undefined
       if (handler !== undefined) {

@@ -28,6 +28,7 @@ const peersOnly: readonly RpcName[] = [
   'ReportSplit',
   'ForwardHttp',
   'WarmLog',
+  'GetLogNeeds',
   'DelegateSnapshot',
   'PrepareIngest',
   'ReadStagedFile',

@@ -252,6 +252,13 @@ const stats = {
   ],
   stalledReplicaCount: 1,
   inconsistentReplicas: [{ regionId: regionId(9), storeId: storeId(2) }],
+  keptLog: {
+    bytes: 9,
+    bytesMax: 10,
+    indexBytes: 3,
+    indexBytesMax: 4,
+    behind: [{ storeId: storeId(2), regions: 5, entries: 6 }],
+  },
   conditions: [{ kind: 'links-slow', detail: '900 ms' }],
 }
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
@@ -306,6 +313,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SnapshotChunk: [{ snapshotId: '7-90-1', sequence: 3, rows: bytes(5_000, 5), crc32c: 0xffff_ffff }],
   SnapshotEnd: [{ snapshotId: '7-90-1', chunks: 4, crc32c: 1 }],
   WarmLog: [{ regionId: regionId(7), fromIndex: 90 }],
+  GetLogNeeds: [{ regionIds: [regionId(7), regionId(9)] }],
   GetMembers: [{}],
   IsBootstrapped: [{}],
   Bootstrap: [
@@ -502,6 +510,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SnapshotChunk: [{}],
   SnapshotEnd: [{}],
   WarmLog: [{}],
+  GetLogNeeds: [{ firstIndexes: [90, 0] }],
   GetMembers: [
     {
       clusterId: 2n ** 64n - 1n,
@@ -541,6 +550,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       hasV1Transactions: true,
       placementDigest: 2 ** 32 - 1,
       barredStoreIds: [storeId(3)],
+      downStoreIds: [storeId(4)],
       hostParents: ['zone', 'rack'],
       hasLogTask: true,
       hasEndedLogTask: true,

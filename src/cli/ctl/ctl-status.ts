@@ -14,6 +14,7 @@ import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/mess
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { timeLeftMs } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
+import { keptLogRows } from '../../health/kept-logs.js'
 import { laggingReplicas } from '../../health/lagging-replicas.js'
 import { problemLines } from '../../health/problem-lines.js'
 import { repairProgress, repairText } from '../../health/repair-progress.js'
@@ -271,6 +272,7 @@ function print(view: View, nodes: Nodes, silent: ReadonlySet<number>, stores: Sc
       ...(nodes.all.length > 0 ? storeRows(nodes, silent) : [['stores', health === null ? 'not known' : 'none']]),
       ['regions', health === null ? 'not known' : regionsText(health)],
       ...(view.repair === null ? [] : [['repair', repairText(view.repair)]]),
+      ...keptLogRows(health?.stores.filter(({ storeId }) => !silent.has(storeId)) ?? []),
       ...schedulingRows(view.scheduling),
       ...gcRows(view.gc, nodes),
     ],

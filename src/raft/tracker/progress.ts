@@ -37,6 +37,8 @@ export class Progress {
   /** Heartbeat responses do not resume the stream. See RawNode.reportStalled. */
   isStalled = false
   isLearner = false
+  /** The follower was probed, and has not been sent all committed entries since. */
+  isCatchingUp = false
   /** The highest commit index sent. It decreases when an append is lost or rejected. */
   sentCommit = 0
   /** The shortest vote guard that the follower has reported in this term; 0 if it has reported none. */
@@ -62,6 +64,7 @@ export class Progress {
     copy.recentActive = this.recentActive
     copy.flowPaused = this.flowPaused
     copy.isLearner = this.isLearner
+    copy.isCatchingUp = this.isCatchingUp
     copy.sentCommit = this.sentCommit
     copy.guardMs = this.guardMs
     copy.inflights = this.inflights
@@ -75,7 +78,7 @@ export class Progress {
     this.state = 'probe'
     this.pendingSnapshot = 0
     this.recentActive = this.isStalled = false
-    this.flowPaused = this.isWithheld = false
+    this.flowPaused = this.isWithheld = this.isCatchingUp = false
     this.sentCommit = this.guardMs = 0
     this.inflights.reset()
   }
@@ -152,6 +155,11 @@ export class Progress {
     }
     this.sentCommit = Math.min(this.sentCommit, this.next - 1)
     return true
+  }
+
+  /** Whether new entries are sent at once, without a probe, a snapshot or older entries before them. */
+  get isReplicating(): boolean {
+    return this.state === 'replicate' && !this.isCatchingUp
   }
 
   get paused(): boolean {

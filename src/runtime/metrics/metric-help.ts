@@ -331,6 +331,12 @@ const sentences: Readonly<Record<string, string>> = {
   transport_forged_proofs_total: 'Connections that claimed a store or PD role and failed to prove the cluster secret.',
   raft_messages_refused_total: 'Invalid Raft messages that were dropped.',
   raft_log_live_bytes: 'Size of the Raft log records that are still needed.',
+  raft_log_kept_bytes: 'Size of the Raft log while it keeps entries for absent or lagging replicas, and otherwise 0.',
+  raft_log_kept_limit_bytes: 'Size up to which the Raft log keeps entries for absent or lagging replicas.',
+  raft_log_kept_index_bytes: 'Memory for the index of the entries that are kept for absent or lagging replicas.',
+  raft_log_given_up_total:
+    'Regions whose kept entries were truncated at a limit, so that a replica may need a snapshot.',
+  raft_catch_up_bytes_total: 'Bytes of old entries sent to followers that were catching up.',
   raft_log_pinned_bytes: 'Size of Raft log segments that cannot be freed because they contain live records.',
   store_parked_votes: 'Vote requests held until a pending split creates their region on this store.',
   store_write_bytes_pending: 'Size of writes accepted but not yet applied to the engine.',

@@ -189,6 +189,7 @@ function openStore(
     topology,
     detectConditions: () => [...admission.poll(), ...(place.detectConditions?.() ?? [])],
     checksum,
+    isStoreDown: id => topology.isDown(id),
     bulkChannel: to => directory.bulkChannel(to),
     snapshotRate: place.snapshotRate,
     evaluator: rawEvaluator,

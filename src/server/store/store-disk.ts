@@ -34,11 +34,13 @@ export function storeDisk(
   const disk = labels[diskLabel]
   const storesOnDisk = (): number =>
     disk === undefined ? 1 : 1 + otherStores().filter(store => store.labels[diskLabel] === disk).length
-  let cached: (DiskSpace & { readonly atMs: number }) | undefined
+  let cached: (DiskSpace & { readonly atMs: number; readonly storesOnDisk: number }) | undefined
   const space = (isFresh = false): DiskSpace => {
     const nowMs = clock.monotonicMs()
-    if (isFresh || cached === undefined || nowMs - cached.atMs >= diskSpaceMs)
-      cached = { atMs: nowMs, ...diskSpace(storesOnDisk()) }
+    if (isFresh || cached === undefined || nowMs - cached.atMs >= diskSpaceMs) {
+      const stores = storesOnDisk()
+      cached = { atMs: nowMs, storesOnDisk: stores, ...diskSpace(stores) }
+    }
     return cached
   }
   return { labels, space }

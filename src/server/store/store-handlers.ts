@@ -61,6 +61,9 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
         respond(error === undefined ? ok({}) : err(error))
       })
     },
+    GetLogNeeds: ({ regionIds }, respond) => {
+      respond(ok({ firstIndexes: store.logNeeds(regionIds) }))
+    },
     WarmLog: ({ regionId, fromIndex }, respond) => {
       store.warmLog(regionId, fromIndex, () => {
         respond(ok({}))

@@ -26,6 +26,7 @@ export class StoreTopology implements Topology {
   #nodes: ReadonlyMap<StoreId, object> = new Map()
   #zones: ReadonlyMap<StoreId, string> = new Map()
   #barred: readonly StoreId[] = []
+  #down: readonly StoreId[] = []
   #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
   #isFetching = false
   /**
@@ -43,6 +44,7 @@ export class StoreTopology implements Topology {
     stores,
     hostParents = [],
     barredStoreIds = [],
+    downStoreIds = [],
     placementDigest: digest = 0,
   }: Responses['StoreHeartbeat']): void {
     this.#stores = new Map(
@@ -56,6 +58,7 @@ export class StoreTopology implements Topology {
     )
     this.#zones = zoneNames(stores, hostParents)
     this.#barred = barredStoreIds
+    this.#down = downStoreIds
     this.#penalties.clear()
     if (digest === 0) this.#rules = undefined
     else if (digest !== this.#rules?.digest && !this.#isFetching) this.#fetch()
@@ -96,6 +99,9 @@ export class StoreTopology implements Topology {
   }
   isBarred(id: StoreId): boolean {
     return this.#barred.includes(id) || this.#stores.get(id)?.meta.state === 'offline'
+  }
+  isDown(id: StoreId): boolean {
+    return this.#down.includes(id)
   }
 
   isSameNode(left: StoreId, right: StoreId): boolean {

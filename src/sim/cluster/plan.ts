@@ -273,7 +273,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
     safetyMs: Math.round(random.between(15_000, 45_000)),
     faults,
     store: {
-      ...drawStoreConfig(random),
+      ...withLogBudget(drawStoreConfig(random), random.fork('log-budget')),
       ...(checksMs > 0 && { consistencyCheckMs: 20_000 }),
       ttlCheckMs: expiry.pick([200, 1_500])!,
       gcCheckMs: gc.pick([50, 600])!,
@@ -410,6 +410,21 @@ function drawStoreConfig(random: SimRandom): StoreConfig {
   }
 }
 
+/**
+ * In half of the runs the log is often oversized, and the entries kept for lagging replicas exceed their budgets. The budgets then take
+ * the place of the largest limit on a region's entries. The smaller limits stay, because they lead to most snapshots.
+ */
+function withLogBudget(config: StoreConfig, random: SimRandom): StoreConfig {
+  if (random.chance(0.5)) return config
+  return {
+    ...config,
+    logGcCountLimit: config.logGcCountLimit > 20 ? defaultStoreConfig.logGcCountLimit : config.logGcCountLimit,
+    logGcBytesLimit: random.pick([1_000, 4_000])!,
+    keptLogBytesMax: random.pick([2_000, 16_000])!,
+    keptIndexBytesMax: random.pick([300, 3_000])!,
+  }
+}
+
 const describePlacement = ({ placement }: ClusterPlan): string =>
   placement === undefined ? 'no rules' : `rules ${placement.sets.join(' ')}/${placement.everyMs}ms`
 
@@ -422,6 +437,7 @@ export function describeCluster(plan: ClusterPlan): string {
     `${plan.pds} pd, ${plan.stores} stores, ${plan.safetyMs} ms; ${describePlan(plan.faults)}; ` +
     `raft loss=${raft.loss} dup=${raft.duplicate} late=${raft.lateMs}ms; message=${store.raftMessageBytesMax}B ` +
     `inflight=${store.raftInflightMessagesMax} gc=${store.logGcCountLimit}/${store.logGcTickMs}ms flush=${store.idleFlushMs}ms ` +
+    `log=${store.logGcBytesLimit}B kept=${store.keptLogBytesMax}B/${store.keptIndexBytesMax}B ` +
     `chunk=${store.snapshotChunkBytes}B persist=${plan.disk.persistChance} stall=${plan.disk.stallChance}/${plan.disk.stallMeanMs}ms ` +
     `slow-reads=${plan.disk.slowReadChance} group-commit=${plan.groupsWrites === true}; ` +
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +

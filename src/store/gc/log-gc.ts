@@ -1,6 +1,6 @@
 import { isUnreadable } from '../../common/errors.js'
 import { logIndex } from '../../common/ids.js'
-import type { LogIndex, PeerId, RegionId } from '../../common/ids.js'
+import type { LogIndex } from '../../common/ids.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
@@ -9,6 +9,8 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { applyKey, decodeApplyState } from '../apply/state-records.js'
+import type { KeptEntries } from './kept-entries.js'
+import type { LogNeeds } from './log-needs.js'
 
 export const logGcKnobs = {
   /** Log GC visits regions in slices: the regions and the engine reads of one slice. */
@@ -19,20 +21,15 @@ export const logGcKnobs = {
 }
 /** A large store truncates 1/n of its regions per run. Under spread writes, a segment is freed only after all of them. */
 const oldestShare = 8
+/** The kept entries that one slice rewrites. */
+const sliceRewrittenBytes = 1 << 20
+/** A healthy log is flushed for about once in this multiple of its size limit. */
+const healthyFlushLimits = 2
 
 type Shared = Pick<
   StoreShared,
   'applier' | 'config' | 'engine' | 'env' | 'grown' | 'guarded' | 'later' | 'log' | 'onReadFailed' | 'peers'
 >
-
-/**
- * How aggressively to truncate the regions that pin the oldest segments of an oversized log.
- * - `no`: the log is within its limit.
- * - `for followers`: keep only what followers need now, and nothing for a future leadership.
- * - `for the living`: also ignore followers that are down. A live one may be installing a snapshot.
- * - `for all`: the log is several times its limit, so ignore all followers.
- */
-type Pins = 'no' | 'for followers' | 'for the living' | 'for all'
 
 /** The state at a region's last check, used to decide when another check is worthwhile. */
 interface Check {
@@ -42,8 +39,27 @@ interface Check {
 }
 
 /**
+ * Why a region is visited.
+ * - `grown`: its log is long.
+ * - `oldest`: it pins the oldest segments of an oversized log.
+ * - `lag`: KeptEntries wants it checked again, or has given it up.
+ * - `response`: its leader has responded, or failed to.
+ */
+type Reason = 'grown' | 'oldest' | 'lag' | 'response'
+
+/** A truncation that waits for the engine to tell how far it has flushed the region. */
+interface Cut {
+  /** The fewest entries that are worth truncating. */
+  readonly least: number
+  /** The flushed entries that a follower keeps for a future leadership. */
+  readonly spare: number
+  /** The entries after this index are kept for other members. */
+  readonly unneeded: number
+}
+
+/**
  * Truncates the Raft logs of all regions, and flushes the engine when that is what prevents it. An entry is removed only if the
- * engine has flushed it and, up to a limit, no follower needs it.
+ * engine has flushed it, and no member needs it (LogNeeds) or the budget for that is used up (KeptEntries).
  *
  * A run visits the regions that pin an oversized log, and then those with long logs. It works in slices, so that ten thousand busy
  * regions neither block a turn nor wait long. A region with nothing to truncate is skipped until something relevant changes,
@@ -52,102 +68,116 @@ interface Check {
 export class LogGc {
   readonly #limits: KnobValues<typeof logGcKnobs>
   readonly #shared: Shared
+  readonly #needs: LogNeeds
+  readonly #kept: KeptEntries
   readonly #lastChecks = new WeakMap<Peer, Check>()
   /** The peers with grown logs that the current round has not visited yet. */
   #round: Iterator<Peer> | undefined
-  /** The regions that pin the oldest segments and have not been visited yet. The oldest is last. */
-  #oldest: RegionId[] = []
+  /** The peers to visit before those, in order. */
+  readonly #queue = new Map<Peer, Reason>()
+  /** A slice is scheduled, or waits for the engine. */
+  #isSliceDue = false
+  #appendedAtRun = 0
   #flushes = 0
   #entriesAtFlush = 0
   #appendedAtFlush = 0
   #flushedAtMs: number
   #isFlushing = false
-  #largeSinceMs: number | undefined
 
-  constructor(shared: Shared) {
+  constructor(shared: Shared, needs: LogNeeds, kept: KeptEntries) {
     this.#limits = knobValues(logGcKnobs, shared.env.knobs)
     this.#shared = shared
+    this.#needs = needs
+    this.#kept = kept
     this.#flushedAtMs = shared.env.clock.monotonicMs()
+    shared.log.rewriteOnlyOnce()
+    needs.onResponse = peers => {
+      for (const peer of peers) this.#queue.set(peer, 'response')
+      this.#planSlice()
+    }
   }
 
   run(): void {
-    const { log, peers } = this.#shared
-    const { space } = log
-    const isPinned = this.#pinsOf(space) !== 'no'
-    const count = Math.max(this.#limits.oldestMin, Math.ceil(peers.size / oldestShare))
-    this.#oldest = isPinned ? log.oldestRegions(count).toReversed() : []
-    this.#flush(space, isPinned)
-    if (this.#round !== undefined) return
-    this.#round = this.#shared.grown.values()
-    this.#slice()
+    const { space } = this.#shared.log
+    const isOversized = this.#isOversized(space)
+    this.#kept.measure(space)
+    const lags = this.#kept.poll()
+    if (isOversized) for (const peer of this.#oldest()) this.#enqueue(peer, 'oldest')
+    for (const peer of lags) this.#enqueue(peer, 'lag')
+    this.#flush(space, isOversized)
+    this.#syncIfIdle(space)
+    this.#needs.send()
+    this.#round ??= this.#shared.grown.values()
+    if (!this.#isSliceDue) this.#slice()
   }
 
-  /** Decides how aggressively to truncate, from the live and pinned bytes. The disk size is no guide: reused files do not shrink. */
-  #pinsOf({ liveBytes, pinnedBytes, isRewriting }: LogSpace): Pins {
-    const limit = this.#shared.config.logGcBytesLimit
-    const now = this.#shared.env.clock.monotonicMs()
-    const bytes = Math.max(liveBytes, pinnedBytes)
-    if (bytes <= limit) this.#largeSinceMs = undefined
-    else this.#largeSinceMs ??= now
-    if (this.#largeSinceMs === undefined) return isRewriting === true ? 'for followers' : 'no'
-    if (bytes > storeLimits.logGcPatience * limit) return 'for all'
-    const waitsForFollowers = bytes <= 2 * limit && now - this.#largeSinceMs < storeLimits.peerDownMs
-    return waitsForFollowers ? 'for followers' : 'for the living'
+  /** The size of the files is no guide: reused files do not shrink. A log whose encryption key is retired counts as oversized too. */
+  #isOversized({ liveBytes, pinnedBytes, isRewriting }: LogSpace): boolean {
+    return Math.max(liveBytes, pinnedBytes) > this.#shared.config.logGcBytesLimit || isRewriting === true
+  }
+
+  /** Regions with kept entries stay the oldest, and must not hide the others. */
+  #oldest(): Peer[] {
+    const { log, peers } = this.#shared
+    const count = Math.max(this.#limits.oldestMin, Math.ceil(peers.size / oldestShare)) + this.#kept.count
+    return log
+      .oldestRegions(count)
+      .flatMap(id => peers.get(id) ?? [])
+      .filter(peer => this.#kept.isOver || !this.#kept.isChecked(peer))
+  }
+
+  #enqueue(peer: Peer, reason: Reason): void {
+    if (!this.#queue.has(peer)) this.#queue.set(peer, reason)
+  }
+
+  #planSlice(): void {
+    if (this.#isSliceDue) return
+    this.#isSliceDue = true
+    this.#shared.later(storeLimits.logGcSlicePauseMs, () => {
+      this.#isSliceDue = false
+      this.#slice()
+    })
   }
 
   #slice(): void {
-    const { log, grown, peers } = this.#shared
-    // Stop as soon as the log fits, because a follower that is down may need a snapshot of each truncated region.
-    const pins = this.#oldest.length === 0 ? 'no' : this.#pinsOf(log.space)
-    if (pins === 'no') this.#oldest.length = 0
-    const chosen = new Map<Peer, Pins>()
-    let isLast = false
-    for (let seen = 0; seen < this.#limits.sliceRegions && chosen.size < this.#limits.sliceChecks; seen++) {
-      const oldest = this.#oldest.pop()
-      if (oldest !== undefined) {
-        const peer = peers.get(oldest)
-        if (peer !== undefined && this.#mayCut(peer, pins)) chosen.set(peer, pins)
+    const { space } = this.#shared.log
+    const isOversized = this.#isOversized(space)
+    this.#kept.measure(space)
+    const cuts = new Map<Peer, Cut>()
+    let rewrittenBytes = 0
+    for (let seen = 0; seen < this.#limits.sliceRegions; seen++) {
+      const isFull = cuts.size === this.#limits.sliceChecks || rewrittenBytes >= sliceRewrittenBytes
+      const next = isFull ? undefined : this.#next()
+      if (next === undefined) break
+      const [peer, reason] = next
+      if (cuts.has(peer) || (reason === 'oldest' && !isOversized)) continue
+      if (reason === 'oldest') rewrittenBytes += this.#kept.unpin(peer, space)
+      if (reason === 'oldest' && this.#kept.isChecked(peer)) continue
+      if (reason === 'grown' && !this.#isLong(peer)) {
+        this.#shared.grown.delete(peer)
         continue
       }
-      const next = this.#round!.next()
-      if (next.done === true) {
-        isLast = true
-        break
-      }
-      const peer = next.value
-      if (!this.#isLong(peer)) grown.delete(peer)
-      else if (!chosen.has(peer) && this.#mayCut(peer, 'no')) chosen.set(peer, 'no')
+      const cut = this.#cutFor(peer, reason, isOversized && reason !== 'grown')
+      if (cut !== undefined) cuts.set(peer, cut)
     }
-    this.#cutAll([...chosen], () => {
-      if (isLast) this.#round = undefined
-      else
-        this.#shared.later(storeLimits.logGcSlicePauseMs, () => {
-          this.#slice()
-        })
+    this.#kept.measureRegions()
+    this.#isSliceDue = true
+    this.#cutAll([...cuts], () => {
+      this.#isSliceDue = false
+      if (this.#round !== undefined || this.#queue.size > 0) this.#planSlice()
+      else this.#needs.send()
     })
   }
 
-  /** Reads how far the engine has flushed each region, and truncates their logs. */
-  #cutAll(chosen: readonly (readonly [Peer, Pins])[], done: () => void): void {
-    if (chosen.length === 0) return done()
-    const keys = chosen.map(([peer]) => applyKey(peer.regionId))
-    this.#shared.engine.getPersistedLater(Cf.Raft, keys, result => {
-      this.#shared.guarded(() => {
-        if (result.ok) {
-          const batch = this.#shared.log.batch()
-          for (const [at, [peer, pins]] of chosen.entries()) {
-            const record = result.value[at]
-            if (record !== undefined) this.#cut(peer, decodeApplyState(record).index, batch, pins)
-          }
-          this.#append(batch)
-        } else if (chosen.length > 1 && isUnreadable(result.error)) {
-          // Find the region whose record is unreadable, so that it does not pin the logs of the others.
-          const half = chosen.length >>> 1
-          return this.#cutAll(chosen.slice(0, half), () => this.#cutAll(chosen.slice(half), done))
-        } else this.#shared.onReadFailed(chosen[0]![0].regionId, result.error)
-        done()
-      })
-    })
+  #next(): readonly [Peer, Reason] | undefined {
+    for (const queued of this.#queue) {
+      this.#queue.delete(queued[0])
+      return queued
+    }
+    const next = this.#round?.next()
+    if (next?.done === false) return [next.value, 'grown']
+    this.#round = undefined
+    return undefined
   }
 
   #isLong(peer: Peer): boolean {
@@ -166,6 +196,16 @@ export class LogGc {
     this.#shared.log.append(batch, false, () => {})
   }
 
+  /** A segment is freed only when its truncation is durable. Without writes, no sync would follow, and a large log would stay. */
+  #syncIfIdle({ liveBytes, pinnedBytes, appendedBytes }: LogSpace): void {
+    const { log, config } = this.#shared
+    const isIdle = appendedBytes === this.#appendedAtRun
+    this.#appendedAtRun = appendedBytes
+    const mayShrink = !this.#kept.isKeeping || this.#kept.isOver
+    if (isIdle && mayShrink && pinnedBytes > Math.max(config.logGcBytesLimit, 2 * liveBytes))
+      log.append(log.batch(), true, () => {})
+  }
+
   /** The region's log, if it is long enough to truncate and the peer is in a state that allows it. */
   #logToCut(peer: Peer, least: number): RegionLog | undefined {
     const { log, peers } = this.#shared
@@ -174,27 +214,64 @@ export class LogGc {
     return known !== undefined && known.lastIndex - known.truncatedIndex >= least ? known : undefined
   }
 
-  #mayCut(peer: Peer, pins: Pins): boolean {
-    const least = pins === 'no' ? this.#leastEntries : 1
+  /**
+   * Decides how far the members allow a region's log to be truncated.
+   * @param isThorough  truncate even a single entry, and keep none for a future leadership
+   * @returns undefined if there is nothing to truncate, or the leader must be asked first
+   */
+  #cutFor(peer: Peer, reason: Reason, isThorough: boolean): Cut | undefined {
+    const { logGcCountLimit } = this.#shared.config
+    const { applied } = peer.node
+    const least = isThorough ? 1 : this.#leastEntries
     const known = this.#logToCut(peer, least)
-    return known !== undefined && (pins !== 'no' || this.#isCheckDue(peer, known.lastIndex, least))
+    if (known === undefined) {
+      this.#kept.forget(peer)
+      return undefined
+    }
+    if (reason === 'grown' && !this.#isCheckDue(peer, known.lastIndex, least)) return undefined
+    const spare = isThorough || peer.isLeader ? 0 : Math.min(storeLimits.followerKeepEntries, logGcCountLimit)
+    const wanted = applied - spare
+    // Whatever the members need, a follower keeps its spare entries, and no more than the limit on their count.
+    const isDecided = wanted <= known.truncatedIndex || spare === logGcCountLimit
+    if (isDecided) this.#kept.forget(peer)
+    else if (reason !== 'response' && !this.#kept.isFarOver && this.#needs.ask(peer, wanted)) return undefined
+    const unneeded = isDecided ? wanted : Math.min(wanted, this.#kept.review(peer, wanted))
+    return Math.max(unneeded, applied - logGcCountLimit) > known.truncatedIndex ? { least, spare, unneeded } : undefined
+  }
+
+  /** Reads how far the engine has flushed each region, and truncates their logs. */
+  #cutAll(chosen: readonly (readonly [Peer, Cut])[], done: () => void): void {
+    if (chosen.length === 0) return done()
+    const keys = chosen.map(([peer]) => applyKey(peer.regionId))
+    this.#shared.engine.getPersistedLater(Cf.Raft, keys, result => {
+      this.#shared.guarded(() => {
+        if (result.ok) {
+          const batch = this.#shared.log.batch()
+          for (const [at, [peer, cut]] of chosen.entries()) {
+            const record = result.value[at]
+            if (record !== undefined) this.#cut(peer, decodeApplyState(record).index, batch, cut)
+          }
+          this.#append(batch)
+        } else if (chosen.length > 1 && isUnreadable(result.error)) {
+          // Find the region whose record is unreadable, so that it does not pin the logs of the others.
+          const half = chosen.length >>> 1
+          return this.#cutAll(chosen.slice(0, half), () => this.#cutAll(chosen.slice(half), done))
+        } else this.#shared.onReadFailed(chosen[0]![0].regionId, result.error)
+        done()
+      })
+    })
   }
 
   /** Truncates one region's log if possible. @param flushedIndex  the applied index that would survive a crash */
-  #cut(peer: Peer, flushedIndex: LogIndex, batch: LogBatch, pins: Pins): void {
+  #cut(peer: Peer, flushedIndex: LogIndex, batch: LogBatch, { least, spare, unneeded }: Cut): void {
     const { log, config } = this.#shared
-    const { regionId } = peer
-    const least = pins === 'no' ? this.#leastEntries : 1
     const known = this.#logToCut(peer, least)
     if (known === undefined) return
     // The engine may be ahead of Raft's applied index, which advances once per batch. Raft still needs the entries after that index.
     const persisted = Math.min(flushedIndex, peer.node.applied, known.lastIndex)
-    const wanted = this.#wanted(peer, persisted, pins)
-    // Keep entries for a slow follower only up to a limit. Beyond it, a snapshot is cheaper.
-    const floor = persisted - config.logGcCountLimit
-    const to = logIndex(Math.max(0, Math.min(persisted, Math.max(wanted, floor))))
-    const term = to - known.truncatedIndex < least ? undefined : log.term(regionId, to)
-    if (term !== undefined) batch.compact(regionId, to, term)
+    const to = logIndex(Math.max(0, Math.min(persisted - spare, unneeded), persisted - config.logGcCountLimit))
+    const term = to - known.truncatedIndex < least ? undefined : log.term(peer.regionId, to)
+    if (term !== undefined) batch.compact(peer.regionId, to, term)
   }
 
   /** A region is checked again after a flush, after many new entries, or when its followers have had time to catch up. */
@@ -210,37 +287,18 @@ export class LogGc {
     return isWorth
   }
 
-  /** The highest index that no replica needs any more, as far as this peer knows. */
-  #wanted(peer: Peer, persisted: number, pins: Pins): number {
-    if (pins === 'for all') return persisted
-    const keep = pins === 'no' ? Math.min(storeLimits.followerKeepEntries, this.#shared.config.logGcCountLimit) : 0
-    if (!peer.isLeader) return persisted - keep
-    let match = persisted
-    for (const one of peer.node.status().progress.values()) {
-      if (pins === 'for the living' && one.state !== 'snapshot' && this.#isSilent(peer, one.id)) continue
-      // A follower that is receiving a snapshot needs the entries after it.
-      const needs: LogIndex = one.state === 'snapshot' ? one.pendingSnapshot : one.match
-      match = Math.min(match, needs)
-    }
-    return match
-  }
-
-  #isSilent(peer: Peer, id: PeerId): boolean {
-    const contactMs = peer.lastContactMs.get(id)
-    return contactMs !== undefined && this.#shared.env.clock.monotonicMs() - contactMs > storeLimits.peerDownMs
-  }
-
   /**
    * Flushes the engine periodically, so that no idle region pins the log. An oversized log triggers an earlier flush, but only
    * if a good part of it was appended since the last one: what that flush did not free, another would not free either.
+   * No flush frees kept entries, so a log that is large because of them is flushed for no more often than a healthy one.
    */
   #flush({ appendedBytes }: LogSpace, isLarge: boolean): void {
     const { applier, engine, env, config } = this.#shared
     const now = env.clock.monotonicMs()
     const isDirty = applier.entriesApplied > this.#entriesAtFlush
     if (this.#isFlushing || !isDirty) return
-    const isDue =
-      isLarge && appendedBytes - this.#appendedAtFlush >= config.logGcBytesLimit / storeLimits.logGcFlushShare
+    const limits = this.#kept.isKeeping && !this.#kept.isOver ? healthyFlushLimits : 1 / storeLimits.logGcFlushShare
+    const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= limits * config.logGcBytesLimit
     if (!isDue && now - this.#flushedAtMs < config.idleFlushMs) return
     applier.flush()
     this.#isFlushing = true

@@ -19,6 +19,8 @@ export interface DiskSpace {
   readonly quotaBytes?: number
   /** The Raft log's volume, if it has one of its own. */
   readonly raftLog?: DiskSpace
+  /** The stores that use this disk. Default 1. */
+  readonly storesOnDisk?: number
   /** This store's part of a disk that several stores use. */
   readonly share?: Pick<DiskSpace, 'capacityBytes' | 'availableBytes'>
 }
@@ -117,6 +119,11 @@ export class DiskWatch {
       availableBytes,
       reserveBytes: Math.round((this.#reserveBytes * availableBytes) / Math.max(1, space.availableBytes)),
     }
+  }
+  /** The free space above the reserve on the Raft log's volume, and the number of stores that share it. */
+  get logVolume(): { readonly freeBytes: number; readonly stores: number } {
+    const freeBytes = (this.#own?.raftLog?.availableBytes ?? this.#freeBytes) - this.#reserveBytes
+    return { freeBytes: Math.max(0, freeBytes), stores: this.#own?.storesOnDisk ?? 1 }
   }
   /** No store is known to be full, so writes need no check. */
   get isAmple(): boolean {

@@ -25,7 +25,7 @@ import type { ProposalPorts } from './ingest-proposal.js'
 import { examineKeys } from './key-history.js'
 import { busy, ingestLimits, invalid } from './limits.js'
 import { StagedFiles } from './staged-files.js'
-import type { HeldFile } from './staged-files.js'
+import type { HeldFile, KeepsFor } from './staged-files.js'
 import { Uploads } from './uploads.js'
 
 export interface IngestPorts
@@ -33,6 +33,7 @@ export interface IngestPorts
     Omit<ProposalPorts, 'files'> {
   readonly shared: StoreShared
   readonly disk: DiskWatch
+  readonly keepsFor: KeepsFor
 }
 
 /** The entry point for staging and ingesting SST files on a store. */
@@ -48,7 +49,7 @@ export class Ingests implements StoreIngests {
 
   constructor(ports: IngestPorts) {
     const { shared, disk, markDirty } = (this.#ports = ports)
-    const files = (this.#files = new StagedFiles(shared))
+    const files = (this.#files = new StagedFiles(shared, ports.keepsFor))
     this.#uploads = new Uploads(shared, files, new IngestPace(shared), disk)
     const fetches = (this.#fetches = new FileFetches(shared, files, this.#uploads))
     const snapshots = (this.snapshots = new SnapshotRequests(shared, markDirty))

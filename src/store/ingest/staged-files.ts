@@ -3,11 +3,15 @@ import { toHex } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import type { LogIndex } from '../../common/ids.js'
 import type { StagedFile } from '../../engine/api.js'
+import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import type { FileTarget } from './api.js'
 import { fileNameOf } from './ingest-entry.js'
 
 type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'flushes' | 'peers'>
+
+/** Whether to keep a file for a member that lacks the entry at `index`. @param keptBytes  the size of all such files */
+export type KeepsFor = (peer: Peer, index: LogIndex, keptBytes: number) => boolean
 
 const labelVersion = 1
 
@@ -29,6 +33,8 @@ export interface HeldFile {
   isStamped: boolean
   /** Whether this replica has ingested the file. */
   isSpent: boolean
+  /** An index at or after the last entry that ingested the file. A member that has that index will not fetch the file. */
+  usedUpTo: LogIndex | undefined
   /** Whether the local leader is preparing or proposing an ingest of the file. */
   isInUse: boolean
   /** The end of the region's log when the file expired. */
@@ -43,6 +49,7 @@ export interface HeldFile {
  */
 export class StagedFiles {
   readonly #shared: Shared
+  readonly #keepsFor: KeepsFor
   readonly #byName = new Map<string, HeldFile>()
   /** The files with each id, the latest last. */
   readonly #byId = new Map<string, readonly HeldFile[]>()
@@ -50,8 +57,9 @@ export class StagedFiles {
   #spentBytes = 0
   onDropped: () => void = () => {}
 
-  constructor(shared: Shared) {
+  constructor(shared: Shared, keepsFor: KeepsFor) {
     this.#shared = shared
+    this.#keepsFor = keepsFor
   }
 
   get count(): number {
@@ -86,6 +94,7 @@ export class StagedFiles {
         touchedAtMs: 0,
         promisedAfter: undefined,
         isSpent: false,
+        usedUpTo: undefined,
         isInUse: false,
         expiredAt: undefined,
         removal: undefined,
@@ -136,6 +145,7 @@ export class StagedFiles {
   spend(held: HeldFile, index: LogIndex, isKept: boolean): void {
     if (index <= (held.promisedAfter ?? 0)) return
     this.#setSpent(held, true)
+    held.usedUpTo = index
     held.promisedAfter = undefined
     if (!isKept && !held.isRecovered) this.#release(held)
     // Release other files with the same id. The client's upload to this replica may differ from the leader's, as in expiry times.
@@ -164,8 +174,18 @@ export class StagedFiles {
 
   poll(nowMs: number): void {
     for (const held of this.#byName.values()) {
-      if (held.removal === undefined && !held.isInUse && this.#isOrphan(held, nowMs)) this.#release(held)
+      if (held.removal !== undefined || held.isInUse) continue
+      if (this.#isOrphan(held, nowMs) && !this.#isAwaited(held)) this.#release(held)
     }
+  }
+
+  /** Whether the log keeps the file's entry for an absent or lagging member, which would need a Raft snapshot without the file. */
+  #isAwaited(held: HeldFile): boolean {
+    const { peers, config } = this.#shared
+    const peer = peers.get(held.target.regionId)
+    if (peer?.state === undefined || this.#bytes > config.stagedBytesMax / 2) return false
+    if (!held.isSpent && !held.isRecovered) return false
+    return this.#keepsFor(peer, (held.usedUpTo ??= peer.state.appliedIndex), this.#bytes)
   }
 
   #isOrphan(held: HeldFile, nowMs: number): boolean {

@@ -7,6 +7,7 @@ import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../../common/ids
 import { votes } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { RaftLog } from '../../engine/api.js'
+import type { CatchUpPace } from '../../raft/config.js'
 import { Driver } from '../../raft/driver.js'
 import type { Locality } from '../../raft/driver.js'
 import type { HorizonSource } from '../../raft/horizon.js'
@@ -65,6 +66,7 @@ export interface PeerContext extends PaceContext {
   readonly ttlClock: TtlClock
   readonly leaderChoice: LeaderChoice
   readonly horizons: HorizonSource
+  readonly catchUpOf: (peer: Peer) => CatchUpPace
   /** Called when enough was written to the region that its size should be checked. */
   readonly onGrown: (peer: Peer) => void
   readonly makeSnapshot: (peer: Peer, requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable'
@@ -175,6 +177,7 @@ export class Peer extends PeerStatus implements Locality {
       horizons: context.horizons,
       guardVotesAtStart: start.guardVotes,
       locality: this,
+      catchUp: context.catchUpOf(this),
     })
     this.node = this.driver.node
     this.#pace = new LeaderPace(this.driver, context)

@@ -16,7 +16,7 @@ export interface PacePorts {
 }
 
 /** The bandwidth that non-urgent snapshots share: a fraction of the limit, but at least `bytesMin` bytes per second. */
-const background = { share: 1 / 10, bytesMin: 10 << 20 } as const
+export const background = { share: 1 / 10, bytesMin: 10 << 20 } as const
 /** Above this many written bytes per second, a region's log might outrun a slow snapshot, so the snapshot is urgent. */
 const writtenBytesMax = 1 << 20
 const votersMin = 3

@@ -2134,6 +2134,47 @@ export function readReportedCondition(r: BodyReader, t: number): plain.ReportedC
   }
 }
 
+export function writeStoreBehind(w: FrameWriter, v: plain.StoreBehind): number {
+  const t = w.table(layouts.storeBehindLayout)
+  w.setU64(t + 4, v.storeId)
+  w.setU64(t + 12, v.regions)
+  w.setU64(t + 20, v.entries)
+  return t
+}
+
+export function readStoreBehind(r: BodyReader, t: number): plain.StoreBehind {
+  const vt = r.vtable(t)
+  return {
+    storeId: r.fieldU64(t, vt, 4) as never,
+    regions: r.fieldU64(t, vt, 6) as never,
+    entries: r.fieldU64(t, vt, 8) as never,
+  }
+}
+
+export function writeKeptLog(w: FrameWriter, v: plain.KeptLog): number {
+  const t = w.table(layouts.keptLogLayout)
+  w.setU64(t + 4, v.bytes)
+  w.setU64(t + 12, v.bytesMax)
+  w.setU64(t + 20, v.indexBytes)
+  w.setU64(t + 28, v.indexBytesMax)
+  {
+    const list = w.offsetVector(t + 36, v.behind.length)
+    for (let i = 0; i < v.behind.length; i++) w.link(list + i * 4, writeStoreBehind(w, v.behind[i]!))
+  }
+  return t
+}
+
+export function readKeptLog(r: BodyReader, t: number): plain.KeptLog {
+  const vt = r.vtable(t)
+  return {
+    bytes: r.fieldU64(t, vt, 4) as never,
+    bytesMax: r.fieldU64(t, vt, 6) as never,
+    indexBytes: r.fieldU64(t, vt, 8) as never,
+    indexBytesMax: r.fieldU64(t, vt, 10) as never,
+    behind: r.tables(t, vt, 12, readStoreBehind),
+  }
+}
+
 export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   const t = w.table(layouts.storeStatsLayout)
   w.setU64(t + 4, v.storeId)
@@ -2142,10 +2183,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 144, v.isBusy ? 1 : 0)
+  w.setU8(t + 148, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 145, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 149, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -2158,7 +2199,7 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 112, writeStoreLoad(w, v.load))
   if (v.traffic === undefined) w.absent(t, 40)
   else w.link(t + 116, writeTraffic(w, v.traffic))
-  w.setU8(t + 146, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 150, v.hasV1Transactions ? 1 : 0)
   if (v.links === undefined) w.absent(t, 44)
   else {
     const list = w.offsetVector(t + 120, v.links.length)
@@ -2183,6 +2224,8 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
     const list = w.offsetVector(t + 140, v.conditions.length)
     for (let i = 0; i < v.conditions.length; i++) w.link(list + i * 4, writeReportedCondition(w, v.conditions[i]!))
   }
+  if (v.keptLog === undefined) w.absent(t, 56)
+  else w.link(t + 144, writeKeptLog(w, v.keptLog))
   return t
 }
 
@@ -2215,6 +2258,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     stalledReplicaCount: r.fieldU32OrNone(t, vt, 50),
     inconsistentReplicas: r.tables(t, vt, 52, readInconsistentReplica),
     conditions: r.tables(t, vt, 54, readReportedCondition),
+    keptLog: r.tableOrNone(t, vt, 56, readKeptLog),
   }
 }
 
@@ -2545,7 +2589,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 68, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 72, writePdPosition(w, v.position))
-  w.setU8(t + 112, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 116, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 76, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
@@ -2553,13 +2597,13 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 84, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 113, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 117, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
   else w.u64s(t + 88, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 114, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 118, v.hasEndedLogTask ? 1 : 0)
   if (v.slowScore === undefined) w.absent(t, 38)
   else w.setU32(t + 92, v.slowScore)
   if (v.rewoundMs === undefined) w.absent(t, 40)
@@ -2574,6 +2618,8 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   else w.setU32(t + 104, v.storesDigest)
   if (v.sampledRowsMax === undefined) w.absent(t, 50)
   else w.setU32(t + 108, v.sampledRowsMax)
+  if (v.downStoreIds === undefined) w.absent(t, 52)
+  else w.u64s(t + 112, v.downStoreIds)
   return t
 }
 
@@ -2603,6 +2649,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     recoveredMs: r.fieldU64OrNone(t, vt, 46) as never,
     storesDigest: r.fieldU32OrNone(t, vt, 48),
     sampledRowsMax: r.fieldU32OrNone(t, vt, 50),
+    downStoreIds: r.u64sOrNone(t, vt, 52) as never,
   }
 }
 
@@ -4261,6 +4308,33 @@ export function readWarmLogRequest(r: BodyReader, t: number): Requests['WarmLog'
   return {
     regionId: r.fieldU64(t, vt, 4) as never,
     fromIndex: r.fieldU64(t, vt, 6) as never,
+  }
+}
+
+export function writeGetLogNeedsRequest(w: FrameWriter, v: Requests['GetLogNeeds']): number {
+  const t = w.table(layouts.getLogNeedsRequestLayout)
+  w.u64s(t + 4, v.regionIds)
+  return t
+}
+
+export function readGetLogNeedsRequest(r: BodyReader, t: number): Requests['GetLogNeeds'] {
+  const vt = r.vtable(t)
+  return {
+    regionIds: r.u64s(t, vt, 4) as never,
+  }
+}
+
+export function writeGetLogNeedsResponse(w: FrameWriter, v: Responses['GetLogNeeds']): number {
+  const t = w.table(layouts.getLogNeedsResponseLayout)
+  w.absent(t, 4)
+  w.u64s(t + 8, v.firstIndexes)
+  return t
+}
+
+export function readGetLogNeedsResponse(r: BodyReader, t: number): Responses['GetLogNeeds'] {
+  const vt = r.vtable(t)
+  return {
+    firstIndexes: r.u64s(t, vt, 6) as never,
   }
 }
 
@@ -6752,6 +6826,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.getHistoryRequestLayout, responseLayout: layouts.getHistoryResponseLayout,
     writeRequest: writeGetHistoryRequest, readRequest: readGetHistoryRequest,
     writeResponse: writeGetHistoryResponse, readResponse: readGetHistoryResponse,
+  },
+  GetLogNeeds: {
+    name: 'GetLogNeeds', kind: 315,
+    requestLayout: layouts.getLogNeedsRequestLayout, responseLayout: layouts.getLogNeedsResponseLayout,
+    writeRequest: writeGetLogNeedsRequest, readRequest: readGetLogNeedsRequest,
+    writeResponse: writeGetLogNeedsResponse, readResponse: readGetLogNeedsResponse,
   },
 }
 

@@ -1253,8 +1253,28 @@ export const reportedConditionLayout: Layout = {
   ],
 }
 
+export const storeBehindLayout: Layout = {
+  name: 'StoreBehind', isResponse: false, tableBytes: 28, vtable: [10, 28, 4, 12, 20],
+  fields: [
+    { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'regions', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'entries', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const keptLogLayout: Layout = {
+  name: 'KeptLog', isResponse: false, tableBytes: 40, vtable: [14, 40, 4, 12, 20, 28, 36],
+  fields: [
+    { path: 'bytes', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'bytesMax', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'indexBytes', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'indexBytesMax', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'behind', slot: 12, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeBehindLayout },
+  ],
+}
+
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 148, vtable: [56, 148, 4, 12, 20, 28, 36, 44, 144, 100, 104, 145, 52, 60, 68, 76, 108, 84, 92, 112, 116, 146, 120, 124, 128, 132, 136, 140],
+  name: 'StoreStats', isResponse: false, tableBytes: 152, vtable: [58, 152, 4, 12, 20, 28, 36, 44, 148, 100, 104, 149, 52, 60, 68, 76, 108, 84, 92, 112, 116, 150, 120, 124, 128, 132, 136, 140, 144],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1282,6 +1302,7 @@ export const storeStatsLayout: Layout = {
     { path: 'stalledReplicaCount', slot: 50, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'inconsistentReplicas', slot: 52, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => inconsistentReplicaLayout },
     { path: 'conditions', slot: 54, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => reportedConditionLayout },
+    { path: 'keptLog', slot: 56, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => keptLogLayout },
   ],
 }
 
@@ -1429,7 +1450,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 116, vtable: [52, 116, 52, 56, 60, 64, 4, 12, 20, 68, 72, 112, 76, 80, 84, 113, 28, 88, 114, 92, 36, 96, 100, 44, 104, 108],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 120, vtable: [54, 120, 52, 56, 60, 64, 4, 12, 20, 68, 72, 116, 76, 80, 84, 117, 28, 88, 118, 92, 36, 96, 100, 44, 104, 108, 112],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1455,6 +1476,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'recoveredMs', slot: 46, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'storesDigest', slot: 48, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'sampledRowsMax', slot: 50, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'downStoreIds', slot: 52, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2271,6 +2293,21 @@ export const warmLogRequestLayout: Layout = {
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'fromIndex', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getLogNeedsRequestLayout: Layout = {
+  name: 'GetLogNeedsRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'regionIds', slot: 4, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getLogNeedsResponseLayout: Layout = {
+  name: 'GetLogNeedsResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'firstIndexes', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

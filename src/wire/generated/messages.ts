@@ -104,6 +104,7 @@ export interface SchemaKinds {
   SnapshotChunk: 41
   SnapshotEnd: 42
   WarmLog: 43
+  GetLogNeeds: 315
   DelegateSnapshot: 47
   SurveyStore: 48
   KvGet: 100
@@ -229,6 +230,7 @@ export interface SchemaRequests {
   SnapshotChunk: SnapshotChunkRequest
   SnapshotEnd: SnapshotEndRequest
   WarmLog: WarmLogRequest
+  GetLogNeeds: GetLogNeedsRequest
   DelegateSnapshot: DelegateSnapshotRequest
   SurveyStore: SurveyStoreRequest
   KvGet: KvGetRequest
@@ -354,6 +356,7 @@ export interface SchemaResponses {
   SnapshotChunk: Empty
   SnapshotEnd: Empty
   WarmLog: Empty
+  GetLogNeeds: GetLogNeedsResponse
   DelegateSnapshot: DelegateSnapshotResponse
   SurveyStore: SurveyStoreResponse
   KvGet: KvGetResponse
@@ -723,6 +726,18 @@ export interface ReportedCondition {
   readonly kind: string
   readonly detail: string
 }
+export interface StoreBehind {
+  readonly storeId: number
+  readonly regions: number
+  readonly entries: number
+}
+export interface KeptLog {
+  readonly bytes: number
+  readonly bytesMax: number
+  readonly indexBytes: number
+  readonly indexBytesMax: number
+  readonly behind: readonly (StoreBehind)[]
+}
 export interface GetMembersResponse {
   readonly clusterId: bigint
   readonly members: readonly (Member)[]
@@ -782,6 +797,7 @@ export interface StoreHeartbeatResponse {
   readonly recoveredMs?: number | undefined
   readonly storesDigest?: number | undefined
   readonly sampledRowsMax?: number | undefined
+  readonly downStoreIds?: readonly number[] | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -1103,6 +1119,12 @@ export interface SnapshotEndRequest {
 export interface WarmLogRequest {
   readonly regionId: number
   readonly fromIndex: number
+}
+export interface GetLogNeedsRequest {
+  readonly regionIds: readonly number[]
+}
+export interface GetLogNeedsResponse {
+  readonly firstIndexes: readonly number[]
 }
 export interface DelegateSnapshotRequest {
   readonly envelope: RaftEnvelope

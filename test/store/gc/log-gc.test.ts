@@ -6,7 +6,9 @@ import { MemRaftLog } from '../../../src/engine/mem-raft-log.js'
 import { EntryType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
 import { defaultStoreConfig, storeLimits } from '../../../src/store/config.js'
+import { KeptEntries } from '../../../src/store/gc/kept-entries.js'
 import { LogGc, logGcKnobs } from '../../../src/store/gc/log-gc.js'
+import { LogNeeds } from '../../../src/store/gc/log-needs.js'
 import type { Peer } from '../../../src/store/peer/peer.js'
 import type { StoreShared } from '../../../src/store/shared.js'
 import { decodeRaftKey, encodeApplyState } from '../../../src/store/apply/state-records.js'
@@ -140,7 +142,8 @@ function manyRegions(
       timers.push(run)
     },
   } as unknown as StoreShared
-  const gc = new LogGc(shared)
+  const needs = new LogNeeds(shared)
+  const gc = new LogGc(shared, needs, new KeptEntries(shared, needs, { logVolume: { freeBytes: 0, stores: 1 } }))
   const counted = (run: () => void): number => {
     looks = 0
     run()

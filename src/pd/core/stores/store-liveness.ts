@@ -1,6 +1,6 @@
 import { compareDistances } from '../../../common/cluster/distance.js'
 import type { StoreId } from '../../../common/ids.js'
-import type { StoreStats } from '../../../wire/messages.js'
+import type { StoreMeta, StoreStats } from '../../../wire/messages.js'
 
 /** `unheard`: no heartbeat since this leader was elected. Such a store is not treated as down before `maxStoreDownMs`. */
 export type Liveness = 'up' | 'unheard' | 'disconnected' | 'down'
@@ -117,6 +117,13 @@ export class StoreLiveness {
         low.push(id)
     }
     return { full, low }
+  }
+
+  /** The stores that are down, and not yet tombstones. */
+  downAmong(stores: readonly StoreMeta[], nowMs: number): readonly StoreId[] {
+    return stores
+      .filter(({ storeId, state }) => state !== 'tombstone' && this.of(storeId, nowMs) === 'down')
+      .map(({ storeId }) => storeId)
   }
 
   silentMs(storeId: StoreId, nowMs: number): number {

@@ -1,0 +1,223 @@
+/** A store is away while much is written and the leaders move, and then catches up under load. */
+import { randomBytes } from 'node:crypto'
+import { join, resolve } from 'node:path'
+import { regionId } from '../../src/common/ids.js'
+import type { StoreId } from '../../src/common/ids.js'
+import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
+import type { NodeProcess } from '../../src/verify/process-cluster.js'
+import type { PeerInfo } from '../../src/wire/messages.js'
+import { BenchError } from '../harness/figures.js'
+import type { BenchOptions } from '../harness/options.js'
+import { inParallel, pause } from '../harness/processes.js'
+import { withDefaults, type RunContext } from '../harness/run-context.js'
+import { onOwnCluster } from '../harness/section.js'
+import { isMet, sectionOf, type Measure } from '../harness/verdicts.js'
+import { figureOf, KarstCluster, untilReady } from '../systems/karst-cluster.js'
+import { keyOf } from '../workloads/workloads.js'
+
+const mebibyte = 1 << 20
+/** Each write is a Raft entry of this many rows. */
+const entryRows = 4
+const [lanes, loadInFlight, loadValueBytes] = [32, 16, 100]
+/** The logs are measured after a periodic flush, and at the latest after five minutes. */
+const settleMs = { least: 35_000, most: 300_000 }
+const catchUpMsMax = 1_200_000
+const patient = { timeoutMs: 120_000, retryUndetermined: true }
+const noise = randomBytes(2 * mebibyte)
+
+/** The first write of each region is in place before the store stops. The others follow in turn, but for the hot share. */
+interface Data {
+  readonly regions: number
+  readonly writes: number
+  readonly valueBytes: number
+  readonly hotShare: number
+}
+
+const valueOf = ({ valueBytes }: Data, row: number): Uint8Array =>
+  noise.subarray((row * 7_919) % mebibyte).subarray(0, valueBytes)
+
+async function write(cluster: KarstCluster, data: Data, from: number, to: number): Promise<void> {
+  await inParallel(to - from, lanes, async offset => {
+    const at = from + offset
+    const isHot = at >= data.regions && (at * 0.618_034) % 1 < data.hotShare
+    const rows = Array.from({ length: entryRows }, (_, next) => at * entryRows + next)
+    const pairs = rows.map(row => ({
+      key: `${keyOf(isHot ? 0 : at % data.regions)}/${row}`,
+      value: valueOf(data, row),
+    }))
+    await cluster.connection.client.raw.batchPut(pairs, patient)
+  })
+}
+
+async function prepare(cluster: KarstCluster, data: Data): Promise<void> {
+  const keys = Array.from({ length: data.regions }, (_, at) => keyOf(at))
+  await cluster.split(keys.slice(1))
+  await cluster.dealLeadersOnce(keys, 'raw', lanes)
+  await write(cluster, data, 0, data.regions)
+}
+
+/** @param choose  the new leader's store, given the present one */
+async function moveLeaders(cluster: KarstCluster, choose: (now: number) => StoreId): Promise<void> {
+  const replicas = await replicasOn(cluster, cluster.processes!.stores[0]!)
+  const first = engineKeyOf(wireKeyOfText(cluster.keyspace, keyOf(0)))
+  await inParallel(replicas.length, 2 * lanes, async at => {
+    const { startKey } = replicas[at]!.region
+    const key = startKey.length === 0 ? first : startKey
+    const to = choose((await cluster.routeOf(key, key)).storeId)
+    await cluster.moveLeader(key, () => to)
+  })
+}
+
+async function replicasOn({ connection }: KarstCluster, { address }: NodeProcess): Promise<readonly PeerInfo[]> {
+  for (let tries = 0; tries < 10; tries++, await pause(500)) {
+    const call = await connection.channel(address).call('ListPeers', { regionId: regionId(0) }, { timeoutMs: 30_000 })
+    if (call.answered && call.result.ok) return call.result.value.peers
+  }
+  throw new BenchError(`the store at ${address} does not list its replicas`)
+}
+
+/** Gets and puts in equal shares over all regions, for as long as `work` takes. */
+async function underLoad(
+  { connection }: KarstCluster,
+  { regions }: Data,
+  work: () => Promise<void>,
+): Promise<{ readonly perSecond: number; readonly seconds: number; readonly errors: readonly string[] }> {
+  const { raw } = connection.client
+  const [errors, startMs, state] = [[] as string[], performance.now(), { calls: 0, isOver: false }]
+  const loops = Array.from({ length: loadInFlight }, async () => {
+    while (!state.isOver) {
+      const key = keyOf(Math.floor(Math.random() * regions))
+      await (Math.random() < 0.5 ? raw.put(key, noise.subarray(0, loadValueBytes)) : raw.get(key)).then(
+        () => state.calls++,
+        (error: unknown) => errors.push(String(error)),
+      )
+    }
+  })
+  await work().finally(() => {
+    state.isOver = true
+  })
+  const seconds = (performance.now() - startMs) / 1_000
+  const perSecond = state.calls / seconds
+  await Promise.all(loops)
+  return { perSecond, seconds, errors }
+}
+
+/** Waits until the store has applied all that was committed in `before`. */
+async function catchUp(cluster: KarstCluster, node: NodeProcess, before: readonly PeerInfo[]): Promise<void> {
+  for (const untilMs = performance.now() + catchUpMsMax; performance.now() < untilMs; await pause(1_000)) {
+    const applied = new Map((await replicasOn(cluster, node)).map(peer => [peer.region.regionId, peer.applied]))
+    if (before.every(({ region, committed }) => (applied.get(region.regionId) ?? 0) >= committed)) return
+  }
+  throw new BenchError(`the store has not caught up within ${catchUpMsMax / 1_000} s`)
+}
+
+/** The size of all stores' log files, under ten writes a second. It stops waiting once that is `enoughBytes` or less. */
+async function settledLogs(cluster: KarstCluster, enoughBytes = Infinity): Promise<{ bytes: number; ms: number }> {
+  for (const startMs = performance.now(); ; ) {
+    for (let count = 0; count < 50; count++, await pause(100))
+      await cluster.connection.client.raw.put(keyOf(0), 'trickle', patient)
+    const sizes = await Promise.all(cluster.processes!.stores.map(node => figureOf(node, 'raft_log_disk_bytes')))
+    const [bytes, ms] = [sizes.reduce((sum, size) => sum + size), performance.now() - startMs]
+    if (ms >= settleMs.most || (ms >= settleMs.least && bytes <= enoughBytes)) return { bytes, ms }
+  }
+}
+
+/** The logs of another checkout after the same writes, with no store away. */
+async function healthyLogBytes(checkout: string, data: Data, { dir, keyspace }: BenchOptions): Promise<number> {
+  const folder = join(resolve(dir), `karst-${process.pid}-vs`)
+  const cluster = await KarstCluster.open({ pd: [], folder, keyspace, program: join(checkout, 'bin/karst.mjs') })
+  try {
+    await cluster.replicated('')
+    await prepare(cluster, data)
+    await write(cluster, data, data.regions, data.writes)
+    return (await settledLogs(cluster)).bytes
+  } finally {
+    await cluster.stop()
+  }
+}
+
+/** @throws BenchError unless each written row is read back */
+async function audit({ connection }: KarstCluster, data: Data): Promise<void> {
+  let count = 0
+  for await (const { key, value } of connection.client.raw.scan()) {
+    const name = Buffer.from(key).toString()
+    const row = /\/(\d+)$/.exec(name)?.[1]
+    if (row === undefined) continue
+    if (Buffer.compare(value, valueOf(data, Number(row))) !== 0) throw new BenchError(`the row ${name} has changed`)
+    count++
+  }
+  if (count !== data.writes * entryRows) throw new BenchError(`${count} of ${data.writes * entryRows} rows are left`)
+}
+
+const mibText = (bytes: number): string => `${Math.round(bytes / mebibyte)} MiB`
+
+export async function runReboot(hotShare: number, given: BenchOptions, context: RunContext): Promise<void> {
+  const options = withDefaults(given, { regions: 2_000, mib: 1_024, valueBytes: 4_096 }, context)
+  const { regions, valueBytes, vs } = options
+  const missedWrites = Math.ceil((options.mib * mebibyte) / (entryRows * valueBytes))
+  const data = { regions, valueBytes, hotShare, writes: regions + missedWrites }
+  const startMs = performance.now()
+  const say = (text: string): void => {
+    process.stderr.write(`${((performance.now() - startMs) / 1_000).toFixed(0)} s: ${text}\n`)
+  }
+  const healthyBytes = vs === undefined ? undefined : await healthyLogBytes(vs, data, options)
+  if (healthyBytes !== undefined) say(`the healthy logs of ${vs} have ${mibText(healthyBytes)}`)
+  await onOwnCluster(options, context, [], async cluster => {
+    const processes = cluster.processes!
+    const away = processes.stores[2]!
+    const stores = await cluster.connection.pd.getStores()
+    const idOf = ({ address }: NodeProcess): StoreId => stores.find(store => store.address === address)!.storeId
+    const [one, other] = [idOf(processes.stores[0]!), idOf(processes.stores[1]!)]
+    const steady = () => underLoad(cluster, data, () => pause(1_000 * options.seconds))
+    await prepare(cluster, data)
+    await steady()
+    const before = await steady()
+    say(`${before.perSecond.toFixed(0)} calls a second with three stores`)
+
+    await processes.stop(away, 30_000)
+    const movedAt = regions + Math.floor(0.75 * missedWrites)
+    await write(cluster, data, regions, movedAt)
+    await moveLeaders(cluster, now => (now === one ? other : one))
+    await write(cluster, data, movedAt, data.writes)
+    const missed = await replicasOn(cluster, processes.stores[0]!)
+    say(`${options.mib} MiB are written, and the leaders have moved`)
+
+    processes.launch(away)
+    await untilReady(away)
+    const during = await underLoad(cluster, data, () => catchUp(cluster, away, missed))
+    const snapshots = await figureOf(away, 'snapshots_received_total')
+    const receivedBytes = await figureOf(away, 'transport_received_bytes_total')
+    if (receivedBytes === 0) throw new BenchError('the store does not report the bytes that it has received')
+    const after = await steady()
+    say(`caught up in ${during.seconds.toFixed(0)} s, with ${snapshots} snapshots and ${mibText(receivedBytes)}`)
+    say(`${during.perSecond.toFixed(0)} calls a second meanwhile, and ${after.perSecond.toFixed(0)} afterwards`)
+
+    const logs = await settledLogs(cluster, healthyBytes)
+    const logsNote = `${mibText(logs.bytes)} on three stores after ${Math.round(logs.ms / 1_000)} s`
+    say(`the logs have ${logsNote}`)
+    await cluster.connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+    await moveLeaders(cluster, () => idOf(away))
+    await audit(cluster, data)
+
+    const ratio = (name: string, value: number, required: number, note: string): Measure => ({
+      name,
+      unit: '×',
+      rounds: [value],
+      required,
+      note,
+    })
+    const healthyRate = Math.max(before.perSecond, after.perSecond)
+    const rates = `${during.perSecond.toFixed(0)} a second for ${during.seconds.toFixed(0)} s, against ${healthyRate.toFixed(0)}`
+    const measures = [
+      ratio('snapshots ÷ regions', snapshots / missed.length, 0.01, `${snapshots} of ${missed.length}`),
+      ratio('bytes received ÷ missed', receivedBytes / (options.mib * mebibyte), 1.5, 'with the load on that store'),
+      { ...ratio('calls while it catches up ÷ healthy', during.perSecond / healthyRate, 0.5, rates), isRate: true },
+      ratio('failed calls', during.errors.length, 0, during.errors[0] ?? 'none'),
+      ...(healthyBytes === undefined ? [] : [ratio('logs ÷ healthy', logs.bytes / healthyBytes, 1.2, logsNote)]),
+    ]
+    if (!measures.every(isMet)) process.exitCode = 1
+    const section = sectionOf(measures)
+    const verified = `all ${data.writes * entryRows} rows were read back from the store that was away`
+    return { ...section, notes: [...section.notes, ...(vs === undefined ? [`logs: ${logsNote}`] : []), verified] }
+  })
+}

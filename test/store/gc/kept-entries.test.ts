@@ -1,0 +1,226 @@
+// A store that returns catches up from the log: what is kept for it, within which budgets, and how fast it is sent.
+import t from 'tap'
+import type { Test } from 'tap'
+import { regionId, storeId } from '../../../src/common/ids.js'
+import { keptLogRows } from '../../../src/health/kept-logs.js'
+import type { StoreConfig } from '../../../src/store/api.js'
+import type { StoreCluster } from '../kit.js'
+import { Stores } from '../situation-kit.js'
+
+const [kib, mib] = [1 << 10, 1 << 20]
+const limit = 16 * kib
+
+/** Store 1 leads the regions of the keys a, b and c. Its log has segments of half its size limit. */
+class Away extends Stores {
+  readonly ids: readonly number[]
+  #writes = 0
+
+  constructor(config: Partial<StoreConfig> = {}) {
+    super(3, { logGcBytesLimit: limit, ...config })
+    this.ids = [this.splitOff('b'), this.splitOff('c'), 1]
+    for (const id of this.ids) this.lead(id, 1)
+  }
+
+  override bootstrap(...call: Parameters<StoreCluster['bootstrap']>): ReturnType<StoreCluster['bootstrap']> {
+    for (const { disk } of this.machines) disk.segmentBytes = limit / 2
+    return super.bootstrap(...call)
+  }
+
+  /** Overwrites each key `rounds` times, with a pause after each round. */
+  fill(keys: string, rounds: number, { bytes = 3 * kib, pauseMs = 300 } = {}): void {
+    for (let round = 0; round < rounds; round++) {
+      for (const key of keys) this.mustPut(key, String(this.#writes++).padEnd(bytes))
+      this.world.runFor(pauseMs)
+    }
+  }
+
+  metric(store: number, name: string): number {
+    return this.on(store).store!.metrics()[name]!
+  }
+  logBytes(store: number): number {
+    const { liveBytes, pinnedBytes } = this.on(store).log!.space
+    return Math.max(liveBytes, pinnedBytes)
+  }
+
+  /** Where the logs of store 3 end, and the snapshots so far. */
+  get position(): { readonly ends: readonly number[]; readonly snapshots: number } {
+    return { ends: this.ids.map(id => this.on(3).log!.region(regionId(id))!.lastIndex), snapshots: this.snapshots }
+  }
+
+  /** Starts store 3. @returns the regions of which it needed a snapshot */
+  comeBack(test: Test, { ends, snapshots } = this.position): number[] {
+    const lost = this.ids.filter((id, at) => this.infoOn(this.elect(id).id, id)!.firstIndex > ends[at]! + 1)
+    this.start(this.on(3))
+    this.mustAgree(test)
+    test.equal(this.snapshots > snapshots, lost.length > 0)
+    return lost
+  }
+}
+
+await t.test(
+  'leaders and followers keep what a store has missed, through restarts and splits, and then drop it',
+  async t => {
+    for (const restarts of [false, true]) {
+      const stores = new Away()
+      stores.kill(stores.on(3))
+      stores.fill('abc', 14)
+      const child = stores.splitOff('bb')
+      for (const store of restarts ? [2, 1] : []) stores.restart(store)
+      stores.fill('abc', 14)
+      for (const id of [...stores.ids, child]) stores.lead(id, 2)
+      stores.fill('abc', 7)
+      t.ok(stores.metric(1, 'raft_log_kept_bytes') > 300 * kib)
+      const rows = (): string => keptLogRows([1, 2].map(id => ({ stats: stores.on(id).store!.stats() }))).join('\n')
+      t.match(rows(), /^kept log,.* on disk and .* in memory.*\ncatch-up,store 3 lacks 1\d\d entries in 4 regions$/)
+      t.same(stores.comeBack(t), [])
+      stores.fill('abc', 20)
+      t.same(
+        [1, 2, 3].filter(store => stores.logBytes(store) > 3 * limit),
+        [],
+      )
+      t.equal(rows(), '')
+    }
+  },
+)
+
+await t.test('a store that has missed a merge gets it from the log', async t => {
+  const stores = new Away()
+  const [source, target] = stores.ids as [number, number]
+  stores.fill('ab', 2)
+  stores.keeps = ({ regionId: id, to }) => id === target && to.storeId === 3
+  stores.merge(source, target)
+  stores.kill(stores.on(3))
+  stores.keeps = undefined
+  stores.fill('ab', 15)
+  stores.lead(target, 2)
+  stores.start(stores.on(3))
+  stores.mustAgree(t)
+  t.equal(stores.snapshots, 0)
+})
+
+await t.test('kept entries cause no more flushes than a healthy log, and are not rewritten', async t => {
+  const [healthy, keeping] = [false, true].map(isAway => {
+    const stores = new Away()
+    if (isAway) stores.kill(stores.on(3))
+    stores.fill('abc', 10)
+    const flushes = t.capture(stores.on(1).engine!, 'flush', stores.on(1).engine!.flush.bind(stores.on(1).engine))
+    const rewrites = t.capture(stores.on(1).log!, 'rewrite')
+    stores.fill('abc', 20)
+    t.equal(rewrites().length, 0)
+    return flushes().length
+  })
+  t.ok(keeping! <= healthy!, `${keeping} flushes, against ${healthy}`)
+})
+
+await t.test('entries that nobody needs are truncated beside those that are kept', async t => {
+  const stores = new Away()
+  const [a, b] = stores.ids as [number, number]
+  stores.keeps = ({ regionId: id, to }) => id === a && to.storeId === 3
+  stores.fill('ab', 30)
+  for (const store of [1, 2]) {
+    const entries = (id: number): number => stores.infoOn(store, id)!.lastIndex - stores.infoOn(store, id)!.firstIndex
+    t.ok(entries(a) >= 29 && entries(b) < 15, `${entries(a)} and ${entries(b)} entries`)
+  }
+})
+
+await t.test('at a budget, the region whose snapshot is cheapest beside its log is given up', async t => {
+  const budgets: readonly (readonly [Partial<StoreConfig>, number])[] = [
+    [{ keptLogBytesMax: 256 * kib }, 1e9],
+    [{}, 2_300 * kib],
+    [{ keptIndexBytesMax: 60 * 32 }, 1e9],
+  ]
+  for (const [config, availableBytes] of budgets) {
+    const stores = new Away(config)
+    stores.availableBytes = availableBytes
+    // The region of c is large, so it is kept although its log is longer than that of b.
+    for (let at = 0; at < 20; at++) stores.mustPut(`c${at}`, 'x'.repeat(kib))
+    stores.world.runFor(2_000)
+    const { position } = stores
+    // In one case the store responds but takes no entries, so its leaders spare it for a while.
+    if (availableBytes < 1e9) stores.keeps = ({ to, message }) => to.storeId === 3 && message.entries.length > 0
+    else stores.kill(stores.on(3))
+    stores.fill('bcc', 4)
+    const rewrites = t.capture(stores.on(1).log!, 'rewrite', stores.on(1).log!.rewrite.bind(stores.on(1).log))
+    let mostBytes = 0
+    for (let round = 0; round < 50; round++) {
+      stores.fill('aaa', 1)
+      mostBytes = Math.max(mostBytes, stores.logBytes(1), stores.logBytes(2))
+    }
+    if (config.keptIndexBytesMax === undefined)
+      t.ok(mostBytes < 1.5 * 256 * kib, `the log had up to ${mostBytes} bytes`)
+    else t.ok(stores.metric(2, 'raft_log_kept_index_bytes') <= config.keptIndexBytesMax)
+    const { length } = rewrites()
+    t.ok(length <= 2 * 3, `${length} rewrites of two regions, while the log was filled three times at most`)
+    if (stores.keeps !== undefined) stores.kill(stores.on(3))
+    stores.keeps = undefined
+    stores.lead(stores.ids[1]!, 2)
+    t.same(stores.comeBack(t, position), [stores.ids[0]])
+  }
+})
+
+await t.test("nothing is kept for a store that PD counts as down, or beyond an operator's limit", async t => {
+  const cases: readonly (readonly [Partial<StoreConfig>, boolean])[] = [
+    [{}, true],
+    [{ keptLogBytesMax: limit }, false],
+    [{ logGcCountLimit: 5, idleFlushMs: 300 }, false],
+  ]
+  for (const [config, isDown] of cases) {
+    const stores = new Away(config)
+    stores.kill(stores.on(3))
+    stores.fill('abc', 10)
+    if (isDown) stores.downStores.add(3)
+    stores.fill('abc', 30)
+    t.ok(Math.max(stores.logBytes(1), stores.logBytes(2)) < 4 * limit)
+    t.same(stores.comeBack(t), stores.ids)
+  }
+})
+
+await t.test('the followers of an older release keep their logs small', async t => {
+  const stores = new Away()
+  stores.oldStores.add(1)
+  stores.fill('abc', 20)
+  t.ok(stores.logBytes(2) < 3 * limit, `${stores.logBytes(2)} bytes`)
+})
+
+await t.test('catching up is paced, unless a quorum needs the replica', async t => {
+  const [pacedMs, urgentMs] = [false, true].map(isNeeded => {
+    const stores = new Away({ snapshotBytesPerSecond: mib, logGcBytesLimit: 128 * mib })
+    stores.kill(stores.on(3))
+    stores.fill('abc', 32, { bytes: 128 * kib, pauseMs: 0 })
+    stores.world.runFor(2_500)
+    stores.latencyMs = () => 0.5
+    if (isNeeded) stores.kill(stores.on(2))
+    let [bytes, firstMs] = [0, 0]
+    stores.onSend = ({ to, message: { entries } }) => {
+      if (to.storeId !== storeId(3) || entries.length === 0) return
+      bytes += entries.reduce((sum, { data }) => sum + data.length, 0)
+      firstMs ||= stores.world.nowMs
+    }
+    stores.start(stores.on(3))
+    stores.must('all entries', () => stores.ids.every(id => stores.infoOn(3, id)!.lastIndex > 37))
+    t.ok(bytes < 1.1 * 12 * mib, `${bytes} bytes were sent`)
+    return stores.world.nowMs - firstMs
+  })
+  t.ok(pacedMs! > 900 && pacedMs! < 1_600, `12 MiB at 10 MiB/s took ${pacedMs} ms`)
+  t.ok(urgentMs! < 300, `without the third voter they took ${urgentMs} ms`)
+})
+
+await t.test('writes do not wait for a follower that is catching up', async t => {
+  const stores = new Away({ snapshotBytesPerSecond: mib, logGcBytesLimit: 128 * mib })
+  // Store 2 is the follower that gets entries at once, and store 3 the lazy one.
+  stores.kill(stores.on(2))
+  stores.fill('a', 96, { bytes: 128 * kib, pauseMs: 0 })
+  stores.world.runFor(2_500)
+  stores.latencyMs = () => 0.5
+  stores.start(stores.on(2))
+  stores.must('the first entries', () => stores.infoOn(2, stores.ids[0]!)!.lastIndex > 20)
+  const fromMs = stores.world.nowMs
+  for (let round = 0; round < 40; round++) {
+    const outcomes = ['a1', 'a2', 'a3'].map(key => {
+      stores.world.runFor(0.5)
+      return stores.put(stores.on(1), key, 'v')
+    })
+    stores.must('the writes', () => outcomes.every(({ result }) => result?.ok === true))
+  }
+  t.ok(stores.world.nowMs - fromMs < 300, `${stores.world.nowMs - fromMs} ms`)
+})
