@@ -24,6 +24,7 @@
 #include "range_tombstones.h"
 #include "stager.h"
 #include "table_files.h"
+#include "../common/bytes.h"
 #include "../common/thread_priority.h"
 #include "../encryption/encrypted_files.h"
 #include "../mvcc/empty_ranges.h"
@@ -414,9 +415,22 @@ rocksdb::Status Engine::WriteUncached(rocksdb::WriteBatch* batch, bool mayStall)
   return db_->Write(options, batch);
 }
 
+/** Whether a packed batch deletes a range without an end. ParseBatch reads the disk to find that end. */
+static bool HasOpenEnd(const uint8_t* data, size_t size) {
+  for (size_t at = 0; at + kBatchHeaderBytes <= size;) {
+    const uint64_t valueBytes = Load<uint32_t>(data + at + 8);
+    if (data[at] == kDeleteRange && valueBytes == 0) return true;
+    at += kBatchHeaderBytes + Load<uint32_t>(data + at + 4) + valueBytes;
+  }
+  return false;
+}
+
 rocksdb::Status Engine::Write(const rocksdb::Slice& lead, const uint8_t* data, size_t size, bool mayStall) {
   // An ingest holds all writers while it syncs the manifest, whatever `no_slowdown` says.
   if (!mayStall && ingests_ > 0) return rocksdb::Status::Incomplete();
+  if (!mayStall && (HasOpenEnd(reinterpret_cast<const uint8_t*>(lead.data()), lead.size()) || HasOpenEnd(data, size))) {
+    return rocksdb::Status::Incomplete();
+  }
   rocksdb::WriteBatch batch(lead.size() + size + (lead.size() + size) / 8 + 64);
   uint32_t tombstones = 0;
   RowCache::Writing rows(*rows_);

@@ -74,7 +74,6 @@ RangeEnds EndsOf(Reader& reader, const std::string& start, const std::string& en
   const rocksdb::Slice lower(start);
   const rocksdb::Slice upper(end);
   rocksdb::ReadOptions options = reader.options;
-  options.total_order_seek = true;
   options.iterate_lower_bound = &lower;
   if (!end.empty()) options.iterate_upper_bound = &upper;
   const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
@@ -92,9 +91,7 @@ RangeEnds EndsOf(Reader& reader, const std::string& start, const std::string& en
 
 /** Walks the range. @returns false when it is too big for that; `middle` stays empty when there are under two keys. */
 bool ExactMiddle(Reader& reader, const RangeEnds& ends, std::string* middle, rocksdb::Status* status) {
-  rocksdb::ReadOptions options = reader.options;
-  options.total_order_seek = true;
-  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
+  const auto it = NewCheckedIterator(reader.engine->db(), reader.options, reader.family);
   std::vector<std::pair<std::string, uint64_t>> rows;
   uint64_t bytes = 0;
   for (it->Seek(ends.first); it->Valid() && it->key().compare(ends.last) <= 0; it->Next()) {
@@ -132,9 +129,7 @@ std::string Halfway(const std::string& low, const std::string& high) {
 
 /** Bisects the key space; each probe is moved to a real key and weighed by RocksDB's estimate. */
 std::string BisectedMiddle(Reader& reader, const RangeEnds& ends, rocksdb::Status* status) {
-  rocksdb::ReadOptions options = reader.options;
-  options.total_order_seek = true;
-  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
+  const auto it = NewCheckedIterator(reader.engine->db(), reader.options, reader.family);
   const uint64_t total = ApproximateBytes(reader, ends.first, ends.last);
   std::string low = ends.first;
   std::string high = ends.last;

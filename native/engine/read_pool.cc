@@ -2,6 +2,8 @@
 
 #include <rocksdb/perf_context.h>
 
+#include <algorithm>
+
 #include "../common/args.h"
 #include "../mvcc/mvcc_reader.h"
 #include "range.h"
@@ -14,6 +16,8 @@ constexpr size_t kReadsMax = 4096;
 constexpr size_t kQueuedBytesMax = 16u << 20;
 /** Of answers that JS has not taken: then the threads wait. Each may be in the middle of one answer more. */
 constexpr size_t kDoneBytesMax = 16u << 20;
+/** Like kMany, for the rows of a committed entry. It counts as upkeep, and JS sends one at a time for each region. */
+constexpr int32_t kManyForApply = ColdRead::kPersisted + 1;
 
 /** Like ReadMany, for the flushed state. It reads key by key, because RocksDB 7.8's MultiGet finds only empty values there. */
 Failure ReadPersisted(const Engine& engine, rocksdb::ColumnFamilyHandle* family, ColdRead& read) {
@@ -61,7 +65,10 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
     queuedBytes_ += read->inputBytes();
     std::shared_ptr<ColdRead> shared(std::move(read));
     open_.emplace(id, shared);
-    queue_.push_back(std::move(shared));
+    // Upkeep goes ahead of the clients' reads, and keeps its own order.
+    const auto isUpkeep = [](const std::shared_ptr<ColdRead>& one) { return one->isUpkeep(); };
+    const auto place = shared->isUpkeep() ? std::partition_point(queue_.begin(), queue_.end(), isUpkeep) : queue_.end();
+    queue_.insert(place, std::move(shared));
   }
   if (static_cast<int>(threads_.size()) < threadsMax_) threads_.emplace_back([this] { Loop(); });
   wake_.notify_one();
@@ -115,7 +122,7 @@ void ReadPool::Run(ColdRead& read) {
   try {
     if (read.kind == ColdRead::kOne) {
       read.failure = ReadOne(*engine_, options, family, read.first, read.limits.tailBytes, sink, &read.length);
-    } else if (read.kind == ColdRead::kMany) {
+    } else if (read.kind == ColdRead::kMany || read.kind == kManyForApply) {
       std::vector<rocksdb::Slice> keys;
       read.failure = KeysOf(reinterpret_cast<const uint8_t*>(read.first.data()), read.first.size(), read.count, &keys);
       if (read.failure.ok()) read.failure = ReadMany(*engine_, options, family, keys, read.limits.bytesMax, sink, &read.length);
