@@ -41,6 +41,7 @@ export async function withConnection<T>(
     log: quietLog(),
     pdAddresses: options.pd,
     timeoutMs,
+    isDefaultTimeout: !process.argv.some(word => /^--timeout(=|$)/.test(word)),
     tls: commandTls(),
     allowV1Keys,
     onWarning: (_code, text) => printNote(`warning: ${text}`),

@@ -37,9 +37,13 @@ import { WindowSize } from './flow/window-size.js'
 export interface PdClientOptions extends PdLeaderOptions {
   /** How long a call retries before it rejects. Default 15 s. */
   readonly deadlineMs?: number
+  /** Until the leader first responds, up to 30 s of resolving names do not count against `deadlineMs`. Default false. */
+  readonly awaitsLookUps?: boolean
 }
 
 const defaultDeadlineMs = 15_000
+/** The most time for resolving names that a deadline does not count, and the steps in which it is measured. */
+const lookUps = { msMax: 30_000, stepMs: 100 }
 const defaultAttemptMs = 3_000
 /** The most that a store's registration waits beyond the usual time limit. */
 const registrationMsMax = 120_000
@@ -65,6 +69,12 @@ type Attempt<N extends RpcName> =
       readonly isLate?: boolean
       readonly leastMs?: number
     }
+
+interface Deadline {
+  readonly atMs: number
+  /** How much later look-ups may still set it. */
+  readonly spareMs: number
+}
 
 interface TsoWaiter {
   readonly count: number
@@ -94,6 +104,7 @@ class RemotePdClient implements PdClient {
   readonly #deadlineMs: number
   readonly #attemptMs: number
   readonly #leader: PdLeader
+  readonly #awaitsLookUps: boolean
   /** How much longer than usual the next registration waits. */
   #registrationExtraMs = 0
   #isClosed = false
@@ -110,6 +121,7 @@ class RemotePdClient implements PdClient {
     this.#env = options.env
     this.#deadlineMs = options.deadlineMs ?? defaultDeadlineMs
     this.#attemptMs = options.attemptMs ?? defaultAttemptMs
+    this.#awaitsLookUps = options.awaitsLookUps === true
     this.#leader = new PdLeader(options)
     this.#tsoWindow = new WindowSize(tsoWindow.most, options.env.knobs)
   }
@@ -133,8 +145,31 @@ class RemotePdClient implements PdClient {
 
   // --- retries -----------------------------------------------------------------------------------------------------
 
-  async #call<N extends RpcName>(name: N, request: Requests[N], extraMs = 0): Promise<Responses[N]> {
-    const deadlineMs = this.#nowMs + this.#deadlineMs + extraMs
+  #call<N extends RpcName>(name: N, request: Requests[N], extraMs = 0): Promise<Responses[N]> {
+    const deadline = { atMs: this.#nowMs + this.#deadlineMs + extraMs, spareMs: 0 }
+    if (!this.#awaitsLookUps || this.#leader.wasReached) return this.#retry(name, request, extraMs, deadline)
+    deadline.spareMs = lookUps.msMax
+    const step = (): void => {
+      if (this.#leader.wasReached) deadline.spareMs = 0
+      if (deadline.spareMs === 0) return
+      if (this.#leader.isResolving) {
+        deadline.atMs += lookUps.stepMs
+        deadline.spareMs -= lookUps.stepMs
+      }
+      timer = this.#env.setTimer(lookUps.stepMs, step)
+    }
+    let timer = this.#env.setTimer(lookUps.stepMs, step)
+    return this.#retry(name, request, extraMs, deadline).finally(() => {
+      timer.cancel()
+    })
+  }
+
+  async #retry<N extends RpcName>(
+    name: N,
+    request: Requests[N],
+    extraMs: number,
+    deadline: Deadline,
+  ): Promise<Responses[N]> {
     let last: Extract<Attempt<N>, { kind: 'retry' }> | undefined
     let wasBusy = false
     // A leader that is far from its quorum needs one round trip to it for a read, and two for a write.
@@ -144,22 +179,22 @@ class RemotePdClient implements PdClient {
       const attempt: Attempt<N> =
         leader === undefined
           ? { kind: 'retry', reason: '', lostLeader: false }
-          : await this.#attempt(leader, name, request, attemptMs, deadlineMs)
+          : await this.#attempt(leader, name, request, attemptMs, deadline)
       if (attempt.kind === 'answer') return attempt.value
       if (attempt.kind === 'refused') throw new PdRefusedError(name, attempt.error)
       // The deadline usually cuts the last attempt to a distant leader short. That must not hide why the leader was busy.
-      const isCutShort = attempt.isLate === true && this.#nowMs >= deadlineMs
+      const isCutShort = attempt.isLate === true && this.#nowMs >= deadline.atMs
       if (leader !== undefined && !(isCutShort && wasBusy)) last = attempt
       wasBusy = leader !== undefined && !attempt.lostLeader
       if (attempt.isLate === true) attemptMs *= 2
       if (attempt.lostLeader) this.#leader.forget(leader)
-      if (this.#isClosed || this.#nowMs >= deadlineMs) break
-      if (this.#leader.address === undefined && (await this.#findLeader(deadlineMs)) && failures === 0) {
+      if (this.#isClosed || this.#nowMs >= deadline.atMs) break
+      if (this.#leader.address === undefined && (await this.#findLeader(deadline.atMs)) && failures === 0) {
         failures++
         continue
       }
       const pauseMs = this.#backoffMs(failures++) + (attempt.leastMs ?? 0)
-      await this.#sleep(Math.min(pauseMs, deadlineMs - this.#nowMs))
+      await this.#sleep(Math.min(pauseMs, deadline.atMs - this.#nowMs))
     }
     if (this.#isClosed) throw new PdUnavailableError(`${name}: the PD client is closed`)
     if (this.#leader.certificateRefusal !== undefined) last = undefined
@@ -201,13 +236,13 @@ class RemotePdClient implements PdClient {
     name: N,
     request: Requests[N],
     attemptMs: number,
-    deadlineMs: number,
+    { atMs: deadlineMs, spareMs }: Deadline,
   ): Promise<Attempt<N>> {
     const timeoutMs = Math.max(1, Math.min(attemptMs, deadlineMs - this.#nowMs))
     const sentAtMs = this.#nowMs
     const response = await this.#leader
       .begin(address)
-      .call(name, request, { timeoutMs, limitMs: deadlineMs - this.#nowMs })
+      .call(name, request, { timeoutMs, limitMs: deadlineMs + spareMs - this.#nowMs })
     this.#leader.end(response.answered, sentAtMs)
     if (!response.answered) {
       const { kind, reason, refusal } = response.failure
@@ -225,6 +260,7 @@ class RemotePdClient implements PdClient {
       return { kind: 'answer', value: result.value as Responses[N] }
     }
     const { error } = result
+    if (error.kind === 'NotLeader') this.#leader.onNotLeader(address)
     if (!isOverload(error)) return classify(address, error)
     this.#leader.onOverload(error.reason)
     this.#tsoWindow.cut(this.#nowMs, this.#tsoInFlight)

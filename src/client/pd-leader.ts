@@ -134,6 +134,14 @@ export class PdLeader {
     return this.#env.clock.monotonicMs()
   }
 
+  get isResolving(): boolean {
+    return [...this.#channels.values()].some(channel => channel.isResolving === true)
+  }
+  /** Whether a leader has ever responded to a request. */
+  get wasReached(): boolean {
+    return this.#responseCount > 0
+  }
+
   get roundTripMs(): number | undefined {
     return this.#samples < samplesMin ? undefined : this.#roundTrip.ms
   }
@@ -313,9 +321,17 @@ export class PdLeader {
     if (!result.ok) return result.error.kind === 'Unimplemented' || (remoteId === 0 && this.#clusterId !== 0n)
     const { clusterId, generation, members } = result.value
     if (clusterId !== this.#clusterId || generation < this.#generation) return true
+    // The connection was made before the member knew its id. See `onNotLeader`.
+    if (remoteId === 0) return false
     const owners = ownersOf(members, address)
     const leader = owners.find(({ isLeader }) => isLeader)
     return owners.length > 0 && !(leader === undefined ? owners : [leader]).some(one => one.memberId === remoteId)
+  }
+
+  /** A member whose Hello had no id may be the wrong one. That shows only when it refuses a request for the leader. */
+  onNotLeader(address: string): void {
+    const channel = this.#detours.get(address)?.channel ?? this.#channels.get(address)
+    if (channel?.remoteId === 0) channel.redial?.('the address should lead to the leader')
   }
 
   /** Forgets the leader, unless another call has already found a new one. */

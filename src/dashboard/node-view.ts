@@ -32,7 +32,11 @@ async function storeView(port: DashboardPort, { liveness }: Leadership, id: numb
   const { address, version, labels } = store
   const channel = expecting(storeRef(id), port.openChannel(address))
   const samples = await twice(port, async () => {
-    const response = await channel.call('StoreVitals', { slowMax: 0, slowWithinMs: 1 }, attemptOf(responseMsMax))
+    const response = await channel.call(
+      'StoreVitals',
+      { slowMax: 0, slowWithinMs: 1 },
+      { ...attemptOf(responseMsMax), countsLookUp: true },
+    )
     return response.answered && response.result.ok ? response.result.value : undefined
   }).finally(() => {
     channel.close()

@@ -49,9 +49,11 @@ async function reportOf(
   const store = pd.state.stores.get(storeId)
   if (store === undefined || store.state === 'tombstone') return 'missing'
   const channel = expecting(storeRef(storeId), openChannel(store.address))
-  const response = await channel.call('ListPeers', { regionId }, attemptOf(responseMsMax)).finally(() => {
-    channel.close()
-  })
+  const response = await channel
+    .call('ListPeers', { regionId }, { ...attemptOf(responseMsMax), countsLookUp: true })
+    .finally(() => {
+      channel.close()
+    })
   return response.answered && response.result.ok ? (response.result.value.peers[0] ?? 'missing') : 'no answer'
 }
 

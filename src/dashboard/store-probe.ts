@@ -151,7 +151,10 @@ export class StoreProbe {
 
   /** An error response, as from a store of an older version, also shows that the store is alive. */
   async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N] | undefined> {
-    const response = await (this.#channel ??= this.#open()).call(name, request, attemptOf(responseMsMax))
+    const response = await (this.#channel ??= this.#open()).call(name, request, {
+      ...attemptOf(responseMsMax),
+      countsLookUp: true,
+    })
     this.isResponsive = response.answered
     return response.answered && response.result.ok ? response.result.value : undefined
   }

@@ -71,7 +71,7 @@ export class MemberDashboard extends Dashboard {
 
 async function sampleFrom(channel: RpcChannel | undefined): Promise<MemberSample | undefined> {
   const request = { method: 'GET', path: samplePath, search: '', body: '', trust: 'token', cursor: '' }
-  const response = await channel?.call('ForwardHttp', request, { timeoutMs: responseMsMax })
+  const response = await channel?.call('ForwardHttp', request, { timeoutMs: responseMsMax, countsLookUp: true })
   const page = response?.answered === true && response.result.ok ? response.result.value : undefined
   return page?.code === 200 ? (JSON.parse(fromUtf8(page.body)) as MemberSample) : undefined
 }

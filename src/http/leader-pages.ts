@@ -81,7 +81,7 @@ export class LeaderPages {
       else timer = env.setTimer(retryMs, watch)
     }
     let timer = env.setTimer(retryMs, watch)
-    const options = { timeoutMs: responseMsMax, signal: deposed.signal }
+    const options = { timeoutMs: responseMsMax, countsLookUp: true, signal: deposed.signal }
     const response = await channel.call('ForwardHttp', { method, path, search, body, trust, cursor, sender }, options)
     timer.cancel()
     if (!response.answered) {

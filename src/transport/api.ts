@@ -25,7 +25,10 @@ export interface CallOptions {
    * reports for other calls.
    */
   readonly limitMs?: number | undefined
-  /** `timeoutMs` also runs while the server's name is being resolved. By default it starts afterwards. */
+  /**
+   * `timeoutMs` also runs while the server's name is being resolved. By default it starts afterwards. Set it if the call is made for
+   * a caller with its own deadline.
+   */
   readonly countsLookUp?: boolean
   /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
   readonly isBulk?: boolean

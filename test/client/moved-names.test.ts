@@ -5,7 +5,7 @@ import type { KarstClient } from '../../src/client/client.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import type { SimEnv } from '../../src/sim/sim-env.js'
 import { SimNetwork } from '../../src/sim/sim-network.js'
-import { rounds } from '../long.js'
+import { longOnly, rounds } from '../long.js'
 import { SimCluster } from './sim-cluster.js'
 
 const hostOf = (address: string): string => address.replace(/:\d+$/, '')
@@ -36,21 +36,23 @@ async function writeInVain(t: Test, client: KarstClient): Promise<void> {
   await t.rejects(client.transact(txn => txn.put('key', 'value'), { timeoutMs: rounds(3_000, 12_000) }))
 }
 
-t.test('a running client finds two stores that have exchanged their addresses', async t => {
-  const { names } = useNames(t)
-  const cluster = await SimCluster.start()
-  await cluster.run(async () => {
-    const { client } = cluster.connection()
-    await write(client)
-    const [one, two] = cluster.stores.map(({ address }) => hostOf(address))
-    for (const index of [0, 1, 2]) cluster.killStore(index)
-    names.set(one!, () => two!).set(two!, () => one!)
-    for (const index of [0, 1]) await cluster.startStore(index)
-    await writeInVain(t, client)
-    names.clear()
-    await t.resolves(write(client))
+// transport/names has the short version.
+for (const name of longOnly('a running client finds two stores that have exchanged their addresses'))
+  t.test(name, async t => {
+    const { names } = useNames(t)
+    const cluster = await SimCluster.start()
+    await cluster.run(async () => {
+      const { client } = cluster.connection()
+      await write(client)
+      const [one, two] = cluster.stores.map(({ address }) => hostOf(address))
+      for (const index of [0, 1, 2]) cluster.killStore(index)
+      names.set(one!, () => two!).set(two!, () => one!)
+      for (const index of [0, 1]) await cluster.startStore(index)
+      await writeInVain(t, client)
+      names.clear()
+      await t.resolves(write(client))
+    })
   })
-})
 
 t.test('clients, stores and members find PD members that have exchanged their addresses', async t => {
   const { names } = useNames(t)

@@ -3,17 +3,23 @@ import dns from 'node:dns'
 import type { LookupAddress } from 'node:dns'
 import { once } from 'node:events'
 import { createServer } from 'node:http2'
+import type { ServerHttp2Stream } from 'node:http2'
+import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import type { Test } from 'tap'
+import { createPdClient } from '../../src/client/pd-client.js'
+import { Detour } from '../../src/client/routing/detour.js'
 import { openConnection } from '../../src/client/connect/connection.js'
 import type { Network } from '../../src/common/env.js'
-import { ok } from '../../src/common/result.js'
+import type { RegionId } from '../../src/common/ids.js'
+import { err, ok } from '../../src/common/result.js'
 import { Forwarder, forwardedHostHeader } from '../../src/gateway/grpc/forwarder.js'
 import type { Http2Stream } from '../../src/gateway/grpc/http2-stream.js'
 import { attemptOf, expecting, storeRef } from '../../src/transport/api.js'
 import type { CallOptions, NodeRef, RpcChannel } from '../../src/transport/api.js'
 import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
+import { ChannelCache } from '../../src/transport/outgoing/channel-cache.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { createWsNetwork } from '../../src/transport/sockets/ws-network.js'
 import { freePorts } from '../../src/verify/free-ports.js'
@@ -152,6 +158,110 @@ t.test("a channel refuses another store, resolves the name again, and tries the 
   t.match(await host.ping(host.open(address)), /ECONNREFUSED 127.0.0.3.*; .*ECONNREFUSED 127.0.0.4/)
 })
 
+t.test('cached channels and tunnels refuse another store', async t => {
+  const host = new Host(t)
+  const address = await host.startStores()
+  host.ips = [first]
+  const cache = new ChannelCache(to => host.open(to))
+  t.equal(await host.ping(cache.to(address, storeRef(1))), 'store 1')
+  t.equal(await host.ping(cache.to(address, storeRef(2))), 'this is store 1, not store 2')
+
+  const tunnel = host.open(address)
+  const direct = host.open(address, storeRef(2))
+  const parts = { env: host, direct, vias: () => ['via'], onFound: () => {}, onRequest: () => {} }
+  const detour = new Detour({ ...parts, openTunnel: () => tunnel })
+  detour.search()
+  t.not(await host.ping(tunnel), 'store 1')
+  t.equal(detour.channel, undefined)
+})
+
+/** Starts a PD whose leader is listed as `pd-1.test`. */
+async function startPd(host: Host, helloId: number): Promise<{ port: number; leads: boolean; hellos: number }> {
+  const [port] = await freePorts(1)
+  const pd = { port: port!, leads: true, hellos: 0 }
+  const members = [{ memberId: 1, name: 'pd', clientUrls: [`pd-1.test:${port}`], peerUrls: [], isLeader: true }]
+  await listenRpc({
+    env: host,
+    address: `${first}:${port}`,
+    secret,
+    hello: () => {
+      pd.hellos++
+      return hello('pd', helloId, 7n)
+    },
+    handlers: {
+      GetMembers: (_request, respond) => respond(ok({ clusterId: 7n, generation: 0, members })),
+      GetStores: (_request, respond) => {
+        respond(pd.leads ? ok({ stores: [] }) : err({ kind: 'NotLeader', regionId: 0 as RegionId, leader: undefined }))
+        pd.leads = true
+      },
+    },
+  })
+  return pd
+}
+
+/** Runs virtual time, and lets promises settle in between. */
+async function pass(host: Host, ms: number): Promise<void> {
+  for (let left = ms; left > 0; left -= 100) {
+    host.world.runFor(100)
+    await setImmediate()
+  }
+}
+
+t.test('only the default deadline of the first contact with PD waits for look-ups, and not for ever', async t => {
+  const host = new Host(t)
+  const { port } = await startPd(host, 1)
+  const ends: string[] = []
+  const start = (name: string, awaitsLookUps: boolean): void => {
+    const options = { env: host, addresses: [`${name}.test:${port}`], deadlineMs: 10_000, awaitsLookUps }
+    const pd = createPdClient({ ...options, channelFor: address => host.open(address) })
+    t.teardown(() => {
+      pd.close()
+    })
+    pd.getStores().then(
+      () => ends.push(`${name} ${awaitsLookUps}: ok`),
+      () => ends.push(`${name} ${awaitsLookUps}: failed`),
+    )
+  }
+  start('service', true)
+  start('service', false)
+  await pass(host, 6_000)
+  host.respond(first)
+  await host.wait(() => host.lookUps.length > 0)
+  await pass(host, 6_000)
+  host.respond(first)
+  await host.wait(() => ends.length === 2)
+  t.same(ends, ['service false: failed', 'service true: ok'])
+  start('dead', true)
+  await pass(host, 41_000)
+  t.equal(ends[2], 'dead true: failed')
+})
+
+t.test('a connection from before PD knew its id is kept, until the member refuses to lead', async t => {
+  const host = new Host(t)
+  const server = await startPd(host, 0)
+  host.ips = [first]
+  const channel = host.open(`pd-1.test:${server.port}`)
+  const pd = createPdClient({ env: host, addresses: [channel.address], channelFor: () => channel })
+  t.teardown(() => {
+    pd.close()
+  })
+  const request = async (): Promise<number> => {
+    let isDone = false
+    void pd.getStores().then(() => (isDone = true))
+    await host.wait(() => isDone)
+    return server.hellos
+  }
+  const hellos = await request()
+  // The member list is refreshed meanwhile.
+  for (let ms = 0; ms < 6_000; ms += 500) {
+    host.world.runFor(500)
+    await request()
+  }
+  t.equal(server.hellos, hellos)
+  server.leads = false
+  t.ok((await request()) > hellos)
+})
+
 t.test("a client sends no request to another cluster's PD", async t => {
   const host = new Host(t)
   const node = realNode('pd', { ...defaultListenerLimits, sockets: 'ws' })
@@ -199,10 +309,13 @@ t.test("forwarded gRPC calls wait for a slow look-up, and follow the store's nam
   const [port] = await freePorts(1)
   const address = `store.test:${port}`
   const reached: string[] = []
+  const streams: ServerHttp2Stream[] = []
   let responses = 0
+  let ends = 0
   for (const ip of [first, second]) {
     const server = createServer().on('stream', stream => {
       reached.push(ip)
+      streams.push(stream)
       stream.on('error', () => {}).respond()
     })
     t.teardown(() => {
@@ -217,7 +330,9 @@ t.test("forwarded gRPC calls wait for a slow look-up, and follow the store's nam
   const forward = (): Promise<void> => {
     const stream = {
       hasResponded: false,
-      end: () => {},
+      end: () => {
+        ends++
+      },
       respond: () => {
         stream.hasResponded = true
         responses++
@@ -240,4 +355,11 @@ t.test("forwarded gRPC calls wait for a slow look-up, and follow the store's nam
   host.respond(second)
   await host.wait(() => responses === 2)
   t.same(reached, [first, second])
+  t.equal(ends, 0, 'the first call goes on')
+  for (const stream of streams) stream.close()
+  await host.wait(() => ends === 2)
+  host.world.runFor(5_000)
+  host.respond(second)
+  host.world.runFor(60_000)
+  t.equal(host.lookUps.length, 0, 'an idle session is not checked')
 })

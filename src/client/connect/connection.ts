@@ -37,6 +37,8 @@ export interface ConnectionOptions {
   readonly pdAddresses: readonly string[]
   /** The timeout of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
+  /** The user has not chosen `timeoutMs`, so the first contact with PD may also wait for slow name servers. */
+  readonly isDefaultTimeout?: boolean
   readonly keyspace?: number
   /** The name by which `keyspace` was found. */
   readonly keyspaceName?: string
@@ -95,6 +97,7 @@ export function openConnection(options: ConnectionOptions): Connection {
     env,
     addresses: pdAddresses,
     channelFor: address => openChannel({ env, address, hello: greet, secret }),
+    awaitsLookUps: options.isDefaultTimeout === true,
     ...(timeoutMs !== undefined && { deadlineMs: timeoutMs }),
   })
   const channels = new ChannelCache(open)
@@ -241,6 +244,7 @@ export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>)
       isTraced: true,
       pdAddresses,
       timeoutMs,
+      isDefaultTimeout: options.timeoutMs === undefined,
       tls,
       ...(id !== undefined && { keyspace: id }),
       ...(id !== undefined && typeof keyspace === 'string' && { keyspaceName: keyspace }),

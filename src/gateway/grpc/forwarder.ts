@@ -1,5 +1,5 @@
 import { connect, constants } from 'node:http2'
-import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2'
+import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2'
 import { connect as connectTcp, isIP } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
@@ -41,6 +41,11 @@ export interface ForwarderTls {
   problemOf(error: Error): string
 }
 
+interface Target {
+  readonly session: ClientHttp2Session
+  request(headers: OutgoingHttpHeaders): ClientHttp2Stream
+}
+
 /** A forwarded call holds no more memory than its two flow-control windows. */
 const callsMax = 512
 /** The stores are looked up at most this often. */
@@ -63,7 +68,9 @@ export class Forwarder {
   readonly #keepAliveMs: number
   readonly #tls: ForwarderTls | undefined
   readonly #names: NameResolver
-  readonly #sessions = new Map<string, ClientHttp2Session>()
+  readonly #sessions = new Map<string, Target>()
+  /** Also holds the sessions that are finishing their calls. */
+  readonly #open = new Set<ClientHttp2Session>()
   #addresses: ReadonlySet<string> = new Set()
   #latest = { atMs: -Infinity, done: Promise.resolve() }
   readonly #calls = new Quota(callsMax)
@@ -126,9 +133,9 @@ export class Forwarder {
     return this.#addresses.has(address)
   }
 
-  #sessionTo(address: string): ClientHttp2Session {
+  #sessionTo(address: string): Target {
     const known = this.#sessions.get(address)
-    if (known !== undefined && !known.closed && !known.destroyed) return known
+    if (known !== undefined && !known.session.closed && !known.session.destroyed) return known
     const colon = address.lastIndexOf(':')
     const [host, port, tls] = [
       address.slice(0, colon).replace(/^\[|\]$/g, ''),
@@ -179,18 +186,25 @@ export class Forwarder {
       },
     )
     // gRPC has no Hello that names the store, so the session follows the name. A wrong store refuses requests by their store id.
+    let calls = 0
+    let mayCheck = false
     const followName = (): void => {
+      if (!mayCheck) return
+      mayCheck = false
       timer = this.#env.setTimer(nameCheckMs, () => {
         const cancel = this.#names.resolve(host, found => {
-          if (!found.ok || found.value.some(one => one.address === named?.ip)) followName()
-          else session.destroy(new Error(`${host} has moved to another IP address`))
+          // Let the calls finish, because a name may return only some of its addresses each time.
+          if (found.ok && !found.value.some(one => one.address === named?.ip)) return session.close()
+          mayCheck = true
+          if (calls > 0) followName()
         })
         timer = { cancel }
       })
     }
     session.once('remoteSettings', () => {
       timer?.cancel()
-      if (named !== undefined) followName()
+      mayCheck = named !== undefined
+      followName()
     })
     // Ignore the session's error, because its streams report it.
     session
@@ -198,14 +212,25 @@ export class Forwarder {
       .once('close', () => {
         timer?.cancel()
         stopPinging()
-        if (this.#sessions.get(address) === session) this.#sessions.delete(address)
+        this.#open.delete(session)
+        if (this.#sessions.get(address)?.session === session) this.#sessions.delete(address)
       })
-    this.#sessions.set(address, session)
-    return session
+    const request: Target['request'] = headers => {
+      const stream = session.request(headers).once('close', () => {
+        calls--
+      })
+      calls++
+      followName()
+      return stream
+    }
+    const target = { session, request }
+    this.#open.add(session)
+    this.#sessions.set(address, target)
+    return target
   }
 
   close(): void {
-    for (const session of this.#sessions.values()) session.destroy()
+    for (const session of this.#open) session.destroy()
   }
 }
 

@@ -86,7 +86,7 @@ async function splitAt(
   const outcome = await channel(store.address, storeRef(store.storeId)).call(
     'SplitRegion',
     { context, keys },
-    { timeoutMs: Math.ceil(timeoutMs) },
+    { timeoutMs: Math.ceil(timeoutMs), countsLookUp: true },
   )
   if (!outcome.answered) return []
   const { result } = outcome

@@ -89,7 +89,9 @@ export async function sendAsMember(node: PdNode, service: EventService, own: Eve
     })
     return result.ok
   }
-  const response = await node.channelToLeader()?.call('ReportEvents', report, attemptOf(reportMsMax))
+  const response = await node
+    .channelToLeader()
+    ?.call('ReportEvents', report, { ...attemptOf(reportMsMax), countsLookUp: true })
   return response?.answered === true && response.result.ok
 }
 

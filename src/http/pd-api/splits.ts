@@ -56,7 +56,11 @@ export async function splitRegion(
   })
   channel.expects = storeRef(store.storeId)
   const context = { ...placeOf(region), peerId: region.leaderId, timeoutMs }
-  const response = await channel.call('SplitRegion', { context, keys: keys.map(keyBytes) }, { timeoutMs })
+  const response = await channel.call(
+    'SplitRegion',
+    { context, keys: keys.map(keyBytes) },
+    { timeoutMs, countsLookUp: true },
+  )
   channel.close()
   if (!response.answered) return later(response.failure.reason)
   if (response.result.ok) return response.result.value.regions

@@ -284,6 +284,8 @@ export class PdProcess implements PdPageSource {
       name: this.name,
       members: isJoining ? undefined : configured.map(member => member.name),
     })
+    // A connection keeps the id of its Hello, so set it before listening.
+    this.#assembly.memberId = known?.memberId ?? 0
     const bootstrap = new MemberBootstrap({
       env,
       name: this.name,

@@ -134,7 +134,8 @@ export class IngestProposal implements PreparedIngest {
     }
     const channel = shared.deps.bulkChannel(replica.storeId)
     if (channel === undefined) return fail('its address is unknown')
-    channel.send('PrepareIngest', request, { timeoutMs: Math.max(1, this.#deadlineMs - this.#nowMs) }, call => {
+    const options = { timeoutMs: Math.max(1, this.#deadlineMs - this.#nowMs), countsLookUp: true }
+    channel.send('PrepareIngest', request, options, call => {
       shared.guarded(() => {
         if (!call.answered) fail(call.failure.kind)
         else if (call.result.ok) this.#ready.add(replica.peerId)

@@ -157,7 +157,7 @@ export class RegistryService {
         const status = leadership?.liveness.of(storeId, env.clock.monotonicMs())
         if (storeState === 'tombstone' || address === '' || status === 'disconnected' || status === 'down') return
         const channel = this.#channels.to(address, storeRef(storeId))
-        const called = await channel.call(name, request, attemptOf(confirmMs))
+        const called = await channel.call(name, request, { ...attemptOf(confirmMs), countsLookUp: true })
         if (called.answered && called.result.ok) responses.set(storeId, called.result.value)
       }),
     )

@@ -102,7 +102,7 @@ export class LeaderQueries {
     channel.send(
       'KvReadIndex',
       { context, reads, obtainsTs },
-      { timeoutMs: requestMsMax },
+      { timeoutMs: requestMsMax, countsLookUp: true },
       (outcome: CallResult<'KvReadIndex'>) => {
         if (!outcome.answered) return refuse(`the leader on store ${leader.storeId} is not responding`)
         if (!outcome.result.ok) {

@@ -61,7 +61,9 @@ export class LeaderCalls {
       if (leader.storeId !== storeId) {
         const channel = channelTo(leader.storeId)
         if (channel === undefined) return finish(undefined)
-        return channel.send(name, request, { timeoutMs }, sent => finish(sent.answered ? sent.result : undefined))
+        return channel.send(name, request, { timeoutMs, countsLookUp: true }, sent =>
+          finish(sent.answered ? sent.result : undefined),
+        )
       }
       const arrivedAtMs = env.clock.monotonicMs()
       const rpc = { remote: 'change stream', role: 'store', nodeId: storeId, features: 0n, arrivedAtMs } as const
