@@ -159,7 +159,7 @@ export const raftFields: readonly Field[] = [
     min: mib,
     max: 64 * gib,
     doc:
-      "Size of a store's Raft log above which the entries that no replica needs are truncated. If you set it, it also limits the " +
+      "Size of a store's Raft log above which the engine is flushed, so that the log can be truncated. If you set it, it also limits the " +
       'entries kept for lagging replicas, unless you set `raft-engine.purge-threshold` too.',
   },
   {

@@ -26,7 +26,7 @@ export interface StoreConfig {
   readonly logGcTickMs: number
   /** A region's entries that are kept for slow followers before they need a snapshot. */
   readonly logGcCountLimit: number
-  /** Above this size of the log, the engine is flushed and the entries that no replica needs are truncated. */
+  /** Above this size of the log, the engine is flushed, so that the log can be truncated. */
   readonly logGcBytesLimit: number
   /** Limits on what is kept for absent or lagging replicas: the logs of all stores on a disk, and the memory for this store's index. */
   readonly keptLogBytesMax: number

@@ -21,6 +21,7 @@ export const logGcKnobs = {
 }
 /** A large store truncates 1/n of its regions per run. Under spread writes, a segment is freed only after all of them. */
 const oldestShare = 8
+const truncatedBytesMax = 128 << 20
 /** The kept entries that one slice rewrites. */
 const sliceRewrittenBytes = 1 << 20
 /** A healthy log is flushed for about once in this multiple of its size limit. */
@@ -104,7 +105,7 @@ export class LogGc {
     const lags = this.#kept.poll()
     if (isOversized) for (const peer of this.#oldest()) this.#enqueue(peer, 'oldest')
     for (const peer of lags) this.#enqueue(peer, 'lag')
-    this.#flush(space, isOversized)
+    this.#flush(space)
     this.#syncIfIdle(space)
     this.#needs.send()
     this.#round ??= this.#shared.grown.values()
@@ -113,7 +114,12 @@ export class LogGc {
 
   /** The size of the files is no guide: reused files do not shrink. A log whose encryption key is retired counts as oversized too. */
   #isOversized({ liveBytes, pinnedBytes, isRewriting }: LogSpace): boolean {
-    return Math.max(liveBytes, pinnedBytes) > this.#shared.config.logGcBytesLimit || isRewriting === true
+    return Math.max(liveBytes, pinnedBytes) > this.#truncatedBytes || isRewriting === true
+  }
+
+  /** A larger size limit only saves flushes. What is flushed already is truncated from this size on. */
+  get #truncatedBytes(): number {
+    return Math.min(this.#shared.config.logGcBytesLimit, truncatedBytesMax)
   }
 
   /** Regions with kept entries stay the oldest, and must not hide the others. */
@@ -198,11 +204,11 @@ export class LogGc {
 
   /** A segment is freed only when its truncation is durable. Without writes, no sync would follow, and a large log would stay. */
   #syncIfIdle({ liveBytes, pinnedBytes, appendedBytes }: LogSpace): void {
-    const { log, config } = this.#shared
+    const { log } = this.#shared
     const isIdle = appendedBytes === this.#appendedAtRun
     this.#appendedAtRun = appendedBytes
     const mayShrink = !this.#kept.isKeeping || this.#kept.isOver
-    if (isIdle && mayShrink && pinnedBytes > Math.max(config.logGcBytesLimit, 2 * liveBytes))
+    if (isIdle && mayShrink && pinnedBytes > Math.max(this.#truncatedBytes, 2 * liveBytes))
       log.append(log.batch(), true, () => {})
   }
 
@@ -288,15 +294,16 @@ export class LogGc {
   }
 
   /**
-   * Flushes the engine periodically, so that no idle region pins the log. An oversized log triggers an earlier flush, but only
+   * Flushes the engine periodically, so that no idle region pins the log. A log above its limit triggers an earlier flush, but only
    * if a good part of it was appended since the last one: what that flush did not free, another would not free either.
    * No flush frees kept entries, so a log that is large because of them is flushed for no more often than a healthy one.
    */
-  #flush({ appendedBytes }: LogSpace, isLarge: boolean): void {
+  #flush({ appendedBytes, liveBytes, pinnedBytes, isRewriting }: LogSpace): void {
     const { applier, engine, env, config } = this.#shared
     const now = env.clock.monotonicMs()
     const isDirty = applier.entriesApplied > this.#entriesAtFlush
     if (this.#isFlushing || !isDirty) return
+    const isLarge = Math.max(liveBytes, pinnedBytes) > config.logGcBytesLimit || isRewriting === true
     const limits = this.#kept.isKeeping && !this.#kept.isOver ? healthyFlushLimits : 1 / storeLimits.logGcFlushShare
     const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= limits * config.logGcBytesLimit
     if (!isDue && now - this.#flushedAtMs < config.idleFlushMs) return

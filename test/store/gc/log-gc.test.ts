@@ -84,6 +84,16 @@ t.test('a log that stays large is not flushed for again before a good part of it
   t.end()
 })
 
+t.test('flushed entries are truncated long before the log is large enough for a flush', t => {
+  const cluster = new StoreCluster(3, 4, { logGcBytesLimit: 512 * mebibyte, idleFlushMs: 1_000 })
+  for (const machine of cluster.machines) withSpace(machine, { diskBytes: 200 * mebibyte, liveBytes: 140 * mebibyte })
+  cluster.bootstrap(3)
+  cluster.mustPut('first', '1')
+  cluster.world.runFor(5_000)
+  for (const { log } of cluster.machines) t.equal(log!.regions()[0]!.truncatedIndex, log!.regions()[0]!.lastIndex)
+  t.end()
+})
+
 /** Log GC alone with very many regions, of which the engine has everything but the last few entries. */
 function manyRegions(
   count: number,
