@@ -9,6 +9,7 @@ import { noStoreText } from '../common/error-text.js'
 import { obstaclesOf } from '../common/obstacles.js'
 import type { Obstacle } from '../common/obstacles.js'
 import { obstaclesIn, withSubjects } from '../common/old-messages.js'
+import { hasImpact, isKnownKind } from '../meta/problems.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { Nodes, noNodeText } from '../pd/core/stores/nodes.js'
@@ -19,7 +20,7 @@ import type { Explanation, SchedulingStatus } from '../wire/schedule-messages.js
 import { catchUpObstacles } from './catch-up.js'
 import { quorumObstacles } from './pd-quorum.js'
 import { silentStores } from './silent-stores.js'
-import { problemsAgainstStop } from './stop-problems.js'
+import { holdingUp } from './stop-problems.js'
 
 /** What stops: a node or a store, a PD member, or both. A node stands for its host, with the PD members there. */
 export interface StopTarget {
@@ -34,15 +35,26 @@ const problemsShownMax = 5
 export async function obstaclesToStop(connection: Connection, target: StopTarget): Promise<readonly Obstacle[]> {
   try {
     // A process hands over its leaderships as it stops, which needs no scheduler.
-    return (await obstaclesToMaintenance(connection, target)).filter(({ kind }) => kind !== 'scheduling-paused')
+    return (await obstaclesUnder('cluster', connection, target)).filter(({ kind }) => kind !== 'scheduling-paused')
   } catch (error) {
     if (!(error instanceof PdUnavailableError) || error.refusal === 'WrongSecret') throw error
     return obstaclesOf('other', [`no PD leader responds, so the state of the cluster is not known: ${error.message}`])
   }
 }
 
-/** Like `obstaclesToStop`, but paused scheduling is an obstacle too. @throws PdUnavailableError */
-export async function obstaclesToMaintenance(connection: Connection, target: StopTarget): Promise<readonly Obstacle[]> {
+/**
+ * Like `obstaclesToStop`, but paused scheduling is an obstacle too, and the problems of other nodes matter only to the quorums of this
+ * one's regions. Scripts rely on maintenance being possible despite a fault elsewhere. @throws PdUnavailableError
+ */
+export const obstaclesToMaintenance = (connection: Connection, target: StopTarget): Promise<readonly Obstacle[]> =>
+  obstaclesUnder('quorums', connection, target)
+
+/** @param rules  whether a problem holds up a stop wherever it is in the cluster, or only if a quorum depends on it */
+async function obstaclesUnder(
+  rules: 'cluster' | 'quorums',
+  connection: Connection,
+  target: StopTarget,
+): Promise<readonly Obstacle[]> {
   const { pd } = connection
   const [all, scheduling, health] = await Promise.all([pd.getStores(), pd.getScheduling(), pd.getHealth()])
   const nodes = new Nodes(all, { hostParents: scheduling.hostParents })
@@ -55,7 +67,7 @@ export async function obstaclesToMaintenance(connection: Connection, target: Sto
   const stores = node?.stores ?? (store === undefined || store.state === 'tombstone' ? [] : [store])
 
   const [ofStores, ofMember] = await Promise.all([
-    node === undefined ? explainStore(pd, store && nodes.of(store.storeId), store) : pd.explain('node-stop', node.name),
+    node === undefined ? explainStore(pd, store && nodes.of(store.storeId), store) : explainNode(pd, node),
     target.member === undefined ? undefined : explainIfKnown(pd, 'member-stop', target.member),
   ])
   const members = [...new Set([...(ofStores?.stoppedMembers ?? []), target.member ?? []].flat())]
@@ -65,13 +77,23 @@ export async function obstaclesToMaintenance(connection: Connection, target: Sto
     pollStores(connection, stores, all, scheduling),
   ])
   const storeIds = stores.map(({ storeId }) => storeId)
-  const ofProblems = problemsAgainstStop(health.problems.map(withSubjects), { storeIds, members })
+  // A later PD leader reports among its own obstacles what a kind of its release means for a stop.
+  const known = health.problems.filter(({ kind }) => isKnownKind(kind)).map(withSubjects)
+  const problems = holdingUp(known, { storeIds, members })
+  const ofProblems = problems
+    .filter(one => rules === 'cluster' || hasImpact(one, 'unrestartable'))
+    .map(one => one.text)
     .filter(problem => !ofPd.some(({ text }) => text.startsWith(problem)))
     .slice(0, problemsShownMax)
-  const isOwn = ({ storeId }: StoreMeta): boolean => storeIds.includes(storeId)
+  // Only a region's leader knows which followers are behind, so a stopping store must respond while it leads any.
+  const excused = storeIds.filter(id => !scheduling.stores.some(one => one.storeId === id && one.leaders > 0))
   const ofSilence = silent
-    .filter(one => !isOwn(one))
-    .map(({ storeId, address }) => `store ${storeId} of another node does not respond at ${address}`)
+    .filter(({ storeId }) => !excused.includes(storeId))
+    .map(({ storeId, address }) =>
+      storeIds.includes(storeId)
+        ? `store ${storeId} does not respond at ${address}, and PD still counts it as a leader`
+        : `store ${storeId} of another node does not respond at ${address}`,
+    )
   const obstacles = [
     ...ofPd.filter(({ kind }) => kind !== 'pd-quorum'),
     ...ofQuorum,
@@ -79,20 +101,31 @@ export async function obstaclesToMaintenance(connection: Connection, target: Sto
   ]
   // Comparing replicas is the only step whose cost in the stores grows with their regions.
   if (storeIds.length === 0 || obstacles.some(({ kind }) => kind === 'other')) return obstacles
-  return [...obstacles, ...obstaclesOf('other', await catchUpObstacles(connection, serving, storeIds))]
+  const faults = problems.filter(one => hasImpact(one, 'fault'))
+  const ofCatchUp = await catchUpObstacles(connection, serving, { stopping: storeIds, excused, faults })
+  return [...obstacles, ...obstaclesOf('other', ofCatchUp)]
 }
 
-/** @returns undefined from a PD leader of release 0.7.0 or older, which does not know the subject */
+/** @returns undefined from a PD leader whose release does not know the subject */
 const explainIfKnown = (pd: PdClient, subject: string, name: string): Promise<Explanation | undefined> =>
   pd.explain(subject, name).catch((error: unknown) => {
     if (error instanceof PdRefusedError && error.error.kind === 'InvalidArgument') return undefined
     throw error
   })
 
+async function explainNode(pd: PdClient, { name }: NodeView): Promise<Explanation> {
+  const explanation = await explainIfKnown(pd, 'node-stop', name)
+  if (explanation !== undefined) return explanation
+  throw new CommandError(
+    'Infeasible',
+    `PD's leader cannot check the stop of node ${name}, which needs release 0.4.0 or later. Upgrade PD first, or use karst ctl status`,
+  )
+}
+
 /** An older PD leader can only count the quorums without the store's whole node, which errs on the safe side. */
 async function explainStore(pd: PdClient, node?: NodeView, store?: StoreMeta): Promise<Explanation | undefined> {
   if (node === undefined || store === undefined) return undefined
-  return (await explainIfKnown(pd, 'store-stop', String(store.storeId))) ?? (await pd.explain('node-stop', node.name))
+  return (await explainIfKnown(pd, 'store-stop', String(store.storeId))) ?? (await explainNode(pd, node))
 }
 
 /** Pings the stores that PD counts towards quorums, unless no store stops. */

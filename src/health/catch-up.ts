@@ -10,6 +10,9 @@ import type { Connection } from '../client/connect/connection.js'
 import { haveMajority, votes } from '../common/cluster/region.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import { listText } from '../common/error-text.js'
+import type { Problem } from '../meta/problems.js'
+import type { PdClient } from '../pd/api.js'
+import { mapLimited } from '../runtime/network/map-limited.js'
 import type { PeerInfo, StoreMeta } from '../wire/messages.js'
 import { leadersOf, regionsMax, Sampler } from './lagging-replicas.js'
 import type { Sample } from './lagging-replicas.js'
@@ -17,6 +20,16 @@ import type { Sample } from './lagging-replicas.js'
 /** Above the replicas of a full store, so that its list is cut only far beyond that. */
 export const suspectsMax = 32_768
 const [pollsMax, pollMs] = [5, 200]
+/** PD is asked about at most this many regions whose leader was not found. */
+const [lookupsMax, lookupsAtOnce] = [256, 16]
+
+interface Stop {
+  readonly stopping: readonly number[]
+  /** The stopping stores that need not list their replicas. */
+  readonly excused: readonly number[]
+  /** The replicas that these problems are about count as missing. */
+  readonly faults: readonly Problem[]
+}
 
 /** A region that is not known to survive the stop. */
 interface Doubt {
@@ -28,13 +41,14 @@ interface Doubt {
 
 /**
  * @param stores  the stores that respond. The replicas on others count as missing.
- * @returns why the stores with these ids cannot stop; empty if they can
+ * @returns why the stores cannot stop; empty if they can
  */
 export async function catchUpObstacles(
-  connection: Pick<Connection, 'channel'>,
+  connection: Pick<Connection, 'channel' | 'pd'>,
   stores: readonly StoreMeta[],
-  stopping: readonly number[],
+  stop: Stop,
 ): Promise<string[]> {
+  const { stopping, excused, faults } = stop
   const sampler = new Sampler(connection)
   const suspects = await sampler.sample(stores, { suspectsMax })
   const [cut] = [...suspects].find(([id, peers]) => peers.size >= suspectsMax && !sampler.oldStores.has(id)) ?? []
@@ -42,15 +56,25 @@ export async function catchUpObstacles(
   const regions = new Map<number, Region>()
   for (const peers of suspects.values())
     for (const [id, { region }] of peers) if (hasVoterOn(region, stopping)) regions.set(id, region)
+  // An idle region is no suspect, although a faulty store could not commit its next write.
+  const faulty = stores.filter(({ storeId }) => faults.some(one => one.storeIds?.includes(storeId) === true))
+  for (const peers of (await sampler.sample(faulty, {})).values()) {
+    for (const [id, { region }] of peers)
+      if (hasVoterOn(region, stopping) && region.peers.some(peer => faultOf(faults, region, peer) !== undefined))
+        regions.set(id, region)
+  }
   let doubts = [...regions.values()].map((region): Doubt => ({ region }))
   for (let poll = 0; poll < pollsMax && doubts.length > 0; poll++) {
     if (poll > 0) await sleep(pollMs)
     const sample = await sampleOf(sampler, stores, doubts)
     const leaders = leadersOf(sample)
-    doubts = doubts.flatMap(doubt => remaining(doubt, leaders.get(doubt.region.regionId), sample, stopping) ?? [])
+    doubts = doubts.flatMap(doubt => remaining(doubt, leaders.get(doubt.region.regionId), sample, stop) ?? [])
+    if (poll === 0) doubts = await withoutStale(connection.pd, doubts, stopping)
+    // Comparing so many again would take the stores' full lists again.
+    if (doubts.length > regionsMax) break
   }
   // A store that fails to list its replicas may lead regions that nobody else suspects.
-  const failures = [...sampler.failures].filter(([id]) => !stopping.includes(id))
+  const failures = [...sampler.failures].filter(([id]) => !excused.includes(id))
   if (failures.length > 0) return failures.map(([id, reason]) => `store ${id} did not list its replicas: ${reason}`)
   const byCause = new Map<string, number[]>()
   for (const { region, cause = '' } of doubts)
@@ -60,6 +84,29 @@ export async function catchUpObstacles(
 
 const hasVoterOn = ({ peers }: Region, storeIds: readonly number[]): boolean =>
   peers.some(peer => votes(peer) && storeIds.includes(peer.storeId))
+
+const faultOf = (faults: readonly Problem[], { regionId }: Region, { storeId }: PeerRef): Problem | undefined =>
+  faults.find(
+    ({ kind, subject, storeIds = [] }) =>
+      storeIds.includes(storeId) && (kind !== 'region-cannot-apply' || subject === regionId),
+  )
+
+/** A removed replica that is not destroyed yet names former peers, or a region that was merged away. PD knows the current ones. */
+async function withoutStale(pd: PdClient, doubts: readonly Doubt[], stopping: readonly number[]): Promise<Doubt[]> {
+  const current = new Map<Doubt, Doubt[]>()
+  const leaderless = doubts.filter(({ needs }) => needs === undefined).slice(0, lookupsMax)
+  await mapLimited(leaderless, lookupsAtOnce, async doubt => {
+    const { regionId, epoch, startKey } = doubt.region
+    const region = ((await pd.getRegionById(regionId)) ?? (await pd.getRegion(startKey)))?.region
+    if (region === undefined) return
+    if (region.regionId !== regionId) {
+      if (region.epoch.version > epoch.version) current.set(doubt, [])
+    } else if (region.epoch.confVer > epoch.confVer) {
+      current.set(doubt, hasVoterOn(region, stopping) ? [{ ...doubt, region }] : [])
+    }
+  })
+  return doubts.flatMap(doubt => current.get(doubt) ?? doubt)
+}
 
 /** Asks each store only for those of the regions that it has. */
 function sampleOf(sampler: Sampler, stores: readonly StoreMeta[], doubts: readonly Doubt[]): Promise<Sample> {
@@ -82,7 +129,7 @@ function remaining(
   doubt: Doubt,
   leader: PeerInfo | undefined,
   sample: Sample,
-  stopping: readonly number[],
+  { stopping, faults }: Stop,
 ): Doubt | undefined {
   if (leader === undefined) return { ...doubt, cause: 'have no leader at the moment' }
   const { region } = leader
@@ -92,12 +139,12 @@ function remaining(
     const replica = sample.get(storeId)?.get(region.regionId)
     return replica?.peerId === peerId && replica.lastIndex >= needs
   }
-  if (!hasVoterOn(region, stopping) || haveMajority(region.peers, peer => stays(peer) && hasCaughtUp(peer)))
-    return undefined
-  const behind = region.peers.find(peer => votes(peer) && stays(peer) && !hasCaughtUp(peer))
+  const counts = (peer: PeerRef): boolean => hasCaughtUp(peer) && faultOf(faults, region, peer) === undefined
+  if (!hasVoterOn(region, stopping) || haveMajority(region.peers, peer => stays(peer) && counts(peer))) return undefined
+  const missing = region.peers.find(peer => votes(peer) && stays(peer) && !counts(peer))
   const why =
-    behind === undefined
+    missing === undefined
       ? 'too few of their voters are on other nodes'
-      : `their replicas on store ${behind.storeId} have not caught up`
+      : (faultOf(faults, region, missing)?.text ?? `their replicas on store ${missing.storeId} have not caught up`)
   return { region, needs, cause: `would lose their quorum: ${why}` }
 }

@@ -12,7 +12,10 @@ export interface Stopped {
 }
 
 /** @returns the texts of those problems. A kind that this release does not know is among them. */
-export function problemsAgainstStop(problems: readonly Problem[], { storeIds, members }: Stopped): string[] {
+export const problemsAgainstStop = (problems: readonly Problem[], stopped: Stopped): string[] =>
+  holdingUp(problems, stopped).map(one => one.text)
+
+export function holdingUp(problems: readonly Problem[], { storeIds, members }: Stopped): Problem[] {
   const stopsStores = storeIds.length > 0
   const isOwn = (one: Problem): boolean => isAboutStores(one, storeIds)
   // Then the replicas here are of no more use to a quorum than those there. That must hold for each store that stops, because a
@@ -41,5 +44,5 @@ export function problemsAgainstStop(problems: readonly Problem[], { storeIds, me
         return true
     }
   }
-  return problems.filter(isObstacle).map(one => one.text)
+  return problems.filter(isObstacle)
 }

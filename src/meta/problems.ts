@@ -6,7 +6,10 @@
  * Several conditions may be reported as one kind of problem.
  */
 
-/** What a problem means for the stop of a process (health/stop-problems.ts). */
+/**
+ * What a problem means for the stop of a process (health/stop-problems.ts). Older releases skip the kinds that they do not know, so PD must
+ * also report a new kind that holds up a stop as an obstacle of `Explain`.
+ */
 export type Impact =
   /** A restart does not make it worse, and waiting does not end it. */
   | 'lasting'
@@ -166,10 +169,11 @@ export type ProblemKind = keyof typeof rows
 /** All kinds, in the order in which the dashboard lists them after the outages. */
 export const problemKinds = Object.keys(rows) as readonly ProblemKind[]
 
+export const isKnownKind = (kind: string): kind is ProblemKind => Object.hasOwn(rows, kind)
+
 const unknownRow: ProblemRow = { meaning: 'a problem of a later release', impact: 'blocking', alert: undefined }
 
-export const problemRowOf = (kind: string): ProblemRow =>
-  Object.hasOwn(rows, kind) ? rows[kind as ProblemKind] : unknownRow
+export const problemRowOf = (kind: string): ProblemRow => (isKnownKind(kind) ? rows[kind] : unknownRow)
 
 /** A problem as it is received, perhaps from a later release. Programs decide on the fields. The text is for people. */
 export interface Problem {

@@ -1,11 +1,14 @@
 /** The decision whether a process can stop, against modelled responses. cli/ctl/can-stop.test.ts has a running cluster. */
 import t from 'tap'
+import type { Test } from 'tap'
 import type { Connection } from '../../src/client/connect/connection.js'
-import { oneAtATime } from '../../src/health/can-stop-page.js'
-import { obstaclesToStop } from '../../src/health/can-stop.js'
+import { paced } from '../../src/health/can-stop-page.js'
+import { obstaclesToMaintenance, obstaclesToStop } from '../../src/health/can-stop.js'
 import type { StopTarget } from '../../src/health/can-stop.js'
 import { suspectsMax } from '../../src/health/catch-up.js'
+import { regionsMax } from '../../src/health/lagging-replicas.js'
 import { nodeLabel } from '../../src/meta/nodes.js'
+import { problemKinds, problemRowOf } from '../../src/meta/problems.js'
 import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'
 import type { Requests } from '../../src/wire/messages.js'
 
@@ -15,7 +18,19 @@ interface Case {
   /** The stores whose replica gains one entry for each request, while 1,000 are missing. */
   readonly behind?: readonly number[]
   readonly isLeaderless?: boolean
+  /** A store, or with 7 and 8 the PD members pd-2 and pd-3. */
   readonly silent?: number
+  /** PD does not consider it up. */
+  readonly down?: number
+  /** It still has an earlier peer of the region. */
+  readonly replaced?: number
+  /** Store 5 keeps a replica with peers on stores 1, 3 and 5. It was removed from region 7, or its region 6 was merged into that. */
+  readonly stale?: 'removed' | 'merged'
+  /** What PD adds to its explanation, by subject. */
+  readonly explained?: Readonly<Record<string, object>>
+  /** PD does not know `node-stop` either. */
+  readonly isAncient?: boolean
+  readonly isMaintenance?: boolean
   /** It responds to pings only. */
   readonly starting?: number
   /** Stores ignore filters, and PD knows only `node-stop`, which it answers with this. */
@@ -39,6 +54,19 @@ async function check(given: Case): Promise<{ readonly why: string; readonly comp
   const peers = roles
     .split('')
     .flatMap((letter, at) => (letter === '-' ? [] : { storeId: at + 1, peerId: at + 11, role: roleNames[letter] }))
+  const region = { regionId: 7, peers, epoch: { version: 2, confVer: 2 } }
+  const staleRegion = {
+    regionId: given.stale === 'merged' ? 6 : 7,
+    peers: [1, 3, 5].map(storeId => ({ storeId, peerId: storeId + 10, role: 'voter' })),
+    epoch: { version: 1, confVer: 1 },
+  }
+  const members = [1, 2, 3].map(id => ({
+    name: `pd-${id}`,
+    clientUrls: [`http://m${id + 5}:1`],
+    peerUrls: [],
+    isLeader: id === 1,
+    role: 'voter',
+  }))
   const requests = new Map<number, number>()
   let compared = 0
   const list = (storeId: number, request: Requests['ListPeers']): object => {
@@ -49,13 +77,16 @@ async function check(given: Case): Promise<{ readonly why: string; readonly comp
     const lastIndex = behind.includes(storeId) ? 1_000 + count : isLeader ? committed : committed - 5
     const role = isLeader ? 'leader' : 'follower'
     const replica = (regionId: number): object => ({
-      region: { regionId, peers },
-      ...{ peerId: storeId + 10, role, term: 1, committed, lastIndex },
+      region: { ...region, regionId },
+      ...{ peerId: storeId === given.replaced ? 9 : storeId + 10, role, term: 1, committed, lastIndex },
     })
-    const own = peers.some(peer => peer.storeId === storeId) ? [replica(7)] : []
+    if (storeId === 5 && given.stale !== undefined)
+      return { peers: [{ ...replica(7), region: staleRegion }], isFiltered: true }
+    const all = (length: number): object[] => Array.from({ length }, (_, at) => replica(7 + at))
+    const own = peers.some(peer => peer.storeId === storeId) ? all(Math.max(1, suspects)) : []
     if (old !== undefined) return { peers: own }
     if (request.suspectsMax === undefined) compared++
-    const named = storeId === 2 ? Array.from({ length: suspects }, (_, at) => replica(7 + at)) : []
+    const named = storeId === 2 ? all(suspects) : []
     return { peers: request.suspectsMax === undefined ? own : named, isFiltered: true }
   }
   const respond = (storeId: number, name: string, request: Requests['ListPeers']): object => {
@@ -65,19 +96,27 @@ async function check(given: Case): Promise<{ readonly why: string; readonly comp
         answered: true,
         result: { ok: false, error: { kind: 'ServerIsBusy', reason: 'starting', backoffMs: 1 } },
       }
-    return { answered: true, result: { ok: true, value: name === 'Ping' ? {} : list(storeId, request) } }
+    return { answered: true, result: { ok: true, value: name === 'ListPeers' ? list(storeId, request) : { members } } }
   }
   const connection = {
     pd: {
       getStores: async () => stores,
-      getMembers: async () => [],
+      getMembers: async () => members,
+      getRegionById: async (id: number) => (id === 7 ? { region } : undefined),
+      getRegion: async () => ({ region }),
       getHealth: async () => ({ problems }),
       getScheduling: async () => ({
         schedulers: [],
-        stores: stores.map(({ storeId }) => ({ storeId, liveness: 'up', regions: 1 })),
+        stores: stores.map(({ storeId }) => ({
+          storeId,
+          liveness: storeId === given.down ? 'disconnected' : 'up',
+          regions: 1,
+          leaders: storeId === 2 ? 1 : 0,
+        })),
       }),
       explain: async (subject: string) => {
-        if (old === undefined || subject === 'node-stop') return { obstacles: old ?? [] }
+        if (given.isAncient !== true && (old === undefined || subject === 'node-stop'))
+          return { obstacles: old ?? [], ...given.explained?.[subject] }
         throw new PdRefusedError('Explain', { kind: 'InvalidArgument', reason: 'cannot explain' })
       },
     },
@@ -85,14 +124,27 @@ async function check(given: Case): Promise<{ readonly why: string; readonly comp
       call: async (name: string, request: Requests['ListPeers']) => respond(Number(address[1]), name, request),
     }),
   } as unknown as Connection
-  return { why: (await obstaclesToStop(connection, target)).map(({ text }) => text).join(), compared }
+  const decide = given.isMaintenance === true ? obstaclesToMaintenance : obstaclesToStop
+  return { why: (await decide(connection, target)).map(({ text }) => text).join(), compared }
 }
 
 const lagsOn = (store: number): string =>
   `regions 7 would lose their quorum: their replicas on store ${store} have not caught up`
 
+const problem = (kind: string, subject: number, storeId = subject): Case => ({
+  problems: [{ kind, subject, storeIds: [storeId], text: kind }],
+})
+
+/** @param cases  each with its name, and the beginning of the reasons */
+async function expectAll(t: Test, cases: readonly (readonly [string, Case, string])[]): Promise<void> {
+  const results = await Promise.all(cases.map(([, one]) => check(one)))
+  for (const [at, [name, , wanted]] of cases.entries())
+    t.equal(results[at]!.why.substring(0, wanted.length || undefined), wanted, name)
+}
+
 t.test('what PD does not know yet', async t => {
-  const cases: [string, Case, string][] = [
+  const [leader, noQuorum] = [{ behind: [3], target: { store: 2 } }, 'PD would lose its quorum']
+  await expectAll(t, [
     ['a busy region', {}, ''],
     ['a voter is catching up', { behind: [3] }, lagsOn(3)],
     ['the one that is behind stops', { behind: [1] }, ''],
@@ -113,10 +165,67 @@ t.test('what PD does not know yet', async t => {
     ['older releases', { old: ['all scheduling is paused: resume it'] }, ''],
     ['older stores', { old: [], behind: [3] }, lagsOn(3)],
     ['an older PD counts the whole node of a store', { old: ['no quorum'], target: { store: 1 } }, 'no quorum'],
+    ['the stopping leader is silent', { ...leader, silent: 2 }, 'store 2 does not respond at h2'],
+    ['or lists nothing', { ...leader, starting: 2 }, 'store 2 did not list its replicas'],
+    ['PD has noticed that', { target: { store: 2 }, silent: 2, down: 2 }, ''],
+    ['a stopping store without leaders lists nothing', { starting: 1 }, ''],
+    ['an earlier peer is no substitute', { replaced: 3 }, lagsOn(3)],
+    ['a removed replica', { stale: 'removed', suspects: 0 }, ''],
+    ['it hides no lag', { stale: 'removed', behind: [3] }, lagsOn(3)],
+    ['a replica of a merged region', { stale: 'merged', suspects: 0 }, ''],
+    ['a member stops', { target: { member: 'pd-2' } }, ''],
+    ['another one has just stopped', { target: { member: 'pd-2' }, silent: 8 }, noQuorum],
+    ['a host without a member', { silent: 8 }, ''],
+    ['a host with one', { silent: 8, explained: { 'node-stop': { stoppedMembers: ['pd-2'] } } }, noQuorum],
+    ['PD bars a member', { target: { member: 'pd-2' }, explained: { 'member-stop': { obstacles: ['key'] } } }, 'key'],
+  ])
+})
+
+t.test('maintenance minds a fault only where a quorum needs the store', async t => {
+  const lost = (kind: string): string => `regions 7 would lose their quorum: ${kind}`
+  const [full, stalled] = ['store-disk-full', 'region-cannot-apply']
+  const elsewhere: [string, Case][] = [
+    [full, problem(full, 5)],
+    [full, { ...problem(full, 5), roles: 'vvvvv', target: { store: 1 } }],
+    [stalled, problem(stalled, 99, 3)],
+    ['region-inconsistent', problem('region-inconsistent', 99, 5)],
+    ['region-without-leader', problem('region-without-leader', 99, 5)],
   ]
-  const results = await Promise.all(cases.map(([, one]) => check(one)))
-  for (const [at, [name, , wanted]] of cases.entries())
-    t.equal(results[at]!.why.substring(0, wanted.length || undefined), wanted, name)
+  const idle = { isMaintenance: true, suspects: 0 }
+  await expectAll(t, [
+    ...elsewhere.map(([kind, one]) => [`${kind}: can-stop`, one, kind] as const),
+    ...elsewhere.map(([kind, one]) => [`${kind}: maintenance`, { ...one, ...idle }, ''] as const),
+    ['one of three voters', { ...problem(full, 3), ...idle }, lost(full)],
+    ['its replica alone', { ...problem(stalled, 7, 3), ...idle }, lost(stalled)],
+    ['one of five, with two that stop', { ...problem(full, 5), ...idle, roles: 'vvvvv' }, lost(full)],
+    ['the faulty store itself', { ...problem(full, 1), ...idle }, ''],
+  ])
+})
+
+t.test('a later PD decides what its new kinds of problem hold up', async t => {
+  const explained = { 'node-stop': { obstacles: ['barred'], obstacleKinds: ['later'] } }
+  await expectAll(t, [
+    ['a warning', problem('later', 1), ''],
+    ['an obstacle', { ...problem('later', 1), explained }, 'barred'],
+  ])
+  t.strictSame(
+    problemKinds.filter(kind => !['lasting', 'repaired', 'absent', 'dead'].includes(problemRowOf(kind).impact)),
+    [
+      ...['pd-without-leader', 'master-key-lost', 'store-disk-hangs', 'store-disk-full', 'store-cannot-apply'],
+      ...['certificate-unusable', 'hole', 'region-without-leader', 'region-inconsistent', 'region-cannot-apply'],
+    ],
+    'before you add a kind here, make it an obstacle of Explain, because older releases skip it',
+  )
+})
+
+t.test('a PD leader that knows no nodes', async t => {
+  for (const target of [{ node: 'a' }, { store: 1 }])
+    await t.rejects(check({ isAncient: true, target }), { message: /needs release 0\.4\.0 or later/ })
+  t.equal((await check({ isAncient: true, target: { member: 'pd-2' } })).why, '')
+})
+
+t.test('full lists are fetched once', async t => {
+  t.match(await check({ suspects: regionsMax + 1, behind: [3] }), { why: /on store 3 have not caught up/, compared: 3 })
 })
 
 t.test('only the suspect regions of the stopping stores are compared', async t => {
@@ -132,15 +241,27 @@ t.test('no answer from PD is a no, and a wrong name is an error', async t => {
     await t.rejects(check({ target }), { code: 'NotFound' })
 })
 
-t.test('requests share a check, but never one that began before them', async t => {
-  let runs = 0
-  const ask = oneAtATime(async () => {
-    const run = ++runs
-    await new Promise(setImmediate)
+t.test('requests share a check, but never one that began before them, and a pause follows each', async t => {
+  let nowMs = 0
+  const starts: number[] = []
+  const time = {
+    nowMs: () => nowMs,
+    sleep: async (ms: number) => {
+      await new Promise(setImmediate)
+      nowMs += ms
+    },
+  }
+  const ask = paced(async () => {
+    const run = starts.push(nowMs)
+    await time.sleep(run === 1 ? 10 : 500)
     if (run === 1) throw new Error('failed')
     return run
-  })
+  }, time)
   const first = ask().catch(String)
   await Promise.resolve()
   t.strictSame(await Promise.all([first, ask(), ask()]), ['Error: failed', 2, 2])
+  const third = ask()
+  await Promise.resolve()
+  t.strictSame(await Promise.all([third, ask()]), [3, 3], 'also during the pause')
+  t.strictSame(starts, [0, 1_010, 3_510])
 })

@@ -8,6 +8,7 @@ import t from 'tap'
 import { startCluster } from '../../../src/server/cluster.js'
 import { patienceMs, sleep, waitFor } from '../../../src/verify/waiting.js'
 import { PageShell } from '../../docs/page-shell.js'
+import { longOnly } from '../../long.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { folder, karst } from '../kit.js'
 
@@ -32,13 +33,11 @@ const untilYes = (address: string): Promise<boolean> =>
 
 t.test('the rolling reboot of the manual keeps every write', async t => {
   const [rebooted, booting]: [number[], Promise<void>[]] = [[], []]
-  const down = new Set<number>()
   const indexOf = (url = ''): number => [0, 1, 2].findIndex(at => url.endsWith(`/${nameOf(at)}`))
   const boot = async (at: number): Promise<void> => {
     await sleep(300)
     await cluster.startPd(at)
     await cluster.startStore(at)
-    down.delete(at)
   }
   // Stands in for the hosts, each of which has a store and a PD member. It also runs the commands, which saves a process for each.
   const hosts = createServer(({ url }, response) => {
@@ -49,21 +48,14 @@ t.test('the rolling reboot of the manual keeps every write', async t => {
       )
       return
     }
-    if (url?.startsWith('/ready/') === true) {
-      response
-        .writeHead(down.has(at) ? 503 : 302, { location: `http://${cluster.stores[at]!.statusAddress}/ready` })
-        .end()
-      return
-    }
     rebooted.push(at)
-    down.add(at)
     void Promise.all([cluster.stopStore(at), cluster.stopPd(at)]).then(() => {
       booting.push(boot(at))
       response.end()
     })
   }).listen(0, '127.0.0.1')
   await once(hosts, 'listening')
-  const names = { 'db-1': nameOf(0), 'db-2': nameOf(1), 'db-3': nameOf(2), 'sleep 5': 'sleep 0.2' }
+  const names = { 'db-1': nameOf(0), 'db-2': nameOf(1), 'db-3': nameOf(2), 'sleep 5': 'sleep 1' }
   const shell = new PageShell({ folder: join(dir, 'shell'), pd, names })
   t.teardown(() => {
     shell.close()
@@ -77,9 +69,7 @@ t.test('the rolling reboot of the manual keeps every write', async t => {
   const writing = (async () => {
     for (; !load.isOver; await sleep(100)) await client.raw.put(`k${load.written++}`, 'v')
   })()
-  const output = await shell
-    .block('operate/maintenance.md', 'Maintenance', 0, { 'http://$host:20180/ready': `-L ${base}/ready/$host` })
-    .finally(() => (load.isOver = true))
+  const output = await shell.block('operate/maintenance.md', 'Maintenance').finally(() => (load.isOver = true))
   await Promise.all([writing, ...booting])
   t.strictSame(rebooted, [0, 1, 2], output)
   const values = await client.raw.batchGet(Array.from({ length: load.written }, (_, at) => `k${at}`))
@@ -87,41 +77,43 @@ t.test('the rolling reboot of the manual keeps every write', async t => {
   t.notMatch((await karst(['ctl', 'node', '--pd', pd])).out, 'maintenance')
 })
 
-t.test('a store or a member that has only just stopped', async t => {
-  const [store, member] = [cluster.stores[0]!.statusAddress, cluster.pdStatusAddresses[0]!]
-  await untilYes(store)
-  t.teardown(() => cluster.startStore(2))
-  await cluster.killStore(2)
-  t.match(await page(store), new RegExp(`^503 not safe to stop\n.*store ${cluster.stores[2]!.storeId} `))
-  t.match(await canStop(nameOf(0)), { code: 1, out: /^node store-\d+ is not safe to stop\n! / })
-  const timedOut = await canStop('--store', String(cluster.stores[0]!.storeId), '--wait', '--timeout', '3s', '--json')
-  t.match([timedOut.code, JSON.parse(timedOut.out)], [1, { isSafeToStop: false }])
-  await untilYes(member)
-  const waiting = canStop(nameOf(0), '--wait')
-  await cluster.startStore(2)
-  t.match(await waiting, { code: 0, out: /^node store-\d+ is safe to stop\n$/ })
+for (const name of longOnly('a store or a member that has only just stopped'))
+  t.test(name, async t => {
+    const [store, member] = [cluster.stores[0]!.statusAddress, cluster.pdStatusAddresses[0]!]
+    await untilYes(store)
+    t.teardown(() => cluster.startStore(2))
+    await cluster.killStore(2)
+    t.match(await page(store), new RegExp(`^503 not safe to stop\n.*store ${cluster.stores[2]!.storeId} `))
+    t.match(await canStop(nameOf(0)), { code: 1, out: /^node store-\d+ is not safe to stop\n! / })
+    const timedOut = await canStop('--store', String(cluster.stores[0]!.storeId), '--wait', '--timeout', '3s', '--json')
+    t.match([timedOut.code, JSON.parse(timedOut.out)], [1, { isSafeToStop: false }])
+    await untilYes(member)
+    const waiting = canStop(nameOf(0), '--wait')
+    await cluster.startStore(2)
+    t.match(await waiting, { code: 0, out: /^node store-\d+ is safe to stop\n$/ })
 
-  await cluster.stopPd(2)
-  t.match(await page(member), /^503 .*\n.*1 of 3 voters left: pd-1 would stop, and pd-3 does not respond/)
-  await cluster.startPd(2)
-  t.match(await canStop('--member', 'pd-1', '--wait'), { code: 0 })
-  t.match(await canStop('--member', 'pd-9', '--wait'), { code: 1, err: /no PD member "pd-9"; there are pd-/ })
-  t.match(await canStop(), { code: 2 })
-})
+    await cluster.stopPd(2)
+    t.match(await page(member), /^503 .*\n.*1 of 3 voters left: pd-1 would stop, and pd-3 does not respond/)
+    await cluster.startPd(2)
+    t.match(await canStop('--member', 'pd-1', '--wait'), { code: 0 })
+    t.match(await canStop('--member', 'pd-9', '--wait'), { code: 1, err: /no PD member "pd-9"; there are pd-/ })
+    t.match(await canStop(), { code: 2 })
+  })
 
-t.test('a store that returns with an empty disk is ready before the next one can stop', async t => {
-  const { statusAddress } = cluster.stores[0]!
-  await untilYes(statusAddress)
-  await client.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-  const lost = (await client.pd.getStores()).find(({ storeId }) => storeId === cluster.stores[2]!.storeId)!
-  await cluster.killStore(2)
-  rmSync(join(dir, 'cluster', 'store-3'), { recursive: true })
-  await client.pd.putStore({ ...lost, state: 'offline' })
-  await cluster.startStore(2)
-  t.equal((await fetch(`http://${cluster.stores[2]!.statusAddress}/ready`)).status, 200)
-  t.match(await page(statusAddress), new RegExp(`^503 .*\n.*store ${lost.storeId} `))
-  await client.pd.changeScheduling({ action: 'resume', scheduler: 'all' })
-  await untilYes(statusAddress)
-  const { region } = (await client.pd.getRegion(Uint8Array.of(0x72)))!
-  t.ok(region.peers.some(({ storeId, role }) => storeId === cluster.stores[2]!.storeId && role !== 'learner'))
-})
+for (const name of longOnly('a store that returns with an empty disk is ready before the next one can stop'))
+  t.test(name, async t => {
+    const { statusAddress } = cluster.stores[0]!
+    await untilYes(statusAddress)
+    await client.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+    const lost = (await client.pd.getStores()).find(({ storeId }) => storeId === cluster.stores[2]!.storeId)!
+    await cluster.killStore(2)
+    rmSync(join(dir, 'cluster', 'store-3'), { recursive: true })
+    await client.pd.putStore({ ...lost, state: 'offline' })
+    await cluster.startStore(2)
+    t.equal((await fetch(`http://${cluster.stores[2]!.statusAddress}/ready`)).status, 200)
+    t.match(await page(statusAddress), new RegExp(`^503 .*\n.*store ${lost.storeId} `))
+    await client.pd.changeScheduling({ action: 'resume', scheduler: 'all' })
+    await untilYes(statusAddress)
+    const { region } = (await client.pd.getRegion(Uint8Array.of(0x72)))!
+    t.ok(region.peers.some(({ storeId, role }) => storeId === cluster.stores[2]!.storeId && role !== 'learner'))
+  })

@@ -96,6 +96,7 @@ t.test('three nodes are listed, maintained and removed', async t => {
       leaders: 0,
       isSafeToStop: true,
       obstacles: [],
+      obstacleKinds: [],
     })
     t.ok((await client.pd.getRegion(new Uint8Array(0)))!.leader!.storeId > 2)
     t.match(await ctl('node', 'maintenance', 'b'), {
