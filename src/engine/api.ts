@@ -204,9 +204,9 @@ export interface RangeSize {
 }
 
 /**
- * Reads for a store's upkeep. They run on a read thread, one at a time, so they leave the other threads to clients. A full read queue does
- * not refuse them: callers limit what they have pending. Each sees a state between the call and `done`, which runs in a later turn. The
- * keys must not change until then.
+ * Reads for a store's upkeep. They run on a read thread, one at a time, so they leave the other threads to clients. They go ahead of the
+ * clients' reads, and a full queue does not refuse them: callers limit what they have pending. Each sees a state between the call and
+ * `done`, which runs in a later turn. The keys must not change until then.
  */
 export interface UpkeepReader {
   /** One estimate for each range. It reads only index blocks. */
@@ -351,10 +351,18 @@ export interface IngestFiles {
  * tests.
  */
 export interface Engine extends EngineReader, UpkeepReader {
+  /** @param isForApply  the read goes ahead of those of clients, and a full queue does not refuse it. A region may have one pending. */
+  multiGetLater(
+    cf: Cf,
+    keys: PackedKeys,
+    bytesMax: number,
+    done: ReadDone<ValuesPage>,
+    isForApply?: boolean,
+  ): PendingRead | undefined
   /** Applies one packed batch atomically, on the calling thread. Must not be used while submits are pending. */
   write(batch: Uint8Array): void
   /**
-   * Applies a small batch atomically during the call, if nothing is queued and the engine would not stall.
+   * Applies a small batch atomically during the call, if nothing is queued and it would wait for neither a stall nor the disk.
    * @returns false if nothing was written; use `submit` then
    */
   tryWrite(batch: Uint8Array): boolean

@@ -179,8 +179,14 @@ export class RocksEngine implements Engine {
   ): PendingRead | undefined {
     return this.reads.getLaterAt(now, cf, key, tailBytes, done)
   }
-  multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
-    return this.reads.multiGetLaterAt(now, cf, keys, bytesMax, done)
+  multiGetLater(
+    cf: Cf,
+    keys: PackedKeys,
+    bytesMax: number,
+    done: ReadDone<ValuesPage>,
+    isForApply = false,
+  ): PendingRead | undefined {
+    return this.reads.multiGetLaterAt(now, cf, keys, bytesMax, done, isForApply)
   }
   scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
     return this.reads.scanLaterAt(now, options, done)

@@ -28,6 +28,7 @@ const readOne = 0
 const readMany = 1
 const readPage = 2
 const readRecords = 3
+const readManyForApply = 7
 /** The largest read result that is returned without a copy to a caller that only borrows it. */
 const borrowedBytesMax = 1 << 20
 /** The most deleted keys that one asynchronous page skips, which takes about 50 ms on a read thread. */
@@ -115,13 +116,24 @@ export class RocksReads {
     keys: PackedKeys,
     bytesMax: number,
     done: ReadDone<ValuesPage>,
+    isForApply = false,
   ): PendingRead | undefined {
     const requestBytes = keys.bytes.length
     arenaFor(requestBytes).set(keys.bytes)
     return this.#later(
       snapshot,
       cf,
-      [readMany, requestBytes, 0, keys.length, 0, 1, Math.min(bytesMax, bytesUnlimited), -1, 1],
+      [
+        isForApply ? readManyForApply : readMany,
+        requestBytes,
+        0,
+        keys.length,
+        0,
+        1,
+        Math.min(bytesMax, bytesUnlimited),
+        -1,
+        1,
+      ],
       (answer, error, blocks) => {
         done(error === undefined ? ok(decodeValues(answer!)) : err(error), blocks)
       },
@@ -289,7 +301,7 @@ export class RocksReads {
       throw storageError(error)
     }
     if (id === 0) return undefined
-    if (request[0] <= readRecords) this.left++
+    if (request[0] <= readRecords || request[0] === readManyForApply) this.left++
     this.#pending.set(id, settle)
     return {
       cancel: () => {

@@ -17,7 +17,17 @@ const mix = (hash: number, value: number): number => {
   return high ^ (high >>> 16)
 }
 
-/** One region's contribution to the digest, combined by XOR. It changes with the epoch, the leader and the term. */
-export function markOf(regionId: RegionId, { confVer, version }: Epoch, leaderId: PeerId, term: number): number {
-  return mix(mix(mix(mix(mix(1, regionId), confVer), version), leaderId), term) >>> 0
+/**
+ * One region's contribution to the digest, combined by XOR. It changes with the epoch, the leader and the term.
+ * @param isSizeUnknown  the heartbeat had no size. The mark differs then, so that the loss of the heartbeat with the size is noticed.
+ */
+export function markOf(
+  regionId: RegionId,
+  { confVer, version }: Epoch,
+  leaderId: PeerId,
+  term: number,
+  isSizeUnknown = false,
+): number {
+  const mark = mix(mix(mix(mix(mix(1, regionId), confVer), version), leaderId), term)
+  return (isSizeUnknown ? mix(mark, 1) : mark) >>> 0
 }

@@ -150,6 +150,7 @@ export class StoreParts {
       leases,
       context,
       installer: this.snapshots.installer,
+      quarantine,
     })
     this.sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, { markDirty })
     this.versions = deps.versions && new VersionCollector(shared, deps.versions, shared.foreground, deps.env.knobs)

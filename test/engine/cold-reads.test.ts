@@ -20,7 +20,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
-import { crashRocks, flushed, key, nextTurn, temporaryFolder, text } from './helpers.js'
+import { crashRocks, flushed, key, nextTurn, submitted, temporaryFolder, text } from './helpers.js'
 
 const everything: ScanOptions = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 100, bytesMax: 1 << 20 }
 const later = <T>(start: (done: ReadDone<T>) => PendingRead | undefined): Promise<Result<T, StorageError>> =>
@@ -273,11 +273,46 @@ t.test('the read queue is bounded, and reports when it is full', async t => {
       accepted++
   }
   t.equal(accepted, 4096)
+  const keys = PackedKeys.of([key('00000001')])
+  const forApply = await later<ValuesPage>(done => engine.multiGetLater(Cf.Default, keys, Infinity, done, true))
+  t.same(valueOf(forApply).values, [new Uint8Array(9)], 'the read of a committed entry is not refused')
   while (answered < accepted) await nextTurn()
   t.not(
     engine.getLater(Cf.Default, key('00000001'), wholeValue, () => {}),
     undefined,
   )
+  crashRocks(engine)
+  folder.remove()
+})
+
+t.test("reads for apply overtake the clients' reads", async t => {
+  const folder = temporaryFolder()
+  const engine = openRocksEngine({ path: folder.path })
+  engine.write(rows(1, () => new Uint8Array(1 << 20)))
+  const order: string[] = []
+  const read = (name: string, isForApply: boolean): void => {
+    engine.multiGetLater(Cf.Default, PackedKeys.of([key('00000000')]), Infinity, () => order.push(name), isForApply)
+  }
+  // The four read threads pause when 16 MiB of results wait for this thread, so half of these are still queued.
+  for (let i = 0; i < 48; i++) read('client', false)
+  for (let i = 0; i < 8; i++) read('apply', true)
+  while (order.length < 56) await nextTurn()
+  t.ok(order.indexOf('apply') < 40, `after ${order.indexOf('apply')} reads of clients`)
+  crashRocks(engine)
+  folder.remove()
+})
+
+t.test('a range without an end is deleted on the apply thread, because finding its end reads the disk', async t => {
+  const folder = temporaryFolder()
+  const engine = openRocksEngine({ path: folder.path })
+  engine.write(put('a=1', 'b=2', 'c=3'))
+  const deletion = (end: Uint8Array): Uint8Array =>
+    new BatchWriter().put(Cf.Default, key('a'), key('4')).deleteRange(Cf.Default, key('b'), end).finish()
+  t.notOk(engine.tryWrite(deletion(emptyBytes)))
+  t.equal(rowsOf(engine.scan(everything)), 'a=1 b=2 c=3')
+  t.ok(engine.tryWrite(deletion(key('c'))))
+  await submitted(engine, deletion(emptyBytes))
+  t.equal(rowsOf(engine.scan(everything)), 'a=4')
   crashRocks(engine)
   folder.remove()
 })

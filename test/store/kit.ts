@@ -84,6 +84,8 @@ export interface Machine {
 
 /** Stores on virtual time, with links that can be cut and a PD that only hands out ids and operators. */
 export class StoreCluster implements Pick<StorePd, 'askSplit'> {
+  /** Replaces parts of PD for the stores that start from now on. */
+  pdOverrides: Partial<StorePd> = {}
   /** How each call between stores fails when the store that has it is killed. */
   readonly #unanswered = new Map<() => void, StoreId>()
   readonly world: World
@@ -192,7 +194,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       expiring: rawExpiring,
       versions: versionedRows,
       config: machine.config,
-      pd: this.#pd(machine),
+      pd: { ...this.#pd(machine), ...this.pdOverrides },
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
       bulkChannel: to => this.#channel(machine, to),
       ...(this.topology && { topology: this.topology }),

@@ -2,7 +2,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import { PackedKeys } from '../../common/encoding/packed-keys.js'
 import type { StorageError } from '../../common/errors.js'
 import { BatchOp, Cf } from '../../engine/api.js'
-import type { Engine } from '../../engine/api.js'
+import type { Engine, ReadDone, ValuesPage } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
 import type { BatchRecord } from '../../engine/batch-writer.js'
 import { decodeIngestNote } from '../../meta/files/ingest-history.js'
@@ -57,7 +57,7 @@ export class ConditionalEntry {
   }
 
   /**
-   * @param onFetched  runs when it is worth calling again. After a full read queue it does not, and the store's next turn tries again.
+   * @param onFetched  runs when it is worth calling again
    * @returns whether the evaluation is complete
    * @throws StorageError
    */
@@ -90,13 +90,13 @@ export class ConditionalEntry {
   #fetch(onFetched: () => void): void {
     const records = this.#records.slice(this.#at, this.#at + fetchKeysMax).filter(record => this.#readsRow(record))
     const keys = PackedKeys.of(records.map(({ key }) => key))
-    const pending = this.#ports.engine.multiGetLater(Cf.Default, keys, fetchBytesMax, result => {
+    const done: ReadDone<ValuesPage> = result => {
       this.#isFetching = false
       if (result.ok) this.#fetched = new Map(result.value.values.map((value, at) => [records[at]!, value]))
       else this.#failure = result.error
       onFetched()
-    })
-    this.#isFetching = pending !== undefined
+    }
+    this.#isFetching = this.#ports.engine.multiGetLater(Cf.Default, keys, fetchBytesMax, done, true) !== undefined
   }
 
   #evaluate(record: BatchRecord, current: Uint8Array | undefined): void {

@@ -9,7 +9,7 @@ import type { EngineDamage } from '../../engine/api.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
-type Shared = Pick<StoreShared, 'engine' | 'env' | 'leaving' | 'onBadRecord' | 'peers' | 'pins' | 'timetable'>
+type Shared = Pick<StoreShared, 'engine' | 'env' | 'leaving' | 'onBadRecord' | 'peers' | 'pins' | 'table' | 'timetable'>
 
 /** The shortest interval between two log lines about bad records. */
 const badRecordLogMs = 1_000
@@ -107,12 +107,19 @@ export class Quarantine {
     return undefined
   }
 
+  /** Whether rows that are written to this range now could be dropped with a damaged file. Ingested rows are safe. */
+  isDropping(region: Region): boolean {
+    return [...this.#dropping].some(file => isDamagedBy(region, file))
+  }
+
   #dropUnused(): void {
     for (const file of this.#files) this.#drop(file)
   }
 
   #isUnused(file: EngineDamage): boolean {
-    return file.cf !== Cf.Raft && this.#inside(file).length === 0
+    // The table also has the ranges of replicas that are being created, by unsafe recovery or a Raft snapshot.
+    const isReserved = this.#shared.table.overlapping(file.smallest, afterKey(file.largest)).length > 0
+    return file.cf !== Cf.Raft && !isReserved && this.#inside(file).length === 0
   }
 
   /** Forgets the replicas that were destroyed or repaired. */

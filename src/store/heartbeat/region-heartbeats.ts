@@ -76,8 +76,6 @@ interface Reported {
   readonly atMs: number
   /** Identifies the engine's files when the region's size was last checked. */
   checkedAt: number
-  /** The reported size is out of date. */
-  isResized: boolean
 }
 
 /**
@@ -224,10 +222,7 @@ export class RegionHeartbeats {
 
   readonly #onMeasured = (peer: Peer, size: RegionSize | undefined): void => {
     const reported = this.#reported.get(peer)
-    if (reported !== undefined && this.#isResized(peer, reported, size)) {
-      reported.isResized = true
-      this.changed(peer)
-    }
+    if (reported !== undefined && this.#isResized(peer, reported, size)) this.changed(peer)
     if (this.#awaited?.delete(peer) === true && this.#awaited.size === 0) this.#finishReport()
   }
 
@@ -239,7 +234,8 @@ export class RegionHeartbeats {
 
   #newsOf(peer: Peer, now: number): News {
     const reported = this.#reported.get(peer)
-    if (reported === undefined || reported.isResized) return 'important'
+    // Split checks renew the estimate too.
+    if (reported === undefined || this.#isResized(peer, reported, this.#shared.sizes.of(peer))) return 'important'
     const { region, term, downPeers, pendingPeers, unknownOperator } = reported.heartbeat
     if (region !== peer.region || term !== peer.node.term) return 'important'
     if (unknownOperator || peer.hasUnknownOperator) return 'important'
@@ -259,7 +255,8 @@ export class RegionHeartbeats {
       const heartbeat = this.#reported.get(peer)?.heartbeat
       if (heartbeat === undefined || !peer.isLeader || heartbeat.term !== peer.node.term) continue
       count++
-      digest ^= markOf(heartbeat.region.regionId, heartbeat.region.epoch, heartbeat.leader.peerId, heartbeat.term)
+      const { region, leader, term, isSizeUnknown } = heartbeat
+      digest ^= markOf(region.regionId, region.epoch, leader.peerId, term, isSizeUnknown)
     }
     return { count, digest: digest >>> 0 }
   }
@@ -320,13 +317,7 @@ export class RegionHeartbeats {
       unknownOperator,
       requestsPerSecond: peer.load?.perSecond ?? 0,
     }
-    this.#reported.set(peer, {
-      heartbeat,
-      visibleIndex: state.visibleIndex,
-      atMs: now,
-      checkedAt: -1,
-      isResized: false,
-    })
+    this.#reported.set(peer, { heartbeat, visibleIndex: state.visibleIndex, atMs: now, checkedAt: -1 })
     return heartbeat
   }
 

@@ -22,6 +22,7 @@ import type { ReplicaReport } from '../../wire/maintenance-messages.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
 import type { Applier } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
+import type { Quarantine } from '../health/quarantine.js'
 import type { StoreLeases } from '../liveness/store-leases.js'
 import { noMerges } from '../merge/merge-records.js'
 import { peerInfo } from '../metrics.js'
@@ -63,6 +64,7 @@ interface UnsafeRecoveryPorts {
   readonly leases: StoreLeases
   readonly context: PeerContext
   readonly installer: SnapshotInstaller
+  readonly quarantine: Quarantine
 }
 
 type Step = Requests['Salvage']
@@ -168,16 +170,9 @@ export class UnsafeRecovery {
 
   /** @param now  the time of the recovery of `regions` */
   #act(step: Step, regions: readonly Region[], now: Ts, done: Done): void {
-    const { peers, table, env } = this.#shared
+    const { peers, env } = this.#shared
     const peer = step.action === 'fill' ? undefined : peers.get(step.regionId)
-    const isTaken = (one: Region): boolean =>
-      table.overlapping(one.startKey, one.endKey).length > 0 || this.#ports.installer.isBusyIn(one)
-    const refusal =
-      step.action !== 'fill'
-        ? this.#refusal(peer, step, regions)
-        : regions.some(isTaken)
-          ? busy('a replica on this store overlaps this range')
-          : undefined
+    const refusal = step.action === 'fill' ? this.#fillRefusal(regions) : this.#refusal(peer, step, regions)
     if (refusal !== undefined) return done(err(refusal))
     env.log('warn', 'region.salvage', {
       region: step.regionId,
@@ -189,6 +184,16 @@ export class UnsafeRecovery {
     if (step.action === 'drop') this.#ports.lifecycle.destroy(peer, 'unsafe recovery')
     else this.#replay(peer)
     done(ok({ regions }))
+  }
+
+  #fillRefusal(regions: readonly Region[]): ServerError | undefined {
+    const { installer, quarantine } = this.#ports
+    const isTaken = (one: Region): boolean =>
+      this.#shared.table.overlapping(one.startKey, one.endKey).length > 0 || installer.isBusyIn(one)
+    if (regions.some(isTaken)) return busy('a replica on this store overlaps this range')
+    return regions.some(one => quarantine.isDropping(one))
+      ? busy('a damaged file in this range is being removed')
+      : undefined
   }
 
   #refusal(peer: Peer | undefined, step: Step, regions: readonly Region[]): ServerError | undefined {

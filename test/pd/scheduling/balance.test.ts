@@ -1,5 +1,6 @@
 /** balance-leader and balance-region, in the model: PD is real, stores are numbers, time is simulated. */
 import t from 'tap'
+import { moveReplica } from '../../../src/pd/core/schedule/moves.js'
 import { scheduleMetrics } from '../../../src/pd/scheduling/schedule-views.js'
 import { evenly, spreadOf } from '../../../src/sim/pd-model/model.js'
 import { mib, minute, Model, rangeOf, regionsIn } from '../model-kit.js'
@@ -197,4 +198,18 @@ t.test('schedulers inspect no region of a balanced cluster, and few under a rule
   t.ok(looks > 0 && looks <= 5 * 100, `${looks} looks in 5 s`)
   t.ok(retries <= 5 * 10 * 16, `${retries} retries in 5 s, at 16 in each tick`)
   t.equal(dispatch.pollMs, 0)
+})
+
+t.test('no balancer moves a replica of unknown size', async t => {
+  const model = new Model(3)
+  model.fill(30, evenly(model.first))
+  model.run(minute)
+  const { leadership } = model.pd
+  const region = model.regions[0]!
+  const refusalAfter = (isSizeUnknown: boolean): string | undefined => {
+    leadership.scheduler.onHeartbeats([{ ...model.groups.heartbeatOf(region), isSizeUnknown }])
+    return moveReplica.regionRefusal(leadership.coordinator.round(), leadership.tree.byId(region.regionId)!)
+  }
+  t.match(refusalAfter(true), /has not reported its size/)
+  t.equal(refusalAfter(false), undefined)
 })

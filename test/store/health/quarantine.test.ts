@@ -2,7 +2,8 @@
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { StorageError } from '../../../src/common/errors.js'
-import { peerId, regionId } from '../../../src/common/ids.js'
+import { logIndex, peerId, regionId } from '../../../src/common/ids.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { damagedDownSeconds } from '../../../src/common/cluster/region.js'
 import { err } from '../../../src/common/result.js'
 import { Cf } from '../../../src/engine/api.js'
@@ -10,6 +11,7 @@ import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { MemEngine } from '../../../src/engine/mem-engine.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { regionKey } from '../../../src/store/apply/state-records.js'
+import type { RpcHandlerContext } from '../../../src/transport/api.js'
 import { StoreCluster, stored, swap } from '../kit.js'
 import type { Machine } from '../kit.js'
 import { Stores } from '../situation-kit.js'
@@ -74,6 +76,47 @@ t.test('the alarm for a damaged file stays until the engine has removed it', t =
   cluster.world.runFor(5_000)
   t.equal(store!.metrics()['engine_damaged_files'], 0)
   t.end()
+})
+
+/** Store 2 has no replica. `fill` asks it for a new region, and `damage` lets it find a damaged file in that range. */
+function vacantStore(): { cluster: StoreCluster; engine: MemEngine; damage: () => void; fill: () => unknown } {
+  const cluster = new StoreCluster(2)
+  cluster.pdOverrides = { allocIds: (_count, done) => done(900), announceRecovery: done => done(tsZero) }
+  cluster.bootstrap(1)
+  const { engine, store } = cluster.machines[1]!
+  const damage = (): void => {
+    const found = [{ cf: Cf.Default, file: '/1.sst', smallest: utf8('b'), largest: utf8('c'), reason: 'checksum' }]
+    engine!.damages = () => found.splice(0)
+    cluster.world.runFor(5_000)
+  }
+  const fill = (): unknown => {
+    let result: unknown
+    const bounds = [utf8('a'), utf8('z')]
+    const step = { action: 'fill', regionId: regionId(0), lastIndex: logIndex(0), version: 9, bounds }
+    store!.unsafeRecovery.carryOut(step, one => void (result = one), {} as RpcHandlerContext)
+    cluster.world.runFor(100)
+    return result
+  }
+  return { cluster, engine: engine!, damage, fill }
+}
+
+t.test('unsafe recovery creates no region where a damaged file is being dropped', async t => {
+  const { cluster, engine, damage, fill } = vacantStore()
+  const drops = t.capture(engine, 'dropDamagedLater')
+  damage()
+  t.match(fill(), { error: { kind: 'ServerIsBusy', reason: /damaged file/ } })
+  drops()[0]!.args[3](undefined)
+  t.match(fill(), { ok: true })
+  t.same(cluster.fatal, [])
+})
+
+t.test('no damaged file is dropped where unsafe recovery is creating a region', async t => {
+  const { engine, damage, fill } = vacantStore()
+  const drops = t.capture(engine, 'dropDamagedLater')
+  engine.flush = () => {}
+  t.equal(fill(), undefined)
+  damage()
+  t.equal(drops().length, 0)
 })
 
 /** Store 3 finds a damaged file that holds only the key `b`. */

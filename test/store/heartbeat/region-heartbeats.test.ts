@@ -1,7 +1,8 @@
 // What PD hears of regions: each change at once, and of those in which nothing happens a digest.
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
-import { regionId } from '../../../src/common/ids.js'
+import { regionId, storeId } from '../../../src/common/ids.js'
+import { RegionTree } from '../../../src/pd/core/regions/region-tree.js'
 import { MismatchSearch, resentPerMismatch } from '../../../src/store/heartbeat/mismatch-search.js'
 import { resentPerReport, routinePerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
 import { StoreCluster } from '../kit.js'
@@ -191,4 +192,44 @@ t.test('a replica that is down on a live store does not wait behind the regions 
     reportsAfterWrites(stores, keys, 3).map(ids => ids.includes(id)),
     [true, true, true],
   )
+})
+
+t.test('the next report has a size that a split check has estimated', async t => {
+  const regionHeartbeatMs = 10_000
+  const sizes = { regionSplitBytes: 1 << 16, regionMaxBytes: 1 << 17 }
+  const cluster = new StoreCluster(1, 1, { ...sizes, regionHeartbeatMs, splitCheckMs: 1_000 })
+  cluster.bootstrap(1)
+  const leader = cluster.elect()
+  // More regions than the routine news of one report.
+  const keys = names('k', routinePerReport + 16)
+  leader.store!.splitRegion(
+    cluster.context(cluster.region()),
+    keys.map(key => utf8(key)),
+    () => {},
+  )
+  cluster.world.runFor(2.1 * regionHeartbeatMs - cluster.world.nowMs)
+  for (const key of keys) cluster.put(leader, key, 'v'.repeat(60_000))
+  cluster.world.runFor(regionHeartbeatMs + 1_000)
+  t.equal([...cluster.beats.values()].filter(beat => beat.approximateBytes > 50_000).length, keys.length)
+})
+
+t.test("the digest reveals that the heartbeat with a region's first size was lost", async t => {
+  const cluster = new StoreCluster(1)
+  const tree = new RegionTree()
+  const matches: boolean[] = []
+  let isLost = false
+  cluster.pdOverrides = {
+    regionHeartbeat: (beats, done, led) => {
+      for (const beat of beats) {
+        if (isLost || beat.isSizeUnknown === true) tree.putHeartbeat(beat)
+        else isLost = true
+      }
+      const isKnown = led && tree.confirm(storeId(1), led(), 0)
+      if (isKnown !== undefined) matches.push(isKnown)
+      cluster.machines[0]!.env.setTimer(1, () => done([], isKnown))
+    },
+  }
+  cluster.bootstrap(1)
+  cluster.world.runFor(5 * intervalMs)
+  t.same([tree.byId(regionId(1))!.isMeasured, matches.includes(false), matches.at(-1)], [true, true, true])
 })

@@ -237,3 +237,22 @@ t.test(
     t.end()
   },
 )
+
+t.test('a snapshot has the index of its rows while later entries are on their way to the engine', t => {
+  const stores = new Stores(4)
+  const leader = stores.on(1)
+  stores.mustPut('k', 'old')
+  stores.sever(1, 4)
+  stores.addLearner(1, 4)
+  leader.isStalled = true
+  stores.put(leader, 'k', 'new')
+  stores.world.runFor(100)
+  stores.cut.clear()
+  stores.link()
+  stores.world.runFor(1_000)
+  t.equal(stores.row(leader, 'k'), 'old')
+  stores.release(leader)
+  stores.mustAgree(t)
+  t.equal(stores.row(stores.on(4), 'k'), 'new')
+  t.end()
+})

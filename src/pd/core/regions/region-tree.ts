@@ -25,7 +25,8 @@ interface Counts {
   /** When the store last reported the same digest. */
   knownAtMs: number
 }
-const markOfRecord = (record: RegionRecord): number => markOf(record.regionId, record, record.leaderId, record.term)
+const markOfRecord = (record: RegionRecord): number =>
+  markOf(record.regionId, record, record.leaderId, record.term, record.term > 0 && !record.isMeasured)
 const nothing: StoreCounts = { regions: 0, leaders: 0 }
 
 export type PutResult = 'accepted' | 'stale'
@@ -210,7 +211,7 @@ export class RegionTree {
     return this.confirmedAtMs(store) > -Infinity
   }
 
-  /** Changes when the store gains or loses a leader, or the epoch or the term of one of those regions changes. */
+  /** Changes when the store gains or loses a leader, or the mark of one of those regions changes (`markOf`). */
   digestOf(store: StoreId): number {
     return this.#counts.get(store)?.digest ?? 0
   }

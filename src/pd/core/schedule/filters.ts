@@ -25,6 +25,10 @@ export function busyRefusal(round: Round, region: RegionRecord): string | undefi
     : `${pending.name} is under way, by ${pending.by ?? pending.source}`
 }
 
+/** Without a size, a move would seem to cost nothing and to fit anywhere. Repairs do not wait for it. */
+export const unmeasuredRefusal = (region: RegionRecord): string | undefined =>
+  region.isMeasured ? undefined : 'its leader has not reported its size yet'
+
 /** Balancers move replicas only of healthy regions that satisfy their rules. The replica checker handles the others. */
 export function illRefusal({ cluster: { config }, views }: Round, region: RegionRecord): string | undefined {
   for (const peer of region.peers()) {

@@ -16,6 +16,7 @@ import {
   replicaTargetRefusal,
   transferDelay,
   transferRefusal,
+  unmeasuredRefusal,
   unstableRefusal,
 } from './filters.js'
 import type { Round } from './round.js'
@@ -79,7 +80,8 @@ export const moveLeader: Move = {
   of: 'replica',
   targetRefusal: (round, to) => replicaTargetRefusal(round, to) ?? leaderTargetRefusal(round, to),
   delay: moveDelay,
-  regionRefusal: (round, region) => busyRefusal(round, region) ?? illRefusal(round, region),
+  regionRefusal: (round, region) =>
+    busyRefusal(round, region) ?? illRefusal(round, region) ?? unmeasuredRefusal(region),
   refusal: (round, region, from, to) =>
     grantRefusal(round, region) ??
     leaderTargetRefusal(round, to) ??
