@@ -23,7 +23,7 @@ const find = (path, line, text) => findings.push(`${relative(root, path)}:${line
 const words = ['common/']
 /** Rooms that decide and never act: no clock, dice, timer, promise or node module. */
 const pure = ['common/', 'meta/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/routing/region-cache', 'store/',
-  ...['types', 'expr', 'functions', 'plan', 'executors'].map(folder => `coprocessor/${folder}/`)]
+  'client/routing/route.', ...['types', 'expr', 'functions', 'plan', 'executors'].map(folder => `coprocessor/${folder}/`)]
 /** The only places that may touch the real world. Everything else gets it through Env. */
 const worldly = ['engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/disk-probe.ts',
   'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { compareBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
@@ -120,8 +121,8 @@ t.test('the cache agrees with the naive list, whatever arrives', async t => {
         if (clever.size !== naive.regions.length) return false
         if (!clever.all().every(route => route.isCurrent && clever.get(route.region.regionId) === route)) return false
         for (let key = 0; key <= 13; key++) {
-          if (clever.find(point(key))?.region !== naive.find(point(key))) return false
-          if (clever.findBefore(point(key))?.region !== naive.findBefore(point(key))) return false
+          if (!isDeepStrictEqual(clever.find(point(key))?.region, naive.find(point(key)))) return false
+          if (!isDeepStrictEqual(clever.findBefore(point(key))?.region, naive.findBefore(point(key)))) return false
         }
       }
       return true
@@ -207,7 +208,7 @@ t.test('a route that was packed is still current, and has its region and its lea
     t.equal(other.region.regionId, 2)
     return cache.find(point(5))!
   }
-  t.not(afterPacking().region, region)
+  t.not(afterPacking().region.peers, peers)
   t.strictSame([afterPacking().region, route.leader, route.isCurrent], [region, peers[2], true])
   t.ok(afterPacking().isLedBy(peers[2]!))
   const newcomer = { peerId: peerId(7), storeId: storeId(9), role: 'voter' } as const
@@ -228,4 +229,26 @@ t.test('the limit is in bytes, so it also holds for long keys', async t => {
 t.test('a region with an empty range is not cached', async t => {
   const cache = new RegionCache()
   t.same([cache.insert(regionOf(1, 5, 5, 1), undefined), cache.size], [undefined, 0])
+})
+
+t.test('replaced routes take no space from the unpacked ones, even if a call still uses them', async t => {
+  const cache = new RegionCache(10_000)
+  const kept = cache.insert(regionOf(1, 0, 5, 1), undefined)!
+  const { region } = kept
+  for (let version = 1; version < 100; version++) cache.insert(regionOf(2, 5, 9, version), undefined)
+  t.equal(kept.region, region)
+  const replaced = cache.get(regionId(2))!
+  cache.invalidate(replaced)
+  for (let use = 0; use < 100; use++) {
+    replaced.pack()
+    replaced.missed()
+  }
+  t.equal(kept.region, region)
+})
+
+t.test('a route does not keep the buffer that its keys were received in', async t => {
+  const slab = Uint8Array.of(1, 2, 3)
+  const received = { ...regionOf(1, 0, 0, 1), startKey: slab.subarray(0, 1), endKey: slab.subarray(1, 2) }
+  const { startKey, endKey } = new Route(received, undefined).region
+  t.same([...new Uint8Array(startKey.buffer), ...new Uint8Array(endKey.buffer)], [1, 2])
 })

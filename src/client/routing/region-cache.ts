@@ -3,7 +3,6 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { epochIsStale, peerOnStore, sameEpoch } from '../../common/cluster/region.js'
 import type { Epoch, PeerRef, Region } from '../../common/cluster/region.js'
 import { SpanIndex } from '../../common/cluster/span-index.js'
-import { Fifo } from '../flow/fifo.js'
 import { Route } from './route.js'
 import type { RouteOwner } from './route.js'
 
@@ -26,8 +25,8 @@ export class RegionCache implements RouteOwner {
   /** In the order in which the routes were cached. */
   readonly #byId = new Map<RegionId, Route>()
   readonly #doubted = new Map<RegionId, Epoch>()
-  /** In the order in which the routes were unpacked. Some may have been replaced since. */
-  readonly #unpacked = new Fifo<Route>()
+  /** In the order in which the routes were unpacked. */
+  readonly #unpacked = new Set<Route>()
   /** The stores that may lead a route. Each failed dial reports a lost store again, which must not cost a pass over all routes. */
   readonly #leaderStores = new Set<StoreId>()
   #bytes = 0
@@ -153,17 +152,20 @@ export class RegionCache implements RouteOwner {
     this.#leaderStores.add(storeId)
   }
 
-  /** Packs the routes that were unpacked first, to make room for this one. */
+  /** Packs the routes that were unpacked first, to make room for this one. Like `#evict`, it frees a hundredth at a time. */
   onUnpacked(route: Route): void {
+    if (!route.isCurrent) return
     this.#unpackedBytes += bytesOfRoute(route)
     const bytesMax = Math.max(this.#bytesMax / unpackedShare, (this.#bytesMax - this.#bytes) / unpackedFactor)
-    while (this.#unpackedBytes > bytesMax) {
-      const oldest = this.#unpacked.shift()
-      if (oldest === undefined) break
-      this.#unpackedBytes -= bytesOfRoute(oldest)
-      if (oldest.isCurrent) oldest.pack()
+    if (this.#unpackedBytes > bytesMax) {
+      for (const oldest of this.#unpacked) {
+        if (this.#unpackedBytes <= 0.99 * bytesMax) break
+        this.#unpacked.delete(oldest)
+        this.#unpackedBytes -= bytesOfRoute(oldest)
+        oldest.pack()
+      }
     }
-    this.#unpacked.push(route)
+    this.#unpacked.add(route)
   }
 
   /** Removes the routes that have this one's region id, or a part of its range. */
@@ -178,6 +180,7 @@ export class RegionCache implements RouteOwner {
     this.#routes.remove(route.start)
     this.#byId.delete(route.regionId)
     this.#bytes -= bytesOfRoute(route)
+    if (this.#unpacked.delete(route)) this.#unpackedBytes -= bytesOfRoute(route)
   }
 
   /** Drops the routes that were cached first: a hundredth at a time, because a Map is slow to find its first entry after deletes. */

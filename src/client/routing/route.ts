@@ -7,7 +7,7 @@ import type { RequestContext } from '../../wire/messages.js'
 const missRoundsMax = 8
 const roles: readonly PeerRole[] = ['voter', 'learner', 'incomingVoter', 'demotingVoter']
 
-/** What calls need of a route. It takes several times the memory of the rest, and may keep a received frame alive. */
+/** What calls need of a route. It takes several times the memory of the rest. */
 interface Unpacked {
   readonly region: Region
   leader: PeerRef | undefined
@@ -69,7 +69,8 @@ export class Route {
     this.regionId = region.regionId
     this.start = textKey(region.startKey)
     this.end = textKey(region.endKey)
-    this.#state = unpacked(region, leader)
+    // The received keys are views, which would keep their whole buffer alive.
+    this.#state = unpacked({ ...region, startKey: bytesOf(this.start), endKey: bytesOf(this.end) }, leader)
     this.#leaderStore = leader?.storeId
     this.#owner = owner
     if (leader !== undefined) owner?.onLeader(leader.storeId)
