@@ -314,7 +314,7 @@ export class StoreShared {
    * Runs ticks while any replica has a timer running.
    * @param tick  returns true to request another tick regardless
    */
-  tickWhileNeeded(tick: (lateness: Lateness) => boolean): void {
+  tickWhileNeeded(tick: (lateness: Lateness, delayMs: number) => boolean): void {
     const { clock } = this.env
     const { tickMs } = this.timing
     let isTicking = false
@@ -327,7 +327,7 @@ export class StoreShared {
         const missed = Math.max(0, Math.floor((nowMs - countedMs) / tickMs) - 1)
         const lag = Math.floor((nowMs - dueMs) / tickMs + lagRounding)
         countedMs += (1 + missed) * tickMs
-        isTicking = tick({ missed, lag }) || !this.timetable.isEmpty
+        isTicking = tick({ missed, lag }, Math.max(0, nowMs - dueMs)) || !this.timetable.isEmpty
         if (isTicking) next()
       })
     }

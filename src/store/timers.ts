@@ -68,7 +68,7 @@ export class StoreTimers {
     shared.voteGuard.start(run => {
       shared.guarded(run)
     })
-    shared.tickWhileNeeded(lateness => this.#tick(lateness))
+    shared.tickWhileNeeded((lateness, delayMs) => this.#tick(lateness, delayMs))
     this.#every('logGcTickMs', () => {
       this.#logGc.run()
     })
@@ -124,9 +124,9 @@ export class StoreTimers {
   }
 
   /** @returns whether another tick is needed even if no replica is due */
-  #tick(lateness: Lateness): boolean {
+  #tick(lateness: Lateness, delayMs: number): boolean {
     const { shared, turn, pressure } = this.#ports
-    this.#health.loop.onTick(lateness.lag * shared.timing.tickMs)
+    this.#health.loop.onTick(delayMs)
     if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
       const stats = shared.engine.stats()
       shared.backlog.update(stats)

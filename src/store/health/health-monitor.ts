@@ -51,7 +51,7 @@ export class HealthMonitor {
   readonly #ports: HealthMonitorPorts
   readonly #eviction: LeaderEviction
   readonly #reads: ReadWatch
-  readonly loop: LoopWatch
+  readonly loop = new LoopWatch()
   /** The number of completed syncs at the last poll, if one was in progress then. */
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
@@ -61,7 +61,6 @@ export class HealthMonitor {
   constructor(ports: HealthMonitorPorts) {
     this.#ports = ports
     this.#reads = new ReadWatch(ports.shared.deps.engine)
-    this.loop = new LoopWatch(ports.shared.env.clock)
     this.#eviction = new LeaderEviction(ports.shared, ports.handOver, ports.turn)
   }
 
@@ -76,8 +75,8 @@ export class HealthMonitor {
     const reported = shared.deps.detectConditions?.() ?? []
     // The round trips of an overloaded store include the waits for its own event loop, which say nothing about its links.
     const isOverloaded = [...reported, ...conditions.active].some(({ kind }) => kind === 'overloaded')
-    // Its load would also follow its leaders, and slow down the next store, unless the delays come from waiting for a core.
-    const unloaded = { ...vitals, quorumRttMs: 0, loopDelayMs: this.loop.isStarved ? vitals.loopDelayMs : 0 }
+    // Its load would also follow its leaders, and slow down the next store.
+    const unloaded = { ...vitals, quorumRttMs: 0, loopDelayMs: 0 }
     const signs = [...signsOf(isOverloaded ? unloaded : vitals), ...reported]
     const { begun, ended } = conditions.poll(signs, storeLimits.pollMs)
     const { active } = conditions

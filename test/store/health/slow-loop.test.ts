@@ -6,6 +6,7 @@ import { MessageType } from '../../../src/raft/types.js'
 import { play } from '../../pd/cluster-kit.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
 import { elections, leaderCounts } from '../../pd/conditions-kit.js'
+import { LeasedStores } from '../liveness/kit.js'
 
 /** Store 1 leads the only region, and slows down. Nothing is written, so no store measures its disk. */
 const slowDown = (t: Test, script: (c: Cluster) => Promise<void>): Promise<void> =>
@@ -57,13 +58,26 @@ t.test('its leaders stay beside stores of 0.7.0, which report a healthy state ho
   }),
 )
 
-t.test('an overloaded store keeps its leaders, because the load would follow them, unless it gets little CPU', t =>
+t.test('an overloaded store keeps its leaders, because the load would follow them', t =>
   slowDown(t, async c => {
     const { clock } = c.machine('store-1').node
-    Object.assign(clock, { cpuMs: () => clock.monotonicMs() })
+    Object.assign(clock, { cpuMs: () => 0.4 * clock.monotonicMs() })
     c.hostConditions.set('store-1', [{ kind: 'overloaded', detail: '' }])
     await mustStay(t, c, { isListed: false })
-    Object.assign(clock, { cpuMs: () => 0.1 * clock.monotonicMs() })
-    await c.until('it leads nothing', () => leaderCounts(c)[0] === 0, 12_000)
   }),
 )
+
+for (const [delayMs, isMoved] of [
+  [145, false],
+  [210, true],
+] as const) {
+  t.test(`a delay of ${delayMs} ms is not rounded to whole ticks`, async t => {
+    const stores = new LeasedStores([], 3, { tickMs: 100, leaseMs: 400 })
+    const { world } = stores
+    world.runFor(10_000)
+    t.equal(stores.leader()?.id, 1)
+    stores.on(1).env.setTimer = (ms, run) => world.at(world.nowMs + ms + (ms < 1 ? 0 : delayMs), run)
+    world.runFor(30_000)
+    t.equal(stores.leader()!.id !== 1, isMoved)
+  })
+}

@@ -1,6 +1,6 @@
 // Stores whose timing settings differ, or whose event loop is slow: reads stay linearizable, and leadership stays put.
 import t from 'tap'
-import { regionId } from '../../../src/common/ids.js'
+import { peerId, regionId } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
@@ -288,6 +288,13 @@ for (const iterationMs of [...longOnly(150), 300]) {
       if (id === stores.at('a') && to.storeId === 3 && message.type === MessageType.Heartbeat)
         heartbeatsAtMs.push(stores.world.nowMs)
     }
+    // Like 0.7.0, the other stores report no delay of their own, so the slow one has to keep its leaders.
+    const slowStore = stores.on(1).store!
+    const onRaft = slowStore.onRaft.bind(slowStore)
+    slowStore.onRaft = one => {
+      const isResponse = one.message.type === MessageType.HeartbeatResponse
+      onRaft(isResponse ? { ...one, message: { ...one.message, vote: peerId(0) } } : one)
+    }
     delayEventLoop(stores, 1, dueMs => (Math.floor(dueMs / iterationMs) + 1) * iterationMs)
     stores.world.runFor(30_000)
     t.same(terms(), before)
@@ -300,6 +307,19 @@ for (const iterationMs of [...longOnly(150), 300]) {
     t.same(terms(), before, 'nor does hibernation')
   })
 }
+
+t.test('a store whose event-loop iterations take 300 ms transfers its leader before a follower campaigns', async t => {
+  const stores = new Stores(3)
+  const term = stores.term(stores.on(1))
+  let campaigns = 0
+  stores.onSend = ({ message }) => {
+    if (message.type === MessageType.PreVote) campaigns++
+  }
+  delayEventLoop(stores, 1, dueMs => (Math.floor(dueMs / 300) + 1) * 300)
+  stores.world.runFor(30_000)
+  t.not(stores.leader()!.id, 1)
+  t.same([stores.term(stores.leader()!) - term, campaigns], [1, 0])
+})
 
 t.test('a paused follower reads its input before its election timer expires', async t => {
   // The follower pauses at every phase of its timer, while the leader's heartbeats are delayed by almost a timeout.
