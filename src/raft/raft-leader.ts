@@ -155,7 +155,7 @@ function onHeartbeatResponse(raft: Raft, response: Message, from: Progress): voi
 }
 
 function resumeStream(raft: Raft, from: Progress): void {
-  if (from.isStalled && from.id !== raft.leadTransferee) return
+  if (from.isStalled) return
   from.resumedTick = raft.ticks.now
   from.flowPaused = false
   // This append also detects lost appends, and returns a probed follower that has caught up to the replicate state.

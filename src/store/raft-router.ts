@@ -69,6 +69,8 @@ export class RaftRouter {
     if (wasPromised && !peer.isPromised) shared.timetable.plan(peer)
     if (defect !== undefined) return this.#countRefused(envelope, defect)
     hibernation.afterStep(peer, envelope)
+    if (envelope.message.type === MessageType.PreVote && peer.promises?.onPreVote(envelope.from.peerId) === true)
+      shared.timetable.plan(peer)
     shared.disks.onMessage(envelope.from.storeId, envelope.message)
     turn.lazyFollowers.onMessage(peer, envelope.message)
     if (peer.damagedMembers.size > damaged) heartbeats.changed(peer)

@@ -14,12 +14,12 @@ import type { TickRation } from './tick-ration.js'
 const requestTicks = 10
 /**
  * A follower on a full or hung disk is *stalled* once it has lagged for this many ticks without any progress. One without a promise gets
- * time for several requests, which it refuses only if it is uninitialized or does not exist. It then cannot campaign either.
+ * time for several requests, which it refuses while it is uninitialized or does not exist.
  */
 const stallTicks = { promised: 10, unpromised: 3 * requestTicks } as const
 
-const isStalled = ({ status, match, stalledTicks }: FollowerPromise): boolean =>
-  status === 'granted' ? stalledTicks >= stallTicks.promised : match === 0 && stalledTicks >= stallTicks.unpromised
+const isStalled = ({ status, stalledTicks }: FollowerPromise): boolean =>
+  stalledTicks >= (status === 'granted' ? stallTicks.promised : stallTicks.unpromised)
 
 /** The parts of a Peer that this file needs. */
 interface Leader {
@@ -105,7 +105,7 @@ export class LeaderPromises {
     this.#reviewStalls()
     const asksAll = this.#reviews++ % requestTicks === 0
     for (const promise of this.#promises)
-      if (promise.status === 'none' && (promise.match > 0 || (asksAll && !isStalled(promise))))
+      if (promise.status === 'none' && (promise.match > 0 || asksAll) && !isStalled(promise))
         promise.support.notify(promise)
     if (!this.#isSettled()) {
       this.wake({ isUrgent: false })
@@ -129,10 +129,22 @@ export class LeaderPromises {
     this.#committed = node.committed
     for (const promise of this.#promises) {
       const match = node.matchOf(promise.follower)
-      if (match !== promise.match || !this.#isHeldUpByDisk(promise)) promise.stalledTicks = 0
+      promise.stalledTicks = match === promise.match && this.#isHeldUpByDisk(promise) ? promise.stalledTicks + 1 : 0
       promise.match = match
       node.reportStalled(promise.follower, isCommitting && isStalled(promise))
     }
+  }
+
+  /**
+   * A stalled follower that campaigns has been initialized since it refused to promise, as by a late split.
+   * @returns whether the leader needs ticks for it
+   */
+  onPreVote(from: PeerId): boolean {
+    const promise = this.#promises.find(({ follower }) => follower === from)
+    if (promise === undefined || !isStalled(promise)) return false
+    promise.stalledTicks = 0
+    this.wake({ isUrgent: true })
+    return true
   }
 
   /** A store that is only below its reserve accepts entries, but no Raft snapshot. */
@@ -151,7 +163,6 @@ export class LeaderPromises {
     if (!mayWait || ration.grants(this.#waitedTicks + 1)) {
       this.recordContacts()
       this.#waitedTicks = 0
-      for (const promise of this.#promises) if (this.#isHeldUpByDisk(promise)) promise.stalledTicks++
       return false
     }
     this.#waitedTicks++
@@ -223,11 +234,12 @@ export class LeaderPromises {
     node.checkQuorum()
   }
 
-  /** A leader that skips ticks gets no Raft responses. A follower that has promised then counts as responding whenever its store does. */
+  /** A leader that skips ticks gets no Raft responses. A promised or stalled follower then counts as responding whenever its store does. */
   recordContacts(): void {
     if (!this.#isQuiet && this.#waitedTicks === 0) return
-    for (const { follower, status, support } of this.#promises)
-      if (status === 'granted') this.#leader.noteAlive(follower, support.respondedAtMs)
+    for (const promise of this.#promises)
+      if (promise.status === 'granted' || isStalled(promise))
+        this.#leader.noteAlive(promise.follower, promise.support.respondedAtMs)
   }
 
   #reportActivity(): void {

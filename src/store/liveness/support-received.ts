@@ -28,7 +28,7 @@ export interface FollowerPromise {
   status: 'none' | 'requested' | 'granted'
   /** The follower's last acknowledged index at the leader's last review. */
   match: number
-  /** The leader's ticks since then in which the follower lagged, and its disk explained that. */
+  /** The ticks since then in which the follower lagged, and its disk explained that. */
   stalledTicks: number
 }
 
@@ -206,6 +206,7 @@ export class SupportReceived {
     if (!hasImproved) return
     for (const [id, promise] of this.#promises) {
       if (promise.stalledTicks === 0) continue
+      promise.leader.recordContacts()
       promise.stalledTicks = 0
       this.#ports.recheck(id)
     }
@@ -220,7 +221,6 @@ export class SupportReceived {
     this.#epoch = epoch
     for (const batch of this.#inFlight.splice(0)) this.#resend(batch)
     for (const [id, promise] of this.#promises) {
-      promise.stalledTicks = 0
       revoke(promise)
       this.notify(promise)
       this.#ports.recheck(id)

@@ -1,7 +1,12 @@
 /** A store that responds, but takes no entries, costs the leaders no more than a dead one. */
 import t from 'tap'
+import { regionId } from '../../../src/common/ids.js'
 import { MessageType } from '../../../src/raft/types.js'
+import { decodeLease, encodeLease, isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
+import type { RaftEnvelope } from '../../../src/wire/messages.js'
+import { useDrawnKnobs } from '../../knobs.js'
 import type { Machine } from '../kit.js'
+import { names } from '../situation-kit.js'
 import { LeasedStores } from './kit.js'
 
 const reserveDiskBytes = 1e6
@@ -73,7 +78,8 @@ t.test('a region is quiet while its new replica waits for space for a snapshot',
   stores.watch(1_100)
   stores.addLearner(1, 4)
   stores.watch(5_000)
-  t.equal(stores.messagesIn(3_000), 0)
+  t.equal(stores.messagesIn(30_000), 0)
+  t.same(stores.beats.get(regionId(1))?.downPeers, [], 'and does not report it as down')
   heal(stores.on(4))
   stores.mustAgree(t)
 })
@@ -86,6 +92,21 @@ function loseAppends(stores: LeasedStores): void {
   stores.keeps = undefined
 }
 
+/** Store 3 reports a hung disk, but takes entries. */
+function hangReads(stores: LeasedStores): void {
+  const engine = stores.on(3).engine!
+  const stats = engine.stats.bind(engine)
+  engine.stats = () => ({ ...stats(), oldestRead: 1 })
+  stores.watch(6_000)
+}
+
+function keepWriting(stores: LeasedStores, ms: number): void {
+  for (let at = 0; at < ms; at += 50) {
+    stores.put(stores.on(1), 'd', `${at}`)
+    stores.world.runFor(50)
+  }
+}
+
 t.test('a store below its reserve still gets the entries that it has missed', async t => {
   const stores = start()
   stores.on(3).availableBytes = 0.9 * reserveDiskBytes
@@ -96,10 +117,7 @@ t.test('a store below its reserve still gets the entries that it has missed', as
 
 t.test('a stalled follower gets its entries as soon as the quorum needs it', async t => {
   const stores = start()
-  const engine = stores.on(3).engine!
-  const stats = engine.stats.bind(engine)
-  engine.stats = () => ({ ...stats(), oldestRead: 1 })
-  stores.watch(6_000)
+  hangReads(stores)
   stores.mustPut('d', '0')
   stores.mustAgree(t, 1_000)
   loseAppends(stores)
@@ -121,4 +139,76 @@ t.test('the regions of a dead leader elect another with the vote of a stalled fo
   t.equal(stores.leader(1)?.id, 2)
   heal(stores.on(3))
   stores.mustPut('d', '2')
+})
+
+t.test('a stalled replica that a late split initializes catches up, and stops campaigning', async t => {
+  const stores = start()
+  hangReads(stores)
+  stores.hold(({ to, message }) => to.storeId === 3 && message.type === MessageType.Append)
+  const child = stores.splitOff('m')
+  stores.watch(5_000)
+  stores.keeps = undefined
+  stores.mustPut('z', '1')
+  stores.watch(8_000)
+  t.equal(stores.infoOn(3, child)?.lastIndex, stores.infoOn(1, child)!.lastIndex)
+  t.equal(stores.messagesIn(3_000), 0)
+})
+
+t.test('a stall ends when the leader stops using leases', async t => {
+  const stores = start()
+  hangReads(stores)
+  loseAppends(stores)
+  t.equal(stores.messagesIn(1_000), 0)
+  stores.setLeases(1, false)
+  stores.mustAgree(t, 1_000)
+})
+
+t.test('a follower that always lags, but makes progress, is not stalled', async t => {
+  const stores = start()
+  hangReads(stores)
+  stores.on(3).disk.syncMs = 150
+  keepWriting(stores, 3_000)
+  stores.hold(({ to, message }) => to.storeId === 3 && message.type === MessageType.Append)
+  keepWriting(stores, 200)
+  stores.watch(200)
+  stores.keeps = undefined
+  stores.mustAgree(t, 2_000)
+})
+
+t.test('a follower that takes back its promise gets heartbeats, however long it was stalled', async t => {
+  const stores = start()
+  stores.on(3).availableBytes = 0
+  stores.watch(1_100)
+  keepWriting(stores, 4_000)
+  stores.watch(1_000)
+  t.equal(stores.messagesIn(1_000), 0)
+  const held = stores.hold(one => one.from.storeId === 3 && isLeaseEnvelope(one))
+  stores.must('a response', () => held.length > 0)
+  stores.keeps = undefined
+  const [sent] = held
+  const response = decodeLease(sent!)!
+  const refusal = encodeLease(
+    { from: sent!.from.storeId, to: sent!.to.storeId },
+    { ...response, refused: [regionId(1)] },
+  )
+  stores.deliver([{ ...refusal, message: { ...refusal.message, logTerm: sent!.message.logTerm } }])
+  t.ok(stores.messagesIn(500) > 0)
+})
+
+t.test('leaders that take turns stall their followers together, which then catch up within the pace', async t => {
+  useDrawnKnobs(t, { 'store.leases.rationed-ticks': 8, 'store.catch-up.window': 2_048 })
+  const many = names('k', 48)
+  const stores = new LeasedStores(many, 3, { reserveDiskBytes })
+  stores.on(3).availableBytes = 0
+  stores.world.runFor(1_100)
+  for (const key of many) stores.put(stores.on(1), key, 'v'.repeat(1_000))
+  stores.world.runFor(2_000)
+  const sent: RaftEnvelope[] = []
+  stores.onSend = one => void (isLeaseEnvelope(one) || sent.push(one))
+  stores.world.runFor(4_000)
+  t.same(sent.filter(({ message }) => message.type !== MessageType.Append).length, 0, 'the leaders are quiet')
+  t.equal(new Set(sent.map(one => one.regionId)).size, sent.length, 'an append that the pace has delayed is sent once')
+  heal(stores.on(3))
+  stores.mustAgree(t, 10_000)
+  t.ok(stores.figure('raft_catch_up_bytes_total') >= 48_000)
 })
