@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KarstError } from '../../src/client/errors.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
+import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
 import { BenchError } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
 import { inParallel } from '../harness/processes.js'
@@ -95,7 +96,7 @@ export async function runMiniature(given: BenchOptions, context: RunContext): Pr
   const data = dataIn(regions, seed, { scale, loadScales, regionRows, oldRegions: Math.round(regions / 10) })
   // Fewer regions get a lower limit, down to the setting's minimum.
   const share = Math.min(1, regions / usualRegions)
-  const limitBytes = Math.max(2 ** 20, Math.round((share * defaultStoreConfig.compactionBytesMax) / scale))
+  const limitBytes = Math.max(2 ** 20, Math.round((share * backlogLimits.debt.bytesMax) / scale))
   const settings = {
     ...sizesAt(scale),
     [debtLimitKey]: limitBytes,

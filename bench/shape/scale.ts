@@ -1,12 +1,13 @@
 /** The factor by which the store is scaled down, and the settings that follow from it. */
 import { defaultStoreConfig } from '../../src/store/config.js'
+import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
 
 /** 2 GiB stand for 1 TiB. */
 export const scale = 512
 
 export const regionBytes = defaultStoreConfig.regionSplitBytes / scale
 
-/** The size up to which the engine fills the first level below level 0. Each further level is ten times as large. */
+/** The least size of the first level below level 0, which gives the most levels. Each further level is ten times as large. */
 export const baseLevelBytes = (128 << 20) / scale
 
 export type Settings = Readonly<Record<string, string | number>>
@@ -17,7 +18,7 @@ export const debtLimitKey = 'storage.flow-control.soft-pending-compaction-bytes-
 export const sizesAt = (factor: number): Settings => ({
   'coprocessor.region-split-size': defaultStoreConfig.regionSplitBytes / factor,
   'coprocessor.region-split-keys': defaultStoreConfig.regionSplitKeys / factor,
-  [debtLimitKey]: defaultStoreConfig.compactionBytesMax / factor,
+  [debtLimitKey]: backlogLimits.debt.bytesMax / factor,
 })
 
 export const scaledSettings: Settings = {

@@ -38,14 +38,38 @@ uint64_t ApproximateBytes(const Reader& reader, const std::string& start, const 
   return bytes;
 }
 
+struct Contents {
+  uint64_t rows = 0;
+  uint64_t rawBytes = 0;
+};
+
+/**
+ * The most that `bytes` of these files can hold uncompressed. RocksDB does not tell which files a range's bytes are in, and an average
+ * would be diluted by the large, uncompressed files of level 0. So the best compressed files count first.
+ */
+uint64_t RawBytesAtMost(const rocksdb::TablePropertiesCollection& files, uint64_t bytes) {
+  std::vector<std::pair<double, uint64_t>> ratios;
+  for (const auto& [name, file] : files) {
+    if (file->data_size == 0) continue;
+    ratios.emplace_back(static_cast<double>(file->raw_key_size + file->raw_value_size) / static_cast<double>(file->data_size), file->data_size);
+  }
+  std::sort(ratios.rbegin(), ratios.rend());
+  double raw = 0;
+  for (const auto& [ratio, size] : ratios) {
+    const uint64_t taken = std::min(size, bytes);
+    raw += ratio * static_cast<double>(taken);
+    bytes -= taken;
+  }
+  return static_cast<uint64_t>(raw);
+}
+
 /** By the files that touch the range: as many rows a byte as all of them have. */
-uint64_t ApproximateRows(const Reader& reader, const std::string& start, const std::string& end) {
-  if (end <= start) return 0;
+Contents ApproximateContents(const Reader& reader, const std::string& start, const std::string& end) {
+  if (end <= start) return {};
   rocksdb::DB* db = reader.engine->db();
   const rocksdb::Range range(start, end);
-  uint64_t fresh = 0;
-  uint64_t freshBytes = 0;
-  db->GetApproximateMemTableStats(reader.family, range, &fresh, &freshBytes);
+  Contents fresh;
+  db->GetApproximateMemTableStats(reader.family, range, &fresh.rows, &fresh.rawBytes);
   rocksdb::TablePropertiesCollection files;
   if (!db->GetPropertiesOfTablesInRange(reader.family, &range, 1, &files).ok()) return fresh;
   uint64_t rows = 0;
@@ -59,8 +83,11 @@ uint64_t ApproximateRows(const Reader& reader, const std::string& start, const s
   options.include_files = true;
   uint64_t inRange = 0;
   db->GetApproximateSizes(options, reader.family, &range, 1, &inRange);
-  return fresh + static_cast<uint64_t>(static_cast<double>(std::min(inRange, bytes)) * static_cast<double>(rows) / static_cast<double>(bytes));
+  return {fresh.rows + static_cast<uint64_t>(static_cast<double>(std::min(inRange, bytes)) * static_cast<double>(rows) / static_cast<double>(bytes)),
+          fresh.rawBytes + RawBytesAtMost(files, inRange)};
 }
+
+uint64_t ApproximateRows(const Reader& reader, const std::string& start, const std::string& end) { return ApproximateContents(reader, start, end).rows; }
 
 struct RangeEnds {
   std::string first;  // first key at or after start
@@ -305,7 +332,9 @@ Failure EstimateRanges(Engine& engine, const std::string& request, size_t keyCou
     if (reader.family == nullptr) return Failure::Of(Code::invalid, "unknown column family");
     const std::string start = keys[i + 1].ToString();
     const std::string end = Bounded(keys[i + 2].ToString());
-    const double size[] = {static_cast<double>(ApproximateBytes(reader, start, end)), static_cast<double>(ApproximateRows(reader, start, end))};
+    const Contents contents = ApproximateContents(reader, start, end);
+    const double size[] = {static_cast<double>(ApproximateBytes(reader, start, end)), static_cast<double>(contents.rows),
+                           static_cast<double>(contents.rawBytes)};
     answer->append(reinterpret_cast<const char*>(size), sizeof size);
   }
   return {};

@@ -56,7 +56,11 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
   uint32_t id = 0;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    const bool isFull = open_.size() >= kReadsMax || (queuedBytes_ > 0 && queuedBytes_ + read->inputBytes() > kQueuedBytesMax);
+    // Upkeep goes ahead of the clients' reads, keeps its own order, and takes none of their places.
+    const auto isUpkeep = [](const std::shared_ptr<ColdRead>& one) { return one->isUpkeep(); };
+    const auto upkeepEnd = std::partition_point(queue_.begin(), queue_.end(), isUpkeep);
+    const size_t readsMax = kReadsMax + static_cast<size_t>(upkeepEnd - queue_.begin());
+    const bool isFull = open_.size() >= readsMax || (queuedBytes_ > 0 && queuedBytes_ + read->inputBytes() > kQueuedBytesMax);
     if (stopping_ || (isFull && !read->isUpkeep())) return 0;
     do {
       lastId_ = lastId_ == 0x7fffffff ? 1 : lastId_ + 1;
@@ -65,9 +69,7 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
     queuedBytes_ += read->inputBytes();
     std::shared_ptr<ColdRead> shared(std::move(read));
     open_.emplace(id, shared);
-    // Upkeep goes ahead of the clients' reads, and keeps its own order.
-    const auto isUpkeep = [](const std::shared_ptr<ColdRead>& one) { return one->isUpkeep(); };
-    const auto place = shared->isUpkeep() ? std::partition_point(queue_.begin(), queue_.end(), isUpkeep) : queue_.end();
+    const auto place = shared->isUpkeep() ? upkeepEnd : queue_.end();
     queue_.insert(place, std::move(shared));
   }
   if (static_cast<int>(threads_.size()) < threadsMax_) threads_.emplace_back([this] { Loop(); });

@@ -24,6 +24,8 @@ const fieldOf = (key: string, rows: string): Field => ({
   kind: 'choice',
   choices: Object.keys(compressions),
   default: 'zstd',
+  ignoresCase: true,
+  wasIgnored: true,
   doc:
     `Compression of ${rows} in the last level. lz4 takes more disk, and less CPU for uncached reads. ` +
     'zstd-not-final, zlib and bzip2 mean zstd; lz4hc, snappy and disable mean lz4.',

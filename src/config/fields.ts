@@ -26,6 +26,8 @@ export interface Field {
   readonly default: Value
   /** An earlier release accepted any value, so an invalid one is only a warning for a server that has data. */
   readonly wasIgnored?: true
+  /** A choice may be written in upper case too. */
+  readonly ignoresCase?: true
   /** A default that depends on other settings. `default` is its value if those have theirs. */
   readonly defaultOf?: (values: Values) => Value
   /** The setting's documentation: its meaning, its trade-off, and what zero or empty means. */
@@ -104,10 +106,12 @@ export function parseField(field: Field, raw: unknown): Parsed {
       return bounded(field, raw, fraction, 'a number such as 0.8')
     case 'boolean':
       return parseBoolean(raw)
-    case 'choice':
-      return typeof raw === 'string' && (field.choices ?? []).includes(raw)
-        ? { value: raw }
+    case 'choice': {
+      const value = field.ignoresCase && typeof raw === 'string' ? raw.toLowerCase() : raw
+      return typeof value === 'string' && (field.choices ?? []).includes(value)
+        ? { value }
         : mistake(`must be one of ${(field.choices ?? []).join(', ')}, not ${show(raw)}`)
+    }
     case 'text':
       return typeof raw === 'string' ? { value: raw } : mistake(`must be a string, not ${show(raw)}`)
     case 'address':

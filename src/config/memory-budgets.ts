@@ -69,9 +69,9 @@ function fittedLimits(limits: StoreLimits, memoryBytes: number): Record<string, 
     const bytes = Math.floor(spareBytes < 0 ? least + factor * (most - least) : most + spareBytes)
     if (bytes < limits.get(key)) fitted[key] = bytes
   }
-  const memtableBytes = fitted[memtablesKey]
-  if (memtableBytes !== undefined && !limits.isGiven(writeBufferKey))
-    fitted[writeBufferKey] = Math.min(limits.get(writeBufferKey), Math.floor(memtableBytes / writeBuffersPerLimit))
+  const writeBufferBytes = Math.floor((fitted[memtablesKey] ?? limits.get(memtablesKey)) / writeBuffersPerLimit)
+  if (!limits.isGiven(writeBufferKey) && writeBufferBytes < limits.get(writeBufferKey))
+    fitted[writeBufferKey] = writeBufferBytes
   // TiDB may request a whole region in one response, and does not retry with less. So the oversized task keeps its limit.
   if (taskKey in fitted && !limits.isGiven(oversizedKey)) fitted[oversizedKey] = 4 * limits.get(taskKey)
   return fitted

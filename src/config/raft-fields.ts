@@ -133,7 +133,10 @@ export const raftFields: readonly Field[] = [
     default: initial.compactionBytesMax,
     min: mib,
     max: 16_384 * gib,
-    doc: 'Pending compaction bytes at which writes get ServerIsBusy. Those caused by deleting data do not count.',
+    mayBeZero: true,
+    doc:
+      'Pending compaction bytes at which writes get ServerIsBusy. Those caused by deleting data do not count. ' +
+      "0: from 32GiB to 128GiB, by the store's size and free space.",
   },
   {
     key: 'raftstore.raft-log-gc-tick-interval',

@@ -7,7 +7,7 @@ import type { Engine, RaftLog } from '../engine/api.js'
 import type { EngineCaches } from '../engine/engine-knobs.js'
 import { MemEngine } from '../engine/mem-engine.js'
 import { MemRaftLog } from '../engine/mem-raft-log.js'
-import { baseLevelBytesFor } from '../engine/table-layout.js'
+import { baseLevelBytesFor, nextBaseLevelBytes } from '../engine/table-layout.js'
 import type { LastLevelCompression } from '../engine/table-layout.js'
 import { versionRules } from '../mvcc/gc.js'
 import type { Checksum } from '../store/api.js'
@@ -164,10 +164,11 @@ export async function openStoreOnDisk(
     const { addon, fastCrc32c } = await import('../engine/native.js')
     rocksdb = admitRocksdb(folder, addon.rocksdbVersion())
     const { memtableBytes, blockCacheBytes, backgroundJobs, scale = 1, knobs, caches, compression } = sizes
+    let baseLevelBytes = baseLevelBytesFor(memtableBytes, space().availableBytes)
     const engine = openRocksEngine({
       path: ensureFolder(folder, 'db'),
       memtableBytes: Math.ceil(memtableBytes / scale),
-      baseLevelBytes: baseLevelBytesFor(memtableBytes, space().availableBytes),
+      baseLevelBytes,
       compression,
       scale,
       knobs,
@@ -196,7 +197,8 @@ export async function openStoreOnDisk(
             : { ...withinCapacity(disk, capacityBytes, () => usedBytes), quotaBytes: capacityBytes - usedBytes }
         const shared = withShare(own, disk, stores)
         // The store calls this every second. Compactions get smaller as the disk fills.
-        engine.setBaseLevel(baseLevelBytesFor(memtableBytes, (shared.share ?? shared).availableBytes))
+        baseLevelBytes = nextBaseLevelBytes(baseLevelBytes, memtableBytes, (shared.share ?? shared).availableBytes)
+        engine.setBaseLevel(baseLevelBytes)
         return shared
       },
       close: async () => {

@@ -201,6 +201,8 @@ export interface FamilyRange {
 export interface RangeSize {
   readonly bytes: number
   readonly rows: number
+  /** The size without compression. It errs on the high side. */
+  readonly rawBytes: number
 }
 
 /**
@@ -383,6 +385,8 @@ export interface Engine extends EngineReader, UpkeepReader {
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined
   approximateBytes(cf: Cf, start: Uint8Array, end: Uint8Array): number
   approximateRows(cf: Cf, start: Uint8Array, end: Uint8Array): number
+  /** Keeps an ordinary compaction of level 0 well below this many pending compaction bytes. */
+  limitDebt?(bytes: number): void
   middleKey(cf: Cf, start: Uint8Array, end: Uint8Array): Uint8Array | undefined
   /** A number from memory that changes soon after a flush or a compaction may have changed the range's estimate. */
   fileStamp(range: FamilyRange): number

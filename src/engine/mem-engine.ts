@@ -361,10 +361,10 @@ export class MemEngine implements Engine {
   }
 
   estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void {
-    const sizes = ranges.map(({ cf, start, end }) => ({
-      bytes: this.approximateBytes(cf, start, end),
-      rows: this.approximateRows(cf, start, end),
-    }))
+    const sizes = ranges.map(({ cf, start, end }) => {
+      const bytes = this.approximateBytes(cf, start, end)
+      return { bytes, rows: this.approximateRows(cf, start, end), rawBytes: bytes }
+    })
     this.#respondLater(sizes, done)
   }
   middleKeyLater({ cf, start, end }: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {

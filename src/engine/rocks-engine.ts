@@ -37,7 +37,7 @@ import { RocksIngestFiles } from './rocks-ingest-files.js'
 import { RocksReads } from './rocks-reads.js'
 import { RocksStaging } from './rocks-staging.js'
 import { RocksUpkeep } from './rocks-upkeep.js'
-import { baseLevelBytesMin, compressions } from './table-layout.js'
+import { baseLevelBytesMin, baseLevelBytesWithin, compressions } from './table-layout.js'
 import type { LastLevelCompression } from './table-layout.js'
 
 export interface RocksEngineOptions {
@@ -110,11 +110,14 @@ export class RocksEngine implements Engine {
   #horizon = tsZero
   /** The size that was last requested; undefined if that failed. */
   #baseLevelBytes: number | undefined
+  #baseLevelBytesMax = Infinity
+  readonly #scale: number
   #probe: DiskProbe | undefined
 
   constructor(options: RocksEngineOptions) {
     this.path = options.path
     this.#onError = options.onError
+    this.#scale = options.scale ?? 1
     this.#baseLevelBytes = options.baseLevelBytes ?? baseLevelBytesMin
     try {
       this.#handle = addon.engineOpen(
@@ -255,8 +258,14 @@ export class RocksEngine implements Engine {
     this.#staging.setBorders(borders)
   }
 
+  /** Takes effect at the next `setBaseLevel`. */
+  limitDebt(bytes: number): void {
+    this.#baseLevelBytesMax = baseLevelBytesWithin(bytes * this.#scale)
+  }
+
   /** Changes the option `baseLevelBytes` in the background. That fails on a full disk, so call it periodically. */
-  setBaseLevel(bytes: number): void {
+  setBaseLevel(wantedBytes: number): void {
+    const bytes = Math.min(wantedBytes, this.#baseLevelBytesMax)
     if (bytes === this.#baseLevelBytes || this.#closing !== undefined) return
     this.#baseLevelBytes = bytes
     this.#staging.setBaseLevel(bytes, error => {

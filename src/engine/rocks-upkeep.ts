@@ -10,7 +10,7 @@ import type { RocksReads, UpkeepRead } from './rocks-reads.js'
 const Kind = { Sizes: 4, Middle: 5, Persisted: 6 } as const
 /** A longer list of ranges takes turns with the other reads. */
 const rangesPerRead = 64
-const rangeSizeBytes = 16
+const rangeSizeBytes = 24
 
 /** Queues the upkeep reads of one RocksEngine, and passes them to the read pool one at a time. */
 export class RocksUpkeep implements UpkeepReader {
@@ -31,7 +31,11 @@ export class RocksUpkeep implements UpkeepReader {
         if (!result.ok) return done(result)
         const view = new DataView(result.value.buffer, result.value.byteOffset, result.value.length)
         for (let at = 0; at < view.byteLength; at += rangeSizeBytes)
-          sizes.push({ bytes: view.getFloat64(at, true), rows: view.getFloat64(at + 8, true) })
+          sizes.push({
+            bytes: view.getFloat64(at, true),
+            rows: view.getFloat64(at + 8, true),
+            rawBytes: view.getFloat64(at + 16, true),
+          })
         if (sizes.length < ranges.length) next()
         else done(ok(sizes))
       })

@@ -19,7 +19,7 @@ export const defaultStoreConfig: StoreConfig = {
   applyPendingBytesMax: 64 * mebibyte,
   writesPendingBytesMax: 100 * mebibyte,
   memtableBytesMax: 512 * mebibyte,
-  compactionBytesMax: 32_768 * mebibyte,
+  compactionBytesMax: 0,
   logGcTickMs: 1_000,
   logGcCountLimit: Number.MAX_SAFE_INTEGER,
   logGcBytesLimit: 512 * mebibyte,
@@ -51,7 +51,14 @@ export const defaultStoreConfig: StoreConfig = {
   consistencyCheckMs: 30 * 24 * 3_600_000,
 }
 
-const mayBeZero = ['reserveDiskBytes', 'lazyAppendMs', 'groupCommitMs', 'groupCommitMargin', 'consistencyCheckMs']
+const mayBeZero = [
+  'compactionBytesMax',
+  'reserveDiskBytes',
+  'lazyAppendMs',
+  'groupCommitMs',
+  'groupCommitMargin',
+  'consistencyCheckMs',
+]
 
 /** @returns a message for each invalid setting, naming the fields; empty if the configuration is valid */
 export function validateStoreConfig(config: StoreConfig): readonly string[] {

@@ -22,6 +22,7 @@ export interface StoreConfig {
   readonly writesPendingBytesMax: number
   /** Limits on memtable size and pending compaction bytes. Above either, writes get `ServerIsBusy`. */
   readonly memtableBytesMax: number
+  /** 0: it follows the store's size and free space. */
   readonly compactionBytesMax: number
   readonly logGcTickMs: number
   /** A region's entries that are kept for slow followers before they need a snapshot. */

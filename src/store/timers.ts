@@ -125,23 +125,27 @@ export class StoreTimers {
 
   /** @returns whether another tick is needed even if no replica is due */
   #tick(lateness: Lateness, delayMs: number): boolean {
-    const { shared, turn, pressure } = this.#ports
+    const { shared, turn, pressure, disk } = this.#ports
     this.#health.loop.onTick(delayMs)
     if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
       const stats = shared.engine.stats()
       shared.backlog.update(stats)
-      pressure.update(turn.pump.pendingBytes, shared.backlog.debtBytes, stats)
+      pressure.update(turn.pump.pendingBytes, shared.backlog, stats)
+      this.#logGc.limitMemtables(stats.memtableBytes, disk.spareBytes)
     }
     this.#ticks.next(lateness)
     return this.#ports.leases.tick() || pressure.refusal !== undefined
   }
 
   #poll(): void {
-    const { shared, turn, applyWatch, quarantine } = this.#ports
+    const { shared, turn, applyWatch, quarantine, disk } = this.#ports
     const { env, engine } = shared
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
+    engine.limitDebt?.(shared.config.compactionBytesMax || Infinity)
+    shared.backlog.freeBytes = disk.reported.availableBytes
     shared.backlog.update(stats)
+    this.#logGc.limitMemtables(stats.memtableBytes, disk.spareBytes)
     shared.foreground.sample(now)
     const hasLoadChanged = sampleLatency(shared)
     const hasHealthChanged = this.#health.run(stats)

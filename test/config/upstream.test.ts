@@ -202,7 +202,7 @@ void t.test("each of TiKV's compressions of the last level stands for one that e
   const compressionOf = (text: string): unknown => lastLevelCompression(valuesOf(storeSchema, text))
   t.same(compressionOf(''), { default: 'zstd', write: 'zstd' })
   const file =
-    '[rocksdb.defaultcf]\nbottommost-level-compression = "no"\n[rocksdb.writecf]\nbottommost-level-compression = "snappy"'
+    '[rocksdb.defaultcf]\nbottommost-level-compression = "no"\n[rocksdb.writecf]\nbottommost-level-compression = "Snappy"'
   t.same(compressionOf(file), { default: 'no', write: 'lz4' })
   t.same(valuesOf(storeSchema, file).warnings, [])
 })

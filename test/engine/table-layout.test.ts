@@ -12,8 +12,10 @@ import type { ScanOptions } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine, RocksEngineOptions } from '../../src/engine/rocks-engine.js'
-import { baseLevelBytesFor } from '../../src/engine/table-layout.js'
+import { baseLevelBytesFor, nextBaseLevelBytes } from '../../src/engine/table-layout.js'
 import { versionKey } from '../../src/mvcc/keys.js'
+import { estimateSize } from '../../src/store/split/region-size.js'
+import type { RegionSize } from '../../src/store/split/region-size.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { fixedKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
@@ -227,12 +229,33 @@ await t.test('the base level follows the memtable, and shrinks with the free spa
     [8, 7.9, 2, 0].map(free => baseLevelBytesFor(128 * mib, free * gib) / mib),
     [1_024, 512, 256, 128],
   )
+  t.same(
+    [3, 9, 16].map(free => nextBaseLevelBytes(512 * mib, 128 * mib, free * gib) / mib),
+    [256, 512, 1_024],
+  )
   const engine = await reopener(t)({ scale: 1_024, baseLevelBytes: gib })
   for (const first of [0, 1]) {
     await submitted(engine, rawPuts(rowsIn(first, 1_000, 2)).finish())
     await flushed(engine)
   }
   t.has(engine.stats(), { level0Files: 2, isCompacting: false })
-  engine.setBaseLevel(128 * mib)
+  engine.limitDebt((12 * gib) / 1_024)
+  engine.setBaseLevel(gib)
   await waitFor('the compaction of level 0', 120_000, () => engine.stats().level0Files === 0 || undefined)
+})
+
+await t.test('a well compressed region counts with half of its rows, also beside a large file in level 0', async t => {
+  const engine = await reopener(t)()
+  const puts = (rows: readonly number[], value: () => Uint8Array): Uint8Array =>
+    rows.reduce((batch, row) => batch.put(Cf.Default, rawKey(row), value()), new BatchWriter()).finish()
+  await ingested(engine, [puts(rowsIn(0, 4_000), () => Buffer.concat([randomBytes(100), Buffer.alloc(900)]))])
+  await submitted(
+    engine,
+    puts([0, ...rowsIn(5_000, 9_000)], () => randomBytes(1_000)),
+  )
+  await flushed(engine)
+  const { bytes, countedBytes } = await new Promise<RegionSize>(resolve => {
+    estimateSize({ engine, guarded: run => run() }, { startKey: rawKey(0), endKey: rawKey(4_000) }, resolve)
+  })
+  t.ok(bytes < 1e6 && countedBytes > 1.8e6 && countedBytes < 2.3e6, `${bytes} bytes count as ${countedBytes}`)
 })

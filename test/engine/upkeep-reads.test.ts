@@ -61,7 +61,7 @@ for (const [name, open] of Object.entries({ RocksEngine: coldRocks, MemEngine: i
     ])
     t.equal(tableReads().countOnLoop, countOnLoop)
     t.strictSame(
-      sizes,
+      sizes.map(({ bytes, rows }) => ({ bytes, rows })),
       ranges.map(({ cf, start, end }) => ({
         bytes: engine.approximateBytes(cf, start, end),
         rows: engine.approximateRows(cf, start, end),

@@ -97,6 +97,10 @@ void t.test('memtables grow only into the memory that the other limits leave', a
   t.same([large, sizes[2]!.memtableBytes / mib], [512, 128])
 })
 
+void t.test('a limit on the memtables that is given alone lowers the write buffer', async t => {
+  t.equal(settingsFor(8_192, 2, { 'storage.flow-control.memtables-size-limit': '64MiB' }).memtableBytes, 16 * mib)
+})
+
 void t.test('a small capacity lowers the default limit of the Raft log', async t => {
   const limitOf = (given: Record<string, Value>): number => storeSettings(load(given)).raft.logGcBytesLimit / mib
   t.same(

@@ -15,6 +15,8 @@ type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log'>
 export const indexBytesPerEntry = 32
 /** The logs on a disk may take 1/n of the space that would be free without them. */
 const freeSpaceShare = 10
+/** The same for a log without kept entries, whose limit the disk lowers no further than to `bytesMin`. */
+const healthy = { freeSpaceShare: 16, bytesMin: 128 << 20 } as const
 /** A member that responds is catching up, or installing a Raft snapshot. Its leader spares it up to this multiple of a budget. */
 const sparedOver = 1.25
 /** At this multiple of the disk budget, the oldest entries are truncated whoever needs them. */
@@ -74,11 +76,18 @@ export class KeptEntries {
     return this.#lags.size
   }
 
+  /** The size limit of a log without kept entries: the configured one, or less on a small or nearly full volume. */
+  get healthyBytesMax(): number {
+    const { freeBytes, stores } = this.#disk.logVolume
+    const ofDisk = Math.floor((freeBytes / stores + this.#logBytes) / healthy.freeSpaceShare)
+    return Math.min(this.#shared.config.logGcBytesLimit, Math.max(healthy.bytesMin, ofDisk))
+  }
+
   get #bytesMax(): number {
-    const { keptLogBytesMax, logGcBytesLimit } = this.#shared.config
+    const { keptLogBytesMax } = this.#shared.config
     const { freeBytes, stores } = this.#disk.logVolume
     const ofDisk = Math.min(keptLogBytesMax, (freeBytes + stores * this.#logBytes) / freeSpaceShare)
-    return Math.max(logGcBytesLimit, Math.floor(ofDisk / stores))
+    return Math.max(this.healthyBytesMax, Math.floor(ofDisk / stores))
   }
   get isOver(): boolean {
     return this.#logBytes > this.#bytesMax
@@ -88,7 +97,7 @@ export class KeptEntries {
   }
 
   #isOverBy(multiple: number): boolean {
-    const patientBytes = storeLimits.logGcPatience * this.#shared.config.logGcBytesLimit
+    const patientBytes = storeLimits.logGcPatience * this.healthyBytesMax
     return this.#logBytes > Math.max(multiple * this.#bytesMax, patientBytes)
   }
 

@@ -22,6 +22,7 @@ export const logGcKnobs = {
 /** A large store truncates 1/n of its regions per run. Under spread writes, a segment is freed only after all of them. */
 const oldestShare = 8
 const truncatedBytesMax = 128 << 20
+const fullDiskMemtableBytes = 32 << 20
 /** The kept entries that one slice rewrites. */
 const sliceRewrittenBytes = 1 << 20
 /** A healthy log is flushed for about once in this multiple of its size limit. */
@@ -119,7 +120,7 @@ export class LogGc {
 
   /** A larger size limit only saves flushes. What is flushed already is truncated from this size on. */
   get #truncatedBytes(): number {
-    return Math.min(this.#shared.config.logGcBytesLimit, truncatedBytesMax)
+    return Math.min(this.#kept.healthyBytesMax, truncatedBytesMax)
   }
 
   /** Regions with kept entries stay the oldest, and must not hide the others. */
@@ -299,14 +300,33 @@ export class LogGc {
    * No flush frees kept entries, so a log that is large because of them is flushed for no more often than a healthy one.
    */
   #flush({ appendedBytes, liveBytes, pinnedBytes, isRewriting }: LogSpace): void {
-    const { applier, engine, env, config } = this.#shared
+    const { env, config } = this.#shared
     const now = env.clock.monotonicMs()
-    const isDirty = applier.entriesApplied > this.#entriesAtFlush
-    if (this.#isFlushing || !isDirty) return
-    const isLarge = Math.max(liveBytes, pinnedBytes) > config.logGcBytesLimit || isRewriting === true
+    if (!this.#canFlush) return
+    const isLarge = Math.max(liveBytes, pinnedBytes) > this.#kept.healthyBytesMax || isRewriting === true
     const limits = this.#kept.isKeeping && !this.#kept.isOver ? healthyFlushLimits : 1 / storeLimits.logGcFlushShare
-    const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= limits * config.logGcBytesLimit
+    const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= limits * this.#kept.healthyBytesMax
     if (!isDue && now - this.#flushedAtMs < config.idleFlushMs) return
+    this.#startFlush(appendedBytes)
+  }
+
+  /**
+   * Flushes before the memtables reach the limit at which writes are refused, whatever the write buffer's size. On a nearly full disk it
+   * keeps them small enough for the reserve.
+   * @param spareBytes  the store's share of the free space above the reserve
+   */
+  limitMemtables(memtableBytes: number, spareBytes: number): void {
+    const { config, log } = this.#shared
+    const bytesMax = Math.min(config.memtableBytesMax / 2, Math.max(fullDiskMemtableBytes, spareBytes / 2))
+    if (memtableBytes >= bytesMax && this.#canFlush) this.#startFlush(log.space.appendedBytes)
+  }
+
+  get #canFlush(): boolean {
+    return !this.#isFlushing && this.#shared.applier.entriesApplied > this.#entriesAtFlush
+  }
+
+  #startFlush(appendedBytes: number): void {
+    const { applier, engine, env } = this.#shared
     applier.flush()
     this.#isFlushing = true
     this.#entriesAtFlush = applier.entriesApplied

@@ -125,6 +125,10 @@ export class DiskWatch {
     const freeBytes = (this.#own?.raftLog?.availableBytes ?? this.#freeBytes) - this.#reserveBytes
     return { freeBytes: Math.max(0, freeBytes), stores: this.#own?.storesOnDisk ?? 1 }
   }
+  /** The store's share of the data volume's free space above the reserve. */
+  get spareBytes(): number {
+    return Math.max(0, this.#freeBytes - this.#reserveBytes) / (this.#own?.storesOnDisk ?? 1)
+  }
   /** No store is known to be full, so writes need no check. */
   get isAmple(): boolean {
     return !this.#wasFull && !this.#states.isAnyOtherFull

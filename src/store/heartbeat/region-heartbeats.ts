@@ -217,7 +217,7 @@ export class RegionHeartbeats {
       heartbeat.approximateBytes / sizeShare,
       isWritten ? this.#shared.config.regionSplitBytes / writtenSizeShare : 0,
     )
-    return Math.abs(size.bytes - heartbeat.approximateBytes) > bytesMin
+    return Math.abs(size.countedBytes - heartbeat.approximateBytes) > bytesMin
   }
 
   readonly #onMeasured = (peer: Peer, size: RegionSize | undefined): void => {
@@ -310,7 +310,7 @@ export class RegionHeartbeats {
       downPeers: downPeersOf(peer, now),
       pendingPeers,
       // An older PD ignores the flag. It does not merge a full region.
-      approximateBytes: size?.bytes ?? config.regionSplitBytes + 1,
+      approximateBytes: size?.countedBytes ?? config.regionSplitBytes + 1,
       approximateKeys: size?.keys ?? 0,
       isSizeUnknown: size === undefined || undefined,
       pendingProgress: this.#progressOf(peer, pendingPeers),

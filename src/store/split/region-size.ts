@@ -10,9 +10,17 @@ import type { Engine, FamilyRange, ReadDone } from '../../engine/api.js'
 import type { StoreDependencies } from '../api.js'
 
 export interface RegionSize {
+  /** On disk. */
   readonly bytes: number
   readonly keys: number
+  /**
+   * The size by which regions split and merge: `bytes`, or half the uncompressed size if that is more. TiDB may request all rows of a
+   * region in one response, which is limited to 1 GiB.
+   */
+  readonly countedBytes: number
 }
+
+const compressionRatioMax = 2
 
 export const dataFamilies = [Cf.Default, Cf.Write] as const
 
@@ -48,8 +56,10 @@ export function estimateSizes(ports: SizePorts, ranges: readonly Range[], done: 
     andThen(ports, done, found => {
       const sizes = ranges.map((_, at) => {
         const [values, records] = [found[2 * at]!, found[2 * at + 1]!]
+        const bytes = Math.round(values.bytes + records.bytes)
         return {
-          bytes: Math.round(values.bytes + records.bytes),
+          bytes,
+          countedBytes: Math.max(bytes, Math.round((values.rawBytes + records.rawBytes) / compressionRatioMax)),
           keys: Math.round(Math.max(values.rows, records.rows)),
         }
       })

@@ -33,6 +33,8 @@ export class SplitChecker {
   readonly #busy = new Set<Peer>()
   /** Failed splits back off, because each attempt consumes ids. */
   readonly #backoffs = new Backoffs<Peer>(...storeLimits.splitBackoffMs)
+  /** After an upgrade, all regions may be too large only by their uncompressed size. One of those is split per run. */
+  #maySplitCompressed = true
 
   constructor(shared: Shared, splits: Splits) {
     this.#limits = knobValues(knobs, shared.env.knobs)
@@ -48,6 +50,7 @@ export class SplitChecker {
   /** Starts the checks of a limited number of regions. */
   run(): void {
     let checks = 0
+    this.#maySplitCompressed = true
     const nowMs = this.#shared.env.clock.monotonicMs()
     this.#backoffs.expire(nowMs)
     for (const peer of this.#due) {
@@ -61,10 +64,17 @@ export class SplitChecker {
 
   readonly #check = (peer: Peer, size: RegionSize | undefined): void => {
     const { config, env } = this.#shared
-    if (size === undefined || (size.bytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys))
+    if (size === undefined || (size.countedBytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys))
       return void this.#busy.delete(peer)
+    if (size.bytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys) {
+      if (!this.#maySplitCompressed) {
+        this.#busy.delete(peer)
+        return this.note(peer)
+      }
+      this.#maySplitCompressed = false
+    }
     const region = peer.region!
-    const parts = Math.ceil(Math.max(size.bytes / config.regionSplitBytes, size.keys / config.regionSplitKeys))
+    const parts = Math.ceil(Math.max(size.countedBytes / config.regionSplitBytes, size.keys / config.regionSplitKeys))
     findBorders(this.#shared, region, Math.min(parts, this.#limits.partsMax), keys => {
       if (!keys.ok) this.#shared.onReadFailed(peer.regionId, keys.error)
       // Without a split key it is probably one key with very many versions. The region is checked again when it has grown.

@@ -13,6 +13,11 @@ export const backlogLimits = {
    */
   level0FilesMin: 16,
   level0FilesMax: 28,
+  /**
+   * The default limit on the debt. RocksDB's estimate carries level 0 down through every level, so an ordinary compaction shows up to
+   * 34 GiB on a large store. The debt takes about a tenth of its size on disk.
+   */
+  debt: { bytesMin: 32 * 2 ** 30, bytesMax: 128 * 2 ** 30, perTableByte: 4, perFreeByte: 12 },
   /** The debt of writes counts from this share of the limit at which writes are rejected. */
   pendingShareMin: 0.5,
   /** The proposal rate limit falls geometrically from the maximum to the minimum as the compaction backlog approaches a write stall. */
@@ -60,6 +65,9 @@ interface Ports<Peer> {
 export class CompactionBacklog<Peer> {
   readonly #ports: Ports<Peer>
   readonly #debt = new WriteDebt()
+  /** The store's share of the free disk space. */
+  freeBytes = Infinity
+  #tableBytes = 0
   #level = 0
   #applyLevel = 0
   /** In milliseconds too. It saves up the time between two polls, each of which starts a turn. */
@@ -90,6 +98,12 @@ export class CompactionBacklog<Peer> {
   get debtBytes(): number {
     return this.#debt.bytes
   }
+  /** The debt at which writes are rejected. */
+  get debtBytesMax(): number {
+    const { bytesMin, bytesMax, perTableByte, perFreeByte } = backlogLimits.debt
+    const fitting = Math.min(bytesMax, perTableByte * this.#tableBytes, perFreeByte * this.freeBytes)
+    return this.#ports.config.compactionBytesMax || Math.max(bytesMin, fitting)
+  }
   /** Whether committed entries are applied at a limited rate. */
   get slowsApplying(): boolean {
     return this.#applyLevel > 0
@@ -99,14 +113,15 @@ export class CompactionBacklog<Peer> {
     return this.slowsApplying && this.#applyTime.waitMs(this.#ports.clock.monotonicMs()) > 0
   }
 
-  update(stats: DebtSample & Pick<EngineStats, 'level0Files'>): void {
+  update(stats: DebtSample & Pick<EngineStats, 'level0Files' | 'liveTableBytes'>): void {
     const { level0FilesMin, level0FilesMax, pendingShareMin, apply } = backlogLimits
-    const { compactionBytesMax } = this.#ports.config
+    this.#tableBytes = stats.liveTableBytes ?? 0
+    const { debtBytesMax } = this
     this.#debt.update(stats)
     const byFiles = ((stats.level0Files ?? 0) - level0FilesMin) / (level0FilesMax - level0FilesMin)
-    const byBytes = (this.debtBytes / compactionBytesMax - pendingShareMin) / (1 - pendingShareMin)
+    const byBytes = (this.debtBytes / debtBytesMax - pendingShareMin) / (1 - pendingShareMin)
     this.#level = Math.min(1, Math.max(0, byFiles, byBytes))
-    const factor = this.debtBytes / Math.max(apply.debtBytesMin, 2 * compactionBytesMax)
+    const factor = this.debtBytes / Math.max(apply.debtBytesMin, 2 * debtBytesMax)
     this.#applyLevel = Math.min(1, Math.max(0, (factor - 1) / (apply.debtFactorMax - 1)))
   }
 

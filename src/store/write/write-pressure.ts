@@ -1,10 +1,12 @@
 import type { ServerError } from '../../common/errors.js'
 import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
+import type { CompactionBacklog } from './compaction-backlog.js'
 
 export type EngineLoad = Pick<EngineStats, 'memtableBytes' | 'stalled'>
 type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>
-type Limits = Pick<StoreConfig, 'applyPendingBytesMax' | 'memtableBytesMax' | 'compactionBytesMax'>
+type Backlog = Pick<CompactionBacklog<unknown>, 'debtBytes' | 'debtBytesMax'>
+type Limits = Pick<StoreConfig, 'applyPendingBytesMax' | 'memtableBytesMax'>
 
 /** Once a limit is reached, writes are rejected until the value falls to this share of it. */
 const reliefShare = 0.75
@@ -32,10 +34,11 @@ export class WritePressure {
   /**
    * Updates `refusal`.
    * @param pendingBytes  committed bytes that are not in the engine yet
-   * @param debtBytes  the pending compaction bytes that writes have caused
+   * @param backlog  the pending compaction bytes that writes have caused, and their limit
    */
-  update(pendingBytes: number, debtBytes: number, load: EngineLoad): void {
-    const { applyPendingBytesMax, memtableBytesMax, compactionBytesMax } = this.#config
+  update(pendingBytes: number, backlog: Backlog, load: EngineLoad): void {
+    const { applyPendingBytesMax, memtableBytesMax } = this.#config
+    const { debtBytes, debtBytesMax } = backlog
     const share = this.#refusal === undefined ? 1 : reliefShare
     const waiting = applyPendingBytesMax * (load.stalled ? stalledShare : 0.5)
     const reason =
@@ -43,7 +46,7 @@ export class WritePressure {
         ? `${pendingBytes} bytes of committed entries are waiting for the engine`
         : load.memtableBytes >= memtableBytesMax * share
           ? `memtables hold ${load.memtableBytes} bytes`
-          : debtBytes >= compactionBytesMax * share
+          : debtBytes >= debtBytesMax * share
             ? `${debtBytes} bytes are waiting for compaction`
             : undefined
     this.#refusal = reason === undefined ? undefined : { kind: 'ServerIsBusy', reason, backoffMs }
