@@ -196,10 +196,8 @@ export class StorePdAdapter implements StorePd {
 
   regionHeartbeat(beats: readonly RegionBeat[], done: HeartbeatsDone, led?: () => LedSummary): void {
     if (this.#isClosed) return
-    for (const heartbeat of beats) {
-      this.#beats.delete(heartbeat.region.regionId)
-      this.#beats.set(heartbeat.region.regionId, heartbeat)
-    }
+    // A region keeps its place in the queue, or one that changes often would never be sent.
+    for (const heartbeat of beats) this.#beats.set(heartbeat.region.regionId, heartbeat)
     this.#led = led ?? this.#led
     this.#onResponse = done
     this.#sendHeartbeats()

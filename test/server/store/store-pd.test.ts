@@ -152,6 +152,16 @@ t.test('many regions go in several requests', async t => {
   )
 })
 
+t.test('a region that changes again keeps its place among them', async t => {
+  const { adapter, beats } = new ScriptedPd()
+  const all = Array.from({ length: 600 }, (_, at) => beat(at + 1))
+  adapter.regionHeartbeat(all, () => {})
+  adapter.regionHeartbeat([beat(257, 2)], () => {})
+  beats[0]!.resolve([])
+  await settle()
+  t.strictSame(beats[1]!.sent[0], beat(257, 2))
+})
+
 t.test('the digest of all regions leaves with the last of them, as it is then', async t => {
   const pd = new ScriptedPd()
   const { adapter, beats } = pd
