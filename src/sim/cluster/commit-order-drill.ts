@@ -74,21 +74,34 @@ class Drill {
 
   /** Another transaction commits the key in one phase while the writer is open. Both versions must be readable afterwards. */
   async #race(key: string, writer: Writer, lead: bigint): Promise<void> {
-    // Move PD past the previous race's timestamps.
-    await this.#client.pd.tso(100)
     let firstTs = tsZero
     const secondTs = await writer(key, async () => {
       const txn = this.#client.begin()
       await txn.get(key)
-      if (lead > 0n) await this.#client.snapshot(ts((await this.#now()) + lead)).get(key)
+      if (lead > 0n) await this.#readAhead(key, lead)
       txn.put(key, 'first')
       firstTs = ts(await txn.commit())
     })
+    // Move PD past this race's timestamps.
+    await this.#client.pd.tso(100)
     const valueAt = async (at: Ts): Promise<string> => fromUtf8((await this.#client.snapshot(at).get(key))!)
     const [earlier, latest] = [await valueAt(firstTs), await valueAt(ts(firstTs + 50n))]
     if (earlier === 'first' && latest === 'second') return
     const text = `${key}: "first" was committed at ${firstTs}, then "second" at ${secondTs}`
     throw new OracleFailure(rule, file, `${text}; the key is "${earlier}" at ${firstTs}, and "${latest}" in the end`)
+  }
+
+  /** The store takes the timestamp on trust, as it does from TiKV's clients. */
+  async #readAhead(key: string, lead: bigint): Promise<void> {
+    const how = {
+      isolation: 'SI',
+      resolvedLocks: [],
+      committedLocks: [],
+      isReplicaRead: false,
+      needCommitTs: false,
+    } as const
+    const at = { ...how, ts: ts((await this.#now()) + lead), isIssued: true }
+    await this.#send('KvGet', { at, keys: [wireKeyOf(key)] })
   }
 
   /** The client locks the key over the newer version, and takes that version's timestamp as its for-update timestamp. */
@@ -139,7 +152,7 @@ class Drill {
   }
 
   /** Sends a request to the leader of the only region. Any error fails the drill. */
-  async #send<N extends 'KvPessimisticLock' | 'KvPrewrite' | 'KvCommit'>(
+  async #send<N extends 'KvGet' | 'KvPessimisticLock' | 'KvPrewrite' | 'KvCommit'>(
     name: N,
     request: Omit<Requests[N], 'context'>,
   ): Promise<Responses[N]> {
