@@ -32,6 +32,33 @@ struct RowTotals {
 
 bool IsLargeShare(double part, double whole) { return part > 0 && part * kDeadShare >= whole; }
 
+/**
+ * Extends a move through the levels that can hold only a small share of the versions that it hides. A stop there would free
+ * little, and the next move would read and write all its rows again. RocksDB adds the overlapping files of the levels on the way.
+ */
+CompactionStep ThroughThinLevels(const StepPlanner& planner, CompactionStep move, double obsoleteKeys) {
+  RowTotals upper;
+  RowTotals lower;
+  for (const TableFile& file : move.upper) upper.Add(file);
+  for (const TableFile& file : move.lower) lower.Add(file);
+  uint64_t bytes = move.Bytes();
+  std::string smallest = move.smallest;
+  std::string largest = move.largest;
+  for (size_t level = move.outputLevel + 1; level <= planner.tree().bottom() && lower.rows * kDeadShare < obsoleteKeys; level++) {
+    if (move.lower.empty()) break;
+    smallest = std::min(smallest, move.lower.begin()->smallest);
+    largest = std::max(largest, move.lower.end()[-1].largest);
+    const FileRun files = planner.tree().Overlapping(level, smallest, largest);
+    if (files.empty()) continue;
+    for (const TableFile& file : files) lower.Add(file);
+    bytes += files.Bytes();
+    if (bytes > planner.bytesMax() || !IsLargeShare(obsoleteKeys, upper.rows + lower.rows)) break;
+    move.outputLevel = level;
+    move.lower = files;
+  }
+  return move;
+}
+
 }  // namespace
 
 /** What moving files down may free. */
@@ -147,7 +174,10 @@ std::optional<CompactionStep> GarbagePass::PlanMove(const StepPlanner& planner, 
     return IsWorthMoving(planner, move) ? std::optional(planner.Cut(move)) : std::nullopt;
   }
   if (level > 0 && move.lower.Bytes() > 2 * planner.bytesMax()) return std::nullopt;
-  return IsWorthMoving(planner, move) ? std::optional(move) : std::nullopt;
+  if (!IsWorthMoving(planner, move)) return std::nullopt;
+  uint64_t obsoleteKeys = 0;
+  for (const TableFile& one : move.upper) obsoleteKeys += states_[one.number].obsoleteKeys.value_or(0);
+  return ThroughThinLevels(planner, std::move(move), static_cast<double>(obsoleteKeys));
 }
 
 GarbagePass::Dead GarbagePass::DeadOf(const FileTree& tree, size_t level, const TableFile& file) {

@@ -14,7 +14,7 @@ import type { PackedRead } from '../../src/mvcc/packed-read.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { awaited, flushed, ingested, key, submitted, temporaryFolder } from './helpers.js'
-import { at, rowKey, rowsIn } from './shaped-engine.js'
+import { at, commits as commitsOf, rowKey, rowsIn, ShapedEngine } from './shaped-engine.js'
 
 const noise = randomBytes(15_000 * 100)
 const valueOf = (row: number): Uint8Array => noise.subarray(row * 100, (row + 1) * 100)
@@ -60,6 +60,18 @@ await t.test('GC after a restart reads a small multiple of its data', async t =>
   t.ok(tableReads().bytesOnLoop > afterGc.bytesOnLoop, 'unlike a blocking scan')
   t.ok(bytes >= diskBytes / 2 && bytes <= 4 * diskBytes, `${bytes} bytes read for ${diskBytes} of tables`)
   await engine.close()
+})
+
+await t.test('GC merges updates with their old versions in one compaction, through a level with few rows', async t => {
+  const levels = [commitsOf(rowsIn(0, 1_000), 0), commitsOf(rowsIn(1, 1_000, 50), 5)]
+  const shaped = new ShapedEngine(t, await ShapedEngine.template(t, levels))
+  await shaped.store(commitsOf(rowsIn(0, 1_000, 3), 10))
+  await shaped.restart()
+  const { diskBytes } = shaped
+  await shaped.collect(at(20))
+  const ratio = shaped.bytes.compactionRead / diskBytes
+  t.ok(ratio > 0.9 && ratio <= 1.1, `compactions read ${ratio.toFixed(2)} times the tables`)
+  t.equal(shaped.count(Cf.Write), 1_000)
 })
 
 await t.test('a change feed that catches up with old values reads its data about once', async t => {
