@@ -202,6 +202,8 @@ async function measure(full: Full, parts: readonly FullPart[], tableBytes: numbe
     dropPageCache(store.path)
     store.settings = { ...settings, ...more, 'storage.block-cache.capacity': cacheAt(ratio) }
     await cluster.open()
+    // The loaded levels exceed their targets, and the compactions that follow are no job's reads.
+    await store.settle()
     await work()
     onLoop += await readsOnLoop()
     await store.stop('SIGTERM')

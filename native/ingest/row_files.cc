@@ -17,6 +17,7 @@
 #include "../common/crc32c.h"
 #include "../encryption/encrypted_files.h"
 #include "../engine/table_check.h"
+#include "../engine/table_files.h"
 #include "../engine/write_batch.h"
 
 namespace karst::ingest {
@@ -189,7 +190,8 @@ Status RowFileWriter::Seal(Fields* summary) {
 
 SstRows::SstRows(const Engine* engine, Origin origin)
     : files_(engine->encrypted() == nullptr ? rocksdb::FileSystem::Default() : engine->encrypted()),
-      env_(rocksdb::NewCompositeEnv(files_)),
+      // TableFiles counts the reads.
+      env_(rocksdb::NewCompositeEnv(origin == kOwn ? std::make_shared<TableFiles>(files_) : files_)),
       reader_(ReaderOptions(env_.get(), origin)) {}
 
 Status SstRows::Open(const std::string& path, bool verifiesBlocks) {
