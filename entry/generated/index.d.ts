@@ -82,6 +82,12 @@ interface RaftLog {
     uncache(regionId: RegionId, index: LogIndex): void;
     /** Regions whose entries keep the oldest segments alive, oldest first: for log GC. */
     oldestRegions(limit: number): readonly RegionId[];
+    /** The size of a region's entries on disk. */
+    entryBytes(regionId: RegionId): number;
+    /** Moves a region's records to the end of the log, so that they no longer pin old segments. It blocks while it reads them. */
+    rewrite(regionId: RegionId): void;
+    /** The log rewrites short logs in old segments by itself. After this call it does so only once between two truncations. */
+    rewriteOnlyOnce(): void;
     readonly space: LogSpace;
     close(): Promise<void>;
 }

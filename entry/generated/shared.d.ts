@@ -738,6 +738,10 @@ interface Connection {
     readonly identity?: Identity | undefined;
     /** The handler owns the bytes passed to `onMessage` and may keep them. */
     readonly isGiving?: boolean;
+    /** Dialled by host name: when the name was resolved, or Infinity until then. The network limits the time of that step. */
+    readonly resolvedAtMs?: number | undefined;
+    /** Dialled by host name: makes the next dials try the name's other IP addresses first. */
+    avoid?(): void;
     /**
      * Queues one message. The caller may reuse `bytes` as soon as this returns.
      * @returns false if the connection is closed and the message was dropped
@@ -1227,8 +1231,10 @@ interface ReadAt$1 {
     readonly isReplicaRead: boolean;
     /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
     readonly needCommitTs: boolean;
-    /** `ts` is a client's estimate of PD's time, and not one that PD has issued. */
+    /** `ts` is a client's estimate of PD's time. */
     readonly isEstimated?: boolean | undefined;
+    /** The client says that PD has issued `ts`, or a later timestamp. */
+    readonly isIssued?: boolean | undefined;
     /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
     readonly isOnce?: boolean | undefined;
 }
@@ -1361,6 +1367,8 @@ interface Explanation {
     readonly obstacles: readonly string[];
     /** For a node: the kind of each obstacle, which is `scheduling-paused`, `pd-quorum` or `other`. Releases up to 0.6.0 send none. */
     readonly obstacleKinds?: readonly string[] | undefined;
+    /** For `node-stop`: the names of PD's voters on the node's host. Releases up to 0.7.0 send none. */
+    readonly stoppedMembers?: readonly string[] | undefined;
     /** The decisions, newest first. */
     readonly decisions: readonly DecisionRecord[];
 }
@@ -1773,6 +1781,7 @@ interface SchemaKinds {
     SnapshotChunk: 41;
     SnapshotEnd: 42;
     WarmLog: 43;
+    GetLogNeeds: 315;
     DelegateSnapshot: 47;
     SurveyStore: 48;
     KvGet: 100;
@@ -1897,6 +1906,7 @@ interface SchemaRequests {
     SnapshotChunk: SnapshotChunkRequest;
     SnapshotEnd: SnapshotEndRequest;
     WarmLog: WarmLogRequest;
+    GetLogNeeds: GetLogNeedsRequest;
     DelegateSnapshot: DelegateSnapshotRequest;
     SurveyStore: SurveyStoreRequest;
     KvGet: KvGetRequest;
@@ -2021,6 +2031,7 @@ interface SchemaResponses {
     SnapshotChunk: Empty;
     SnapshotEnd: Empty;
     WarmLog: Empty;
+    GetLogNeeds: GetLogNeedsResponse;
     DelegateSnapshot: DelegateSnapshotResponse;
     SurveyStore: SurveyStoreResponse;
     KvGet: KvGetResponse;
@@ -2448,6 +2459,7 @@ interface StoreHeartbeatResponse {
     readonly recoveredMs?: number | undefined;
     readonly storesDigest?: number | undefined;
     readonly sampledRowsMax?: number | undefined;
+    readonly downStoreIds?: readonly number[] | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -2735,6 +2747,7 @@ interface ExplainResponse {
     readonly obstacles: readonly string[];
     readonly decisions: readonly (DecisionRecord)[];
     readonly obstacleKinds?: readonly string[] | undefined;
+    readonly stoppedMembers?: readonly string[] | undefined;
 }
 interface ScatterRegionsRequest {
     readonly regionIds: readonly number[];
@@ -2768,6 +2781,12 @@ interface SnapshotEndRequest {
 interface WarmLogRequest {
     readonly regionId: number;
     readonly fromIndex: number;
+}
+interface GetLogNeedsRequest {
+    readonly regionIds: readonly number[];
+}
+interface GetLogNeedsResponse {
+    readonly firstIndexes: readonly number[];
 }
 interface DelegateSnapshotRequest {
     readonly envelope: RaftEnvelope;
@@ -3400,6 +3419,19 @@ interface RaftEnvelope {
      */
     readonly isSteady?: boolean;
 }
+/** What a store's Raft log keeps for absent or lagging replicas, on disk and in its index, and the limits. */
+interface KeptLog {
+    readonly bytes: number;
+    readonly bytesMax: number;
+    readonly indexBytes: number;
+    readonly indexBytesMax: number;
+    /** What other stores lack of the regions that this store leads, and can get from its log. At most 64. */
+    readonly behind: readonly {
+        readonly storeId: number;
+        readonly regions: number;
+        readonly entries: number;
+    }[];
+}
 interface Done {
     readonly kind?: undefined;
 }
@@ -3432,6 +3464,9 @@ interface SnapshotRequests {
         readonly regionId: RegionId;
         readonly fromIndex: number;
     };
+    GetLogNeeds: {
+        readonly regionIds: readonly RegionId[];
+    };
 }
 interface SnapshotResponses {
     SnapshotBegin: Done;
@@ -3442,6 +3477,9 @@ interface SnapshotResponses {
     SnapshotChunk: Done;
     SnapshotEnd: Done;
     WarmLog: Done;
+    GetLogNeeds: {
+        readonly firstIndexes: readonly number[];
+    };
 }
 
 /** Staged files, and their ingestion into a region. schemas/ingest.fbs describes the fields. */
@@ -4059,6 +4097,7 @@ interface StoreStats {
     readonly inconsistentReplicas?: readonly InconsistentReplica[] | undefined;
     /** The conditions that the store has detected itself. */
     readonly conditions?: readonly ReportedCondition$1[] | undefined;
+    readonly keptLog?: KeptLog | undefined;
 }
 interface RegionBeat {
     readonly region: Region;
@@ -4073,6 +4112,8 @@ interface RegionBeat {
     readonly pendingPeers: readonly PeerRef[];
     readonly approximateBytes: number;
     readonly approximateKeys: number;
+    /** The leader has yet to estimate the size in this term and key range, and the two figures above mean nothing. */
+    readonly isSizeUnknown?: boolean | undefined;
     /** Increases while the pending replicas make progress: their log entries plus the snapshot bytes sent to them. */
     readonly pendingProgress: number;
     /** The store did not recognize the kind of PD's last operator for this region. */
@@ -4492,6 +4533,8 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly placementDigest?: number | undefined;
         /** Stores that should receive no leaders. */
         readonly barredStoreIds?: readonly StoreId[] | undefined;
+        /** Stores that have been silent for `max-store-down-time`. No Raft entries are kept for them. */
+        readonly downStoreIds?: readonly StoreId[] | undefined;
         /** The slow score in PD's verdict on this store, from 1 to 100. 0 or absent: not known. */
         readonly slowScore?: number | undefined;
         /** The labels above `host` by which PD groups stores into nodes. */
@@ -4622,6 +4665,11 @@ interface CallOptions {
      * reports for other calls.
      */
     readonly limitMs?: number | undefined;
+    /**
+     * `timeoutMs` also runs while the server's name is being resolved. By default it starts afterwards. Set it if the call is made for
+     * a caller with its own deadline.
+     */
+    readonly countsLookUp?: boolean;
     /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
     readonly isBulk?: boolean;
     readonly signal?: AbortSignal | undefined;
@@ -4630,10 +4678,21 @@ interface CallOptions {
         isUploading: boolean;
     } | undefined;
 }
+/** A node as its Hello names it. Without `nodeId`: any node of that role. */
+interface NodeRef {
+    readonly role: 'store' | 'pd';
+    readonly nodeId?: number;
+}
 /** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
 interface RpcChannel {
     readonly address: string;
     readonly isConnected: boolean;
+    /** The channel refuses any other node before it sends a request, and the next call resolves the name and dials again. */
+    expects?: NodeRef | undefined;
+    /** The id in the Hello of the connected node. */
+    readonly remoteId?: number | undefined;
+    /** Whether a dial is waiting for the server's name to be resolved. */
+    readonly isResolving?: boolean;
     /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
     readonly isSilent?: boolean;
     /** When the server last confirmed a segment of a large request, in monotonic time. */
@@ -4644,6 +4703,11 @@ interface RpcChannel {
     onSilent?: (() => void) | undefined;
     /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
     breakOff?(reason: string): void;
+    /**
+     * Like `breakOff`, for a node whose response has shown that it is the wrong one. A connection lasts at least a second and no
+     * backoff follows, so the node stays usable while the address leads to no other.
+     */
+    redial?(reason: string): void;
     /** Sends a request. Never rejects. Calls made in one event-loop iteration are sent together. */
     call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>;
     /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */
@@ -4878,24 +4942,41 @@ declare class CallDeadlines {
     delete(call: WaitingCall): void;
 }
 
-/** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
+/** The cache that a route belongs to. */
+interface RouteOwner {
+    onUnpacked(route: Route): void;
+    onLeader(storeId: StoreId): void;
+}
+/**
+ * A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced.
+ *
+ * The cache may *pack* a route into strings at any time, and its next use unpacks it. So compare peers by their ids.
+ */
 declare class Route {
     #private;
-    readonly region: Region;
+    readonly regionId: RegionId;
+    /** The region's bounds, with one character for each byte. */
+    readonly start: string;
+    readonly end: string;
     isCurrent: boolean;
     /** PD reported this route, but it is not cached, because the cache has a newer epoch for a part of it. */
     isContradicted: boolean;
-    /** The number of consecutive attempts that found no leader. */
-    misses: number;
     /** The number of responses in which a store had an older epoch of the region. */
     olderEpochs: number;
     /** When the region's replicas were last fetched to look for a nearer one. */
-    reviewedAtMs: number;
-    constructor(region: Region, leader: PeerRef | undefined);
+    reviewedAtMs: number | undefined;
+    constructor(region: Region, leader: PeerRef | undefined, owner?: RouteOwner);
+    get region(): Region;
     get leader(): PeerRef | undefined;
+    /** Reading it does not unpack the route. */
+    get leaderStore(): StoreId | undefined;
+    isLedBy(peer: PeerRef): boolean;
+    pack(): void;
     /** Whether the region contains a wire key. It saves encoding the key. */
     holds(key: Uint8Array): boolean;
     setLeader(leader: PeerRef | undefined): void;
+    /** Like `setLeader(undefined)`, but a packed route stays packed. */
+    forgetLeader(): void;
     /**
      * The peer to send to: the leader if it is known, otherwise each voter in turn.
      * @param isSuspect  stores to skip, unless all are suspect
@@ -4913,14 +4994,15 @@ declare class Route {
     /** The request context for a peer. It is cached for the next request with the same peer and timeout. */
     context(peer: PeerRef, timeoutMs: number, limitMs?: number): RequestContext;
 }
+
 /**
  * Routes by engine key, disjoint and sorted. The cache may be stale, and responses from stores correct it. It does no I/O.
  * Invariant: of two overlapping regions, only the one with the newer epoch version is kept.
  */
-declare class RegionCache {
+declare class RegionCache implements RouteOwner {
     #private;
-    /** @param routesMax  above this size the oldest routes are evicted, which only costs lookups */
-    constructor(routesMax?: number);
+    /** @param bytesMax  by `bytesOfRoute`. Above it the oldest routes are evicted, which only costs lookups. */
+    constructor(bytesMax?: number);
     get size(): number;
     get(regionId: RegionId): Route | undefined;
     all(): readonly Route[];
@@ -4930,7 +5012,7 @@ declare class RegionCache {
     findBefore(key: Uint8Array): Route | undefined;
     /**
      * Adds a region that PD or a store reported, and removes older routes that overlap it.
-     * @returns the region's current route, or undefined if the cache already has newer information
+     * @returns the region's current route, or undefined if the cache already has newer information, or the range is empty
      */
     insert(region: Region, leader: PeerRef | undefined): Route | undefined;
     /**
@@ -4938,7 +5020,7 @@ declare class RegionCache {
      * because the cluster was started from an older copy of its folders. If the response was merely late, the next one corrects the cache.
      */
     confirm(route: Route): void;
-    /** Drops a route. Does nothing if the route was already replaced. */
+    /** Drops a route. Does nothing to a route that has replaced it. */
     invalidate(route: Route): void;
     /**
      * Drops a route that a store contradicted, so that it is fetched from PD again.
@@ -4949,6 +5031,10 @@ declare class RegionCache {
     switchLeader(route: Route, leader: PeerRef): boolean;
     /** Clears the leader of every route that an unreachable store led. */
     storeLost(storeId: StoreId): void;
+    firstLedBy(storeId: StoreId): Route | undefined;
+    onLeader(storeId: StoreId): void;
+    /** Packs the routes that were unpacked first, to make room for this one. Like `#evict`, it frees a hundredth at a time. */
+    onUnpacked(route: Route): void;
 }
 
 /** The region of the engine key `key`. With `isBefore`, the region of the greatest key below it (empty: the last region). */
@@ -5303,7 +5389,7 @@ declare class StorePool {
     ready(storeId: StoreId): RpcChannel | undefined;
     window(storeId: StoreId): StoreWindow;
     isSuspect(storeId: StoreId): boolean;
-    /** Whether replica reads should skip a store. One that is down is dialled in the background, so that they need not wait for that. */
+    /** Whether a call that has a choice should skip a store. One that is down is dialled in the background, so that no call waits. */
     isUnfit(storeId: StoreId, isStale: boolean): boolean;
     /** The channels to the usable stores that share at least the client's most general label. */
     localChannels(): RpcChannel[];
@@ -5316,6 +5402,8 @@ declare class StorePool {
      * established connection, so a dead address never causes an unknown outcome.
      */
     connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void;
+    /** Like `connect`, for a caller that needs this very store. It also waits while the store's name is being resolved. */
+    reach(storeId: StoreId): Promise<RpcChannel | undefined>;
     /** Why a store refuses the client's certificate, as after the withdrawal of its last grant. */
     certificateRefusalOf(storeId: StoreId): string | undefined;
     /** Why PD refuses it. */
@@ -5831,6 +5919,8 @@ declare class TxnCalls {
     get aborts(): AbortWatch;
     /** An estimate of PD's time, from the last timestamp. It is too low if there has been none, or if PD's clock has jumped since. */
     get about(): Ts;
+    /** Whether this timestamp, or a later one, has arrived from PD. */
+    hasReceived(ts: Ts): boolean;
     /** The time since the last timestamp arrived. */
     get sampleAgeMs(): number;
     /** Records a timestamp that PD has just issued. */
@@ -7073,4 +7163,4 @@ declare class KarstClient {
 }
 
 export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
-export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
