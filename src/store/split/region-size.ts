@@ -21,6 +21,8 @@ export interface RegionSize {
 }
 
 const compressionRatioMax = 2
+/** The uncompressed size errs high, because a file that only overlaps the range can count whole. */
+const countedFactorMax = 8
 
 export const dataFamilies = [Cf.Default, Cf.Write] as const
 
@@ -57,9 +59,10 @@ export function estimateSizes(ports: SizePorts, ranges: readonly Range[], done: 
       const sizes = ranges.map((_, at) => {
         const [values, records] = [found[2 * at]!, found[2 * at + 1]!]
         const bytes = Math.round(values.bytes + records.bytes)
+        const rawShare = Math.round((values.rawBytes + records.rawBytes) / compressionRatioMax)
         return {
           bytes,
-          countedBytes: Math.max(bytes, Math.round((values.rawBytes + records.rawBytes) / compressionRatioMax)),
+          countedBytes: Math.max(bytes, Math.min(rawShare, countedFactorMax * bytes)),
           keys: Math.round(Math.max(values.rows, records.rows)),
         }
       })

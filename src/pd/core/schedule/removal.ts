@@ -123,14 +123,18 @@ function lackOfStores(
 
 /** @param shared  for each `voterPlaceOf`, the bytes of the leaving stores' regions that it already holds and so cannot receive */
 function lackOfSpace(
-  { cluster: { tree, config } }: Round,
+  { cluster: { tree, config, liveness } }: Round,
   leaving: readonly StoreSums[],
   others: readonly StoreSums[],
   shared: ReadonlyMap<object, number>,
 ): readonly string[] {
   const diskOf = ({ view }: StoreSums): string => labelOf(view.meta.labels, diskLabel)
-  const bytesOn = (stores: readonly StoreSums[]): number =>
+  const sizeOn = (stores: readonly StoreSums[]): number =>
     stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
+  // A well compressed region reports more than it takes on disk.
+  const usedBytes = leaving.reduce((sum, { storeId }) => sum + (liveness.statsOf(storeId)?.usedBytes ?? Infinity), 0)
+  const diskShare = usedBytes < sizeOn(leaving) ? usedBytes / sizeOn(leaving) : 1
+  const bytesOn = (stores: readonly StoreSums[]): number => diskShare * sizeOn(stores)
   const freeBytesOf = (store: StoreSums): number => {
     const { space, standing } = store.view
     if (standing.isShortOfSpace) return 0
@@ -147,7 +151,7 @@ function lackOfSpace(
     freeByPlace.set(voterPlaceOf(store), (freeByPlace.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
   const bytes = bytesOn(leaving)
   const freeBytes = [...freeByPlace].reduce(
-    (sum, [place, free]) => sum + Math.min(free, bytes - (shared.get(place) ?? 0)),
+    (sum, [place, free]) => sum + Math.min(free, bytes - diskShare * (shared.get(place) ?? 0)),
     0,
   )
   const mib = (count: number): string => `${Math.round(count / 2 ** 20)} MiB`
