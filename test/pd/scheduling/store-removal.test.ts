@@ -93,11 +93,13 @@ t.test('whether a removal can end is known before it begins: stores, zones, spac
   tight.fill(40, evenly(tight.first))
   tight.addStore({}, 1_000 * mib)
   t.match(obstacles(tight, 0), [/have room for 800 MiB/])
-  const [compressed] = tight.first
-  const stats = compressed.stats.bind(compressed)
-  compressed.stats = noise => ({ ...stats(noise), usedBytes: 700 * mib })
-  tight.run(minute)
-  t.same(obstacles(tight, 0), [], 'its regions report more than they take on disk')
+  const compressed = new Model(3)
+  const [leaving] = compressed.first
+  const stats = leaving.stats.bind(leaving)
+  leaving.stats = noise => ({ ...stats(noise), usedBytes: 700 * mib })
+  compressed.fill(40, evenly(compressed.first))
+  compressed.addStore({}, 1_000 * mib)
+  t.same(obstacles(compressed, 0), [], 'its regions report more than they take on disk')
 })
 
 t.test(
