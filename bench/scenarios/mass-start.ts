@@ -27,7 +27,9 @@ export async function runMassStart(options: BenchOptions, context: RunContext): 
     await until(
       '99 % of the regions are led',
       async () =>
-        (await Promise.all(early.map(node => figureOf(node, 'store_leaders')))).reduce((sum, count) => sum + count) >=
+        (await Promise.all(early.map(node => figureOf(node, 'store_leaders').catch(() => 0)))).reduce(
+          (sum, count) => sum + count,
+        ) >=
         0.99 * keys.length,
     )
     const ledMs = performance.now() - startMs

@@ -82,7 +82,8 @@ async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
   cluster.startReports()
   tell('waiting until the other members have copied them')
   for (const member of processes.members.filter(one => one !== leader)) {
-    const hasAll = async (): Promise<boolean> => (await figureOf(member, 'pd_region_sync_regions')) === regions
+    const hasAll = async (): Promise<boolean> =>
+      (await figureOf(member, 'pd_region_sync_regions').catch(() => 0)) === regions
     // A member that has become the leader copies no regions.
     await until('a member has all regions', async () => (await hasAll()) || (await hasMoved()))
   }

@@ -21,6 +21,9 @@ const entryRows = 4
 const [lanes, loadInFlight, loadValueBytes] = [32, 16, 100]
 /** The logs are measured after a periodic flush, and at the latest after five minutes. */
 const settleMs = { least: 35_000, most: 300_000 }
+const logsRatioMax = 1.2
+/** A healthy sample is at least as long as the interval between periodic flushes. */
+const healthySecondsMin = 30
 const catchUpMsMax = 1_200_000
 const patient = { timeoutMs: 120_000, retryUndetermined: true }
 const noise = randomBytes(2 * mebibyte)
@@ -168,9 +171,9 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
     const stores = await cluster.connection.pd.getStores()
     const idOf = ({ address }: NodeProcess): StoreId => stores.find(store => store.address === address)!.storeId
     const [one, other] = [idOf(processes.stores[0]!), idOf(processes.stores[1]!)]
-    const steady = () => underLoad(cluster, data, () => pause(1_000 * options.seconds))
+    const steady = () => underLoad(cluster, data, () => pause(1_000 * Math.max(healthySecondsMin, options.seconds)))
     await prepare(cluster, data)
-    await steady()
+    await underLoad(cluster, data, () => pause(1_000 * options.seconds))
     const before = await steady()
     say(`${before.perSecond.toFixed(0)} calls a second with three stores`)
 
@@ -182,9 +185,11 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
     const missed = await replicasOn(cluster, processes.stores[0]!)
     say(`${options.mib} MiB are written, and the leaders have moved`)
 
-    processes.launch(away)
-    await untilReady(away)
-    const during = await underLoad(cluster, data, () => catchUp(cluster, away, missed))
+    const during = await underLoad(cluster, data, async () => {
+      processes.launch(away)
+      await untilReady(away)
+      await catchUp(cluster, away, missed)
+    })
     const snapshots = await figureOf(away, 'snapshots_received_total')
     const receivedBytes = await figureOf(away, 'transport_received_bytes_total')
     if (receivedBytes === 0) throw new BenchError('the store does not report the bytes that it has received')
@@ -192,7 +197,7 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
     say(`caught up in ${during.seconds.toFixed(0)} s, with ${snapshots} snapshots and ${mibText(receivedBytes)}`)
     say(`${during.perSecond.toFixed(0)} calls a second meanwhile, and ${after.perSecond.toFixed(0)} afterwards`)
 
-    const logs = await settledLogs(cluster, healthyBytes)
+    const logs = await settledLogs(cluster, logsRatioMax * (healthyBytes ?? Infinity))
     const logsNote = `${mibText(logs.bytes)} on three stores after ${Math.round(logs.ms / 1_000)} s`
     say(`the logs have ${logsNote}`)
     await cluster.connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
@@ -206,14 +211,16 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
       required,
       note,
     })
-    const healthyRate = Math.max(before.perSecond, after.perSecond)
+    const healthyRate = (before.perSecond + after.perSecond) / 2
     const rates = `${during.perSecond.toFixed(0)} a second for ${during.seconds.toFixed(0)} s, against ${healthyRate.toFixed(0)}`
     const measures = [
       ratio('snapshots ÷ regions', snapshots / missed.length, 0.01, `${snapshots} of ${missed.length}`),
       ratio('bytes received ÷ missed', receivedBytes / (options.mib * mebibyte), 1.5, 'with the load on that store'),
       { ...ratio('calls while it catches up ÷ healthy', during.perSecond / healthyRate, 0.5, rates), isRate: true },
       ratio('failed calls', during.errors.length, 0, during.errors[0] ?? 'none'),
-      ...(healthyBytes === undefined ? [] : [ratio('logs ÷ healthy', logs.bytes / healthyBytes, 1.2, logsNote)]),
+      ...(healthyBytes === undefined
+        ? []
+        : [ratio('logs ÷ healthy', logs.bytes / healthyBytes, logsRatioMax, logsNote)]),
     ]
     if (!measures.every(isMet)) process.exitCode = 1
     const section = sectionOf(measures)

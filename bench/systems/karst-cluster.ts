@@ -345,10 +345,14 @@ export async function untilReady(node: NodeProcess): Promise<void> {
   throw new BenchError(`${node.kind} ${node.index} is not ready ${readyMsMax / 1_000} s after its restart`)
 }
 
-/** @param name  of a figure without labels in /metrics, behind `karst_` @returns 0 while the node does not tell it */
+/**
+ * @param name  of a metric without labels, after `karst_`
+ * @returns 0 if the node does not report it yet
+ * @throws if the scrape fails
+ */
 export async function figureOf({ statusAddress }: NodeProcess, name: string): Promise<number> {
-  const text = await fetch(`http://${statusAddress}/metrics`)
-    .then(answer => answer.text())
-    .catch(() => '')
+  const response = await fetch(`http://${statusAddress}/metrics`)
+  const text = await response.text()
+  if (!response.ok) throw new BenchError(`${statusAddress}/metrics responded with status ${response.status}`)
   return metric(text, `karst_${name}`, '') ?? 0
 }

@@ -36,9 +36,11 @@ function logBytesLimit(values: ConfigValues): number {
   return Math.floor(Math.min(limit, Math.max(limit / 4, capacity / 16)))
 }
 
+const purgeKey = 'raft-engine.purge-threshold'
+
 /** A size limit that the operator has set binds kept entries too, unless they have a limit of their own. */
 function keptLogBytesMax(values: ConfigValues): number {
-  const [own, general] = ['raft-engine.purge-threshold', 'raftstore.raft-log-gc-size-limit']
+  const [own, general] = [purgeKey, 'raftstore.raft-log-gc-size-limit']
   return values.number(values.stated(own) === null && values.stated(general) !== null ? general : own)
 }
 
@@ -65,6 +67,7 @@ export function raftConfig(values: ConfigValues): StoreConfig {
     logGcCountLimit: raftstore('raft-log-gc-count-limit') || initial.logGcCountLimit,
     logGcBytesLimit: logBytesLimit(values),
     keptLogBytesMax: keptLogBytesMax(values),
+    statedLogBytesMax: values.stated(purgeKey) === null ? initial.statedLogBytesMax : values.number(purgeKey),
     keptIndexBytesMax: values.number('raft-engine.memory-limit'),
     idleFlushMs: raftstore('idle-flush-interval'),
     snapshotChunkBytes: values.number('server.snap-chunk-size'),

@@ -11,12 +11,14 @@ import type { VoteGuard } from './vote-guard.js'
 /** `safe`: a quorum confirms the leader for each round of reads (Ongaro §6.4). `leaseBased`: relies on ticks; needs checkQuorum. */
 export type ReadOnlyOption = 'safe' | 'leaseBased'
 
-/** Limits the appends to a follower that is catching up: from a probe until it has been sent all committed entries. */
-export interface CatchUpPace {
-  /** The most bytes for the next append. 0: none now, and the implementation calls `RawNode.resumeAppends` later. */
-  allowance(to: NodeId, isProbe: boolean): number
-  onSent(to: NodeId, entries: readonly Entry[]): void
-}
+/** Reads the entries for the next append, within both limits. */
+export type ReadEntries = (bytesMax: number, entriesMax: number) => readonly Entry[] | 'compacted'
+
+/**
+ * Limits the appends to a follower that is catching up: from a probe until it has been sent all committed entries.
+ * @returns the result of `read`; `compacted` to send a snapshot instead; or `paced`, and then it calls `RawNode.resumeAppends` later
+ */
+export type CatchUpPace = (to: NodeId, isProbe: boolean, read: ReadEntries) => readonly Entry[] | 'compacted' | 'paced'
 
 export interface RaftConfig {
   readonly id: NodeId

@@ -43,11 +43,9 @@ function nextEntries({ log, config }: Raft, to: Progress): readonly Entry[] | 'c
   if (to.state === 'probe') to.isCatchingUp = to.next <= log.committed
   if (!to.isCatchingUp || catchUp === undefined || to.next > log.committed)
     return log.entriesFrom(to.next, maxSizePerMessage)
-  const bytesMax = catchUp.allowance(to.id, to.state === 'probe')
-  if (bytesMax === 0) return 'paced'
-  const entries = log.entriesFrom(to.next, Math.min(bytesMax, maxSizePerMessage))
-  if (entries !== 'compacted') catchUp.onSent(to.id, entries)
-  return entries
+  return catchUp(to.id, to.state === 'probe', (bytesMax, entriesMax) =>
+    log.slice(to.next, Math.min(to.next + entriesMax, log.lastIndex() + 1), Math.min(bytesMax, maxSizePerMessage)),
+  )
 }
 
 export function sendAppend(raft: Raft, to: Progress): void {

@@ -421,10 +421,10 @@ export class RawNode {
     sendWithheld(this.#raft)
   }
 
-  /** On a leader: sends a follower the append that `CatchUpPace` has refused, if it still needs one. */
+  /** On a leader: sends a follower the appends that it still needs, after `CatchUpPace` has refused one. */
   resumeAppends(id: NodeId): void {
     const to = this.#raft.role === 'leader' ? this.#raft.tracker.get(id) : undefined
-    if (to !== undefined) maybeSendAppend(this.#raft, to, false)
+    if (to !== undefined) while (maybeSendAppend(this.#raft, to, false)) continue
   }
 
   /** On a leader: see `Progress.isReplicating`. */

@@ -24,6 +24,7 @@ export const defaultStoreConfig: StoreConfig = {
   logGcCountLimit: Number.MAX_SAFE_INTEGER,
   logGcBytesLimit: 512 * mebibyte,
   keptLogBytesMax: 10_240 * mebibyte,
+  statedLogBytesMax: Number.MAX_SAFE_INTEGER,
   keptIndexBytesMax: 512 * mebibyte,
   idleFlushMs: 30_000,
   snapshotChunkBytes: 256 << 10,
@@ -128,7 +129,9 @@ export const storeLimits = {
   pinMsMax: 600_000,
   /** A follower keeps this many entries before its applied index, in case it becomes leader. */
   followerKeepEntries: 4096,
-  /** However small the budget for kept entries is, a live follower loses none below this multiple of the size limit. */
+  /** An old entry needs a disk read of its own, which takes as long as reading this many more bytes. */
+  entryReadBytes: 4 << 10,
+  /** If the disk allows it, a live follower loses no entries below this multiple of the log's size limit. */
   logGcPatience: 4,
   /** An oversized log triggers an engine flush when 1/n of its size limit was appended since the last flush. */
   logGcFlushShare: 8,

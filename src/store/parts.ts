@@ -93,7 +93,7 @@ export class StoreParts {
     const disk = (this.disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes, diskSpace, shared.disks))
     this.needs = new LogNeeds(shared)
     const kept = (this.kept = new KeptEntries(shared, this.needs, disk))
-    this.catchUp = new CatchUp(shared, markDirty)
+    this.catchUp = new CatchUp(shared, { markDirty, onPendingChanged: changed })
     this.applyWatch = new ApplyWatch(shared)
     const splits = (this.splits = new Splits(shared, turn))
     this.splitChecker = new SplitChecker(shared, splits)

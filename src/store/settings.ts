@@ -32,6 +32,8 @@ export interface StoreConfig {
   /** Limits on what is kept for absent or lagging replicas: the logs of all stores on a disk, and the memory for this store's index. */
   readonly keptLogBytesMax: number
   readonly keptIndexBytesMax: number
+  /** `keptLogBytesMax`, if the operator has set it. It then lowers `logGcBytesLimit` too. */
+  readonly statedLogBytesMax: number
   /** An idle engine is flushed after this time, so that the Raft log can be truncated. */
   readonly idleFlushMs: number
   readonly snapshotChunkBytes: number

@@ -126,6 +126,7 @@ void t.test(
     t.has(raftConfig(store({ [limit]: '1GiB' })), { keptLogBytesMax: 10 * gib, keptIndexBytesMax: 64 * mib })
     t.equal(raftConfig(store({ [size]: '128MiB' })).keptLogBytesMax, 128 * mib)
     t.equal(raftConfig(store({ [size]: '128MiB', [purge]: '2GiB' })).keptLogBytesMax, 2 * gib)
+    t.equal(raftConfig(store({ [purge]: '64MiB' })).statedLogBytesMax, 64 * mib)
     const ofNode = (stated: Record<string, number>): number =>
       raftConfig(ConfigValues.derived(storeSchema, { [size]: gib, [purge]: 10 * gib }, stated, [])).keptLogBytesMax
     t.same([ofNode({}), ofNode({ [size]: gib })], [10 * gib, gib])

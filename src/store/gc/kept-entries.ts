@@ -1,5 +1,6 @@
 import type { Region } from '../../common/cluster/region.js'
 import { isUnreadable } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
 import type { LogSpace } from '../../engine/api.js'
 import type { KeptLog } from '../../wire/raft-messages.js'
 import { storeLimits } from '../config.js'
@@ -17,14 +18,18 @@ export const indexBytesPerEntry = 32
 const freeSpaceShare = 10
 /** The same for a log without kept entries, whose limit the disk lowers no further than to `bytesMin`. */
 const healthy = { freeSpaceShare: 16, bytesMin: 128 << 20 } as const
+/** On a nearly full volume, that limit and what is spared for live members shrink to these shares of the space, or to `bytesMin`. */
+const scarce = { healthyShare: 1 / 4, patientShare: 1 / 2, bytesMin: 16 << 20 } as const
 /** A member that responds is catching up, or installing a Raft snapshot. Its leader spares it up to this multiple of a budget. */
 const sparedOver = 1.25
 /** At this multiple of the disk budget, the oldest entries are truncated whoever needs them. */
 const farOver = 1.5
 /** The shares of the budgets that stay in use after regions were given up. What stays on disk must be rewritten, so that is little. */
 const remaining = { bytes: 1 / 4, indexBytes: 3 / 4 } as const
-/** A region's log is read and rewritten in one step, on the event loop. A longer one is given up instead. */
-const rewrittenBytesMax = 4 << 20
+/** A region's log is read and rewritten in one step, on the event loop. One with a higher `rewriteCost` is given up instead. */
+const rewriteCostMax = 16 << 20
+/** A key rotation cannot move a log above `bytesMax` (kMovedRegionBytesMax in native/raft_log), and waits this long for its member. */
+const rotation = { bytesMax: 32 << 20, waitMs: 30 * 60_000 } as const
 /** A member is behind if it still lacks an entry after this long. Shorter lags are normal. */
 const behindMs = 1_000
 const regionsPerEstimate = 128
@@ -60,6 +65,8 @@ export class KeptEntries {
   #givenUpCount = 0
   #logBytes = 0
   #entries = 0
+  /** When a key rotation began to wait for the log; Infinity if none does. */
+  #rotatingSinceMs = Infinity
 
   constructor(shared: Shared, needs: LogNeeds, disk: Pick<DiskWatch, 'logVolume'>) {
     this.#shared = shared
@@ -78,16 +85,25 @@ export class KeptEntries {
 
   /** The size limit of a log without kept entries: the configured one, or less on a small or nearly full volume. */
   get healthyBytesMax(): number {
+    const ofDisk = Math.max(healthy.bytesMin, this.#spaceBytes / healthy.freeSpaceShare)
+    return Math.floor(Math.min(this.#shared.config.logGcBytesLimit, ofDisk, this.#ceiling(scarce.healthyShare)))
+  }
+
+  /** The store's share of the space that would be free without the logs. */
+  get #spaceBytes(): number {
     const { freeBytes, stores } = this.#disk.logVolume
-    const ofDisk = Math.floor((freeBytes / stores + this.#logBytes) / healthy.freeSpaceShare)
-    return Math.min(this.#shared.config.logGcBytesLimit, Math.max(healthy.bytesMin, ofDisk))
+    return freeBytes / stores + this.#logBytes
+  }
+
+  /** What no lower bound of a budget may exceed: a share of the space, and the operator's limit. */
+  #ceiling(share: number): number {
+    const stated = this.#shared.config.statedLogBytesMax / this.#disk.logVolume.stores
+    return Math.min(stated, Math.max(scarce.bytesMin, share * this.#spaceBytes))
   }
 
   get #bytesMax(): number {
-    const { keptLogBytesMax } = this.#shared.config
-    const { freeBytes, stores } = this.#disk.logVolume
-    const ofDisk = Math.min(keptLogBytesMax, (freeBytes + stores * this.#logBytes) / freeSpaceShare)
-    return Math.max(this.healthyBytesMax, Math.floor(ofDisk / stores))
+    const configured = this.#shared.config.keptLogBytesMax / this.#disk.logVolume.stores
+    return Math.max(this.healthyBytesMax, Math.floor(Math.min(configured, this.#spaceBytes / freeSpaceShare)))
   }
   get isOver(): boolean {
     return this.#logBytes > this.#bytesMax
@@ -97,20 +113,25 @@ export class KeptEntries {
   }
 
   #isOverBy(multiple: number): boolean {
-    const patientBytes = storeLimits.logGcPatience * this.healthyBytesMax
+    const patientBytes = Math.min(storeLimits.logGcPatience * this.healthyBytesMax, this.#ceiling(scarce.patientShare))
     return this.#logBytes > Math.max(multiple * this.#bytesMax, patientBytes)
   }
 
   /** The size of the log's files is no guide, because reused files do not shrink. */
-  measure({ liveBytes, pinnedBytes }: LogSpace): void {
+  measure({ liveBytes, pinnedBytes, isRewriting }: LogSpace): void {
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    this.#rotatingSinceMs = isRewriting === true ? Math.min(this.#rotatingSinceMs, nowMs) : Infinity
     this.#logBytes = Math.max(liveBytes, pinnedBytes)
   }
 
   /** Enforces the budgets. @returns the peers that log GC should visit: those that are given up, and those whose lag is due for a check */
   poll(): Peer[] {
+    const { log, env } = this.#shared
+    const isRotationLate = env.clock.monotonicMs() - this.#rotatingSinceMs > rotation.waitMs
     const due: Peer[] = []
     this.#entries = 0
     for (const [peer, { isBehind }] of this.#lags) {
+      if (isRotationLate && isBehind && log.entryBytes(peer.regionId) > rotation.bytesMax) this.#giveUp(peer)
       if (peer.isRemoved) this.#lags.delete(peer)
       else if (!this.isChecked(peer)) due.push(peer)
       if (isBehind) this.#entries += this.#entriesOf(peer)
@@ -119,9 +140,14 @@ export class KeptEntries {
     return isOver ? [...this.#giveUpCheapest(), ...due] : due
   }
 
-  #entriesOf({ regionId }: Peer): number {
+  #entriesOf({ regionId }: Pick<Peer, 'regionId'>): number {
     const known = this.#shared.log.region(regionId)
     return known === undefined ? 0 : known.lastIndex - known.truncatedIndex
+  }
+
+  /** The work of rewriting a region's log, in bytes. */
+  rewriteCost(regionId: RegionId): number {
+    return this.#shared.log.entryBytes(regionId) + this.#entriesOf({ regionId }) * storeLimits.entryReadBytes
   }
 
   /** Whether the region has a lag that was checked so recently that another visit would find the same. */
@@ -181,17 +207,26 @@ export class KeptEntries {
     }
   }
 
-  /** Gives up the regions whose snapshot is smallest beside what they use of the exceeded budget. */
+  /**
+   * Gives up the regions whose snapshot is smallest beside what they use of the exceeded budget. Logs that cannot be rewritten come
+   * first, because `unpin` gives them up in any case, and what they free may save the others.
+   */
   #giveUpCheapest(): Peer[] {
     const { log, config, env } = this.#shared
     const { isOver } = this
     const useOf = (peer: Peer): number =>
       isOver ? log.entryBytes(peer.regionId) : this.#entriesOf(peer) * indexBytesPerEntry
+    const isLost = (peer: Peer): boolean => isOver && this.rewriteCost(peer.regionId) > rewriteCostMax
     const regions = [...this.#lags]
       .filter(([, { isBehind }]) => isBehind)
-      .map(([peer, { snapshotBytes }]) => ({ peer, snapshotBytes, use: useOf(peer) }))
+      .map(([peer, { snapshotBytes }]) => ({ peer, snapshotBytes, isLost: isLost(peer), use: useOf(peer) }))
       .filter(({ use }) => use > 0)
-      .sort((left, right) => left.snapshotBytes / left.use - right.snapshotBytes / right.use || right.use - left.use)
+      .sort(
+        (left, right) =>
+          Number(right.isLost) - Number(left.isLost) ||
+          left.snapshotBytes / left.use - right.snapshotBytes / right.use ||
+          right.use - left.use,
+      )
     const limit = isOver ? this.#bytesMax : config.keptIndexBytesMax
     let used = regions.reduce((sum, { use }) => sum + use, 0)
     const chosen: Peer[] = []
@@ -221,26 +256,31 @@ export class KeptEntries {
   /**
    * Takes a region's kept entries out of the oldest segments, if the log is over its budget and mostly dead. It rewrites them, or
    * gives the region up. No entry is rewritten again before half the budget has been appended.
-   * @returns the bytes that it rewrote
+   * @returns the `rewriteCost` of what it rewrote
    */
   unpin(peer: Peer, { liveBytes, appendedBytes }: LogSpace): number {
-    const { log } = this.#shared
     const lag = this.#lags.get(peer)
     const half = this.#bytesMax / 2
     if (lag?.isBehind !== true || !this.isOver || liveBytes > half || appendedBytes - lag.rewrittenAt < half) return 0
-    const bytes = log.entryBytes(peer.regionId)
-    if (bytes > rewrittenBytesMax) {
+    const cost = this.rewriteCost(peer.regionId)
+    if (cost > rewriteCostMax) {
       if (!this.#isSpared(peer)) this.#giveUp(peer)
       return 0
     }
     lag.rewrittenAt = appendedBytes
+    if (!this.rewrite(peer.regionId)) this.#giveUp(peer)
+    return cost
+  }
+
+  /** Moves a region's log out of the old segments. @returns false if it is unreadable */
+  rewrite(regionId: RegionId): boolean {
     try {
-      log.rewrite(peer.regionId)
+      this.#shared.log.rewrite(regionId)
+      return true
     } catch (error) {
       if (!isUnreadable(error)) throw error
-      this.#giveUp(peer)
+      return false
     }
-    return bytes
   }
 
   /** Whether to keep the staged files of the entry at `index` for a member. All staged files together must fit the disk budget. */

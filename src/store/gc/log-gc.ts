@@ -1,6 +1,6 @@
 import { isUnreadable } from '../../common/errors.js'
 import { logIndex } from '../../common/ids.js'
-import type { LogIndex } from '../../common/ids.js'
+import type { LogIndex, RegionId } from '../../common/ids.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
@@ -23,8 +23,10 @@ export const logGcKnobs = {
 const oldestShare = 8
 const truncatedBytesMax = 128 << 20
 const fullDiskMemtableBytes = 32 << 20
-/** The kept entries that one slice rewrites. */
+/** What one slice rewrites, by `KeptEntries.rewriteCost`. */
 const sliceRewrittenBytes = 1 << 20
+/** The longest log that is rewritten because it cannot be truncated. */
+const blockingBytesMax = 32 << 20
 /** A healthy log is flushed for about once in this multiple of its size limit. */
 const healthyFlushLimits = 2
 
@@ -77,6 +79,8 @@ export class LogGc {
   #round: Iterator<Peer> | undefined
   /** The peers to visit before those, in order. */
   readonly #queue = new Map<Peer, Reason>()
+  /** The regions to rewrite before any visit, oldest last. */
+  #blocking: RegionId[] = []
   /** A slice is scheduled, or waits for the engine. */
   #isSliceDue = false
   #appendedAtRun = 0
@@ -104,7 +108,10 @@ export class LogGc {
     const isOversized = this.#isOversized(space)
     this.#kept.measure(space)
     const lags = this.#kept.poll()
-    if (isOversized) for (const peer of this.#oldest()) this.#enqueue(peer, 'oldest')
+    const oldest = isOversized ? this.#oldest() : []
+    this.#blocking = this.#isMostlyDead(space) ? this.#blockingOf(oldest) : []
+    for (const peer of oldest.flatMap(id => this.#shared.peers.get(id) ?? []))
+      if (this.#kept.isOver || !this.#kept.isChecked(peer)) this.#enqueue(peer, 'oldest')
     for (const peer of lags) this.#enqueue(peer, 'lag')
     this.#flush(space)
     this.#syncIfIdle(space)
@@ -124,13 +131,39 @@ export class LogGc {
   }
 
   /** Regions with kept entries stay the oldest, and must not hide the others. */
-  #oldest(): Peer[] {
+  #oldest(): readonly RegionId[] {
     const { log, peers } = this.#shared
     const count = Math.max(this.#limits.oldestMin, Math.ceil(peers.size / oldestShare)) + this.#kept.count
-    return log
-      .oldestRegions(count)
-      .flatMap(id => peers.get(id) ?? [])
-      .filter(peer => this.#kept.isOver || !this.#kept.isChecked(peer))
+    return log.oldestRegions(count)
+  }
+
+  #isMostlyDead({ liveBytes, pinnedBytes }: LogSpace): boolean {
+    return pinnedBytes > Math.max(this.#truncatedBytes, 2 * liveBytes)
+  }
+
+  /**
+   * The oldest regions, up to the first that can be truncated. The log rewrites an entry only once by itself, so one that is never
+   * applied would pin every later segment: that of a region without a quorum, of a stuck replica, or of one without a Peer.
+   */
+  #blockingOf(oldest: readonly RegionId[]): RegionId[] {
+    const { log, peers } = this.#shared
+    const canTruncate = (peer: Peer | undefined): boolean => {
+      if (peer === undefined || peer.isStuck || peer.isDamaged) return false
+      return peer.node.applied > (this.#logToCut(peer, 1)?.truncatedIndex ?? Infinity)
+    }
+    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || log.entryBytes(id) > blockingBytesMax)
+    return oldest.slice(0, end < 0 ? oldest.length : end).reverse()
+  }
+
+  /** @returns the cost of what it rewrote */
+  #rewriteBlocking(): number {
+    let cost = 0
+    while (this.#blocking.length > 0 && cost < sliceRewrittenBytes) {
+      const id = this.#blocking.pop()!
+      cost += this.#kept.rewriteCost(id)
+      if (!this.#kept.rewrite(id)) this.#blocking = []
+    }
+    return cost
   }
 
   #enqueue(peer: Peer, reason: Reason): void {
@@ -151,7 +184,7 @@ export class LogGc {
     const isOversized = this.#isOversized(space)
     this.#kept.measure(space)
     const cuts = new Map<Peer, Cut>()
-    let rewrittenBytes = 0
+    let rewrittenBytes = this.#rewriteBlocking()
     for (let seen = 0; seen < this.#limits.sliceRegions; seen++) {
       const isFull = cuts.size === this.#limits.sliceChecks || rewrittenBytes >= sliceRewrittenBytes
       const next = isFull ? undefined : this.#next()
@@ -171,7 +204,7 @@ export class LogGc {
     this.#isSliceDue = true
     this.#cutAll([...cuts], () => {
       this.#isSliceDue = false
-      if (this.#round !== undefined || this.#queue.size > 0) this.#planSlice()
+      if (this.#round !== undefined || this.#queue.size + this.#blocking.length > 0) this.#planSlice()
       else this.#needs.send()
     })
   }
@@ -204,13 +237,13 @@ export class LogGc {
   }
 
   /** A segment is freed only when its truncation is durable. Without writes, no sync would follow, and a large log would stay. */
-  #syncIfIdle({ liveBytes, pinnedBytes, appendedBytes }: LogSpace): void {
+  #syncIfIdle(space: LogSpace): void {
+    const { appendedBytes } = space
     const { log } = this.#shared
     const isIdle = appendedBytes === this.#appendedAtRun
     this.#appendedAtRun = appendedBytes
     const mayShrink = !this.#kept.isKeeping || this.#kept.isOver
-    if (isIdle && mayShrink && pinnedBytes > Math.max(this.#truncatedBytes, 2 * liveBytes))
-      log.append(log.batch(), true, () => {})
+    if (isIdle && mayShrink && this.#isMostlyDead(space)) log.append(log.batch(), true, () => {})
   }
 
   /** The region's log, if it is long enough to truncate and the peer is in a state that allows it. */

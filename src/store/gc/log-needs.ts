@@ -1,4 +1,4 @@
-import type { RegionId, StoreId } from '../../common/ids.js'
+import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import type { ProgressStatus } from '../../raft/status.js'
 import type { KeptLog } from '../../wire/raft-messages.js'
@@ -6,7 +6,7 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
-type Shared = Pick<StoreShared, 'deps' | 'env' | 'guarded' | 'peers'>
+type Shared = Pick<StoreShared, 'deps' | 'env' | 'guarded' | 'neighbours' | 'peers'>
 
 const regionsPerRequest = knob('store.log-needs.regions', { usual: 256, least: 1 })
 const requestMsMax = 3_000
@@ -61,15 +61,25 @@ export class LogNeeds {
   }
 
   /** Leaves out the members that PD replaces, and those that need a snapshot anyway. */
-  #readers({ node, region, peerId, damagedMembers }: Peer): Reader[] {
+  #readers(peer: Peer): Reader[] {
+    const { node, region, peerId, damagedMembers } = peer
     const { progress } = node.status()
     const truncated = node.firstIndex - 1
     return (region?.peers ?? []).flatMap(({ peerId: id, storeId }) => {
       const one = progress.get(id)
       if (one === undefined || id === peerId || damagedMembers.has(id)) return []
       const has = positionOf(one, truncated)
-      return has < truncated || this.#shared.deps.isStoreDown?.(storeId) === true ? [] : [{ id, storeId, has }]
+      return has < truncated || this.#isDown(peer, id, storeId) ? [] : [{ id, storeId, has }]
     })
+  }
+
+  /** PD also lists a store that has just returned, or that cannot reach PD. A member that responds is not down. */
+  #isDown(peer: Peer, id: PeerId, storeId: StoreId): boolean {
+    const { deps, env, neighbours } = this.#shared
+    if (deps.isStoreDown?.(storeId) !== true) return false
+    // After an election or hibernation, a silent member counts as alive for a while.
+    if (!neighbours.isLinked(storeId) || peer.isAsleep) return true
+    return !peer.isAlive(id, env.clock.monotonicMs(), storeLimits.peerDownMs)
   }
 
   /**

@@ -5,6 +5,7 @@ import { isJoint, keepsVote, votes } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import { DiskState, diskStateText } from '../health/disk-states.js'
+import { isPaced } from '../peer/followers.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
@@ -164,6 +165,7 @@ function isCaughtUp(peer: Peer, id: PeerId): boolean {
   return (
     progress !== undefined &&
     progress.state !== 'snapshot' &&
+    !isPaced(peer, id) &&
     progress.match + storeLimits.pendingLagEntries >= status.commit
   )
 }

@@ -243,7 +243,8 @@ export class RegionHeartbeats {
     const isBusy = (peer.load?.perSecond ?? 0) > busyPerSecond(this.#shared.config.splitRequestsMin)
     if (isBusy || region.peers.some(one => one.role !== 'voter')) return 'important'
     const isWritten = reported.visibleIndex !== peer.state?.visibleIndex
-    if (!isWritten && downPeers.length + pendingPeers.length === 0 && !hasDownPeers(peer, now)) return 'none'
+    const lagging = downPeers.length + pendingPeers.length + peer.pacedMembers.length
+    if (!isWritten && lagging === 0 && !hasDownPeers(peer, now)) return 'none'
     const isSame = areSameDown(downPeers, downPeersOf(peer, now)) && areSamePeers(pendingPeers, pendingPeersOf(peer))
     return isSame ? 'routine' : 'important'
   }

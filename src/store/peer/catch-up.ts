@@ -1,26 +1,44 @@
-import { haveMajority } from '../../common/cluster/region.js'
+import { haveMajority, votes } from '../../common/cluster/region.js'
+import { isUnreadable } from '../../common/errors.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
+import { logIndex } from '../../common/ids.js'
 import type { PeerId, StoreId } from '../../common/ids.js'
 import { knob, knobValue } from '../../common/knobs.js'
-import type { CatchUpPace } from '../../raft/config.js'
+import type { CatchUpPace, ReadEntries } from '../../raft/config.js'
 import { payloadBytes } from '../../raft/message.js'
 import type { Entry } from '../../raft/types.js'
+import { storeLimits } from '../config.js'
 import type { StoreShared } from '../shared.js'
 import { background } from '../snapshot/snapshot-pace.js'
 import type { Peer } from './peer.js'
 
-type Shared = Pick<StoreShared, 'config' | 'env' | 'foreground' | 'later' | 'log'>
+type Shared = Pick<StoreShared, 'applier' | 'config' | 'env' | 'foreground' | 'later' | 'log' | 'neighbours'>
 
-/** The unacknowledged bytes to one store, over all regions. New entries and heartbeats queue behind them. */
-const windowBytes = knob('store.catch-up.window', { usual: 1 << 20, least: 2_048 })
-const windowAppendsMax = 256
+export interface CatchUpEvents {
+  readonly markDirty: (peer: Peer) => void
+  /** `Peer.pacedMembers` has changed. */
+  readonly onPendingChanged: (peer: Peer) => void
+}
+
+/** What may be unacknowledged at a near store, over all regions. New entries and heartbeats queue behind it. */
+const nearWindow = { bytes: 1 << 20, appends: 256 } as const
+const windowBytes = knob('store.catch-up.window', { usual: nearWindow.bytes, least: 2_048 })
+/** Urgent appends may fill this multiple of the window. */
+const urgentWindows = 4
+/** An entry that is uncommitted for this many ticks shows that the other followers are no working quorum. */
+const uncommittedTicksMax = 3
 /** An append counts as lost after this long. While the store acknowledges others it is only slow, and must not be sent more. */
 const lostMs = { ifSilent: 1_000, always: 5_000 } as const
 /** An append is read from disk on the event loop. A probe is smaller still, because Raft repeats it with each heartbeat. */
 const bytesMax = { append: 256 << 10, probe: 16 << 10 } as const
 /** The work for an entry beyond that for its data, in bytes. */
 const entryCostBytes = 256
+const appendEntriesMax = 256
 const pollMs = 10
+/** Limits what the store reads for all followers in one poll, with `storeLimits.entryReadBytes` added for each entry. */
+const pollReadBytesMax = 8 << 20
+/** The share of the rate that remains while clients saturate the event loop. */
+const saturatedShare = 1 / 4
 
 interface Append {
   readonly peer: Peer
@@ -30,10 +48,16 @@ interface Append {
   readonly atMs: number
 }
 
+/** `urgent`: writes wait for the follower. */
+type Priority = 'urgent' | 'paced'
+
 /** A store with followers that are catching up. */
 interface Recipient {
+  readonly storeId: StoreId
   /** The leaders that wait to send to it, in order. */
-  readonly waiting: Map<Peer, PeerId>
+  readonly waiting: Readonly<Record<Priority, Map<Peer, PeerId>>>
+  /** The leaders whose follower on it was catching up at the last `poll`. */
+  behind: ReadonlyMap<Peer, PeerId>
   inFlight: Append[]
   inFlightCost: number
   acknowledgedAtMs: number
@@ -41,95 +65,153 @@ interface Recipient {
 
 /**
  * Paces the old entries that a store's leaders send to followers. Otherwise a store that returns would get the backlog of all its
- * regions at once. The regions take turns, within a rate for the sender and a window for each recipient.
+ * regions at once. The regions take turns, within a rate for the sender and a window for each recipient. Urgent appends go first,
+ * ignore the rate, and have a larger window.
  */
 export class CatchUp {
   readonly #shared: Shared
-  readonly #markDirty: (peer: Peer) => void
+  readonly #events: CatchUpEvents
   readonly #windowBytes: number
   readonly #bucket = new TokenBucket(() => this.#bytesPerSecond)
   readonly #recipients = new Map<StoreId, Recipient>()
-  /** The leader whose turn it is. */
+  /** The leaders whose unreadable entries were logged. */
+  readonly #unreadable = new WeakSet<Peer>()
+  /** The leader whose turn it is, for one append. */
   #resumed: Peer | undefined
   #isTimerSet = false
-  #appended = { atMs: -Infinity, bytes: 0, perSecond: 0 }
+  #pollReadBytes = 0
+  #written = { atMs: -Infinity, cost: 0, perSecond: 0 }
   sentBytes = 0
 
-  constructor(shared: Shared, markDirty: (peer: Peer) => void) {
+  constructor(shared: Shared, events: CatchUpEvents) {
     this.#shared = shared
-    this.#markDirty = markDirty
+    this.#events = events
     this.#windowBytes = knobValue(windowBytes, shared.env.knobs)
   }
 
   of(peer: Peer): CatchUpPace {
-    return new PeerPace(this, peer)
+    return (to, isProbe, read) => this.#nextEntries(peer, to, isProbe ? bytesMax.probe : bytesMax.append, read)
   }
 
   /** The rate of Raft snapshots, plus that of new writes, which a follower has to outrun. */
   get #bytesPerSecond(): number {
     const { config, foreground } = this.#shared
-    const share = foreground.hasClients ? background.share : 1
-    return Math.max(background.bytesMin, share * config.snapshotBytesPerSecond) + this.#appended.perSecond
+    const { hasClients } = foreground
+    const rate = Math.max(background.bytesMin, (hasClients ? background.share : 1) * config.snapshotBytesPerSecond)
+    return rate * (hasClients && foreground.isSaturated ? saturatedShare : 1) + this.#written.perSecond
   }
 
   get #nowMs(): number {
     return this.#shared.env.clock.monotonicMs()
   }
 
+  /** Call it once a second. */
   poll(atMs: number): void {
-    const [last, bytes] = [this.#appended, this.#shared.log.space.appendedBytes]
-    this.#appended = { atMs, bytes, perSecond: (1_000 * (bytes - last.bytes)) / Math.max(1, atMs - last.atMs) }
-    for (const [id, recipient] of this.#recipients) {
+    const { log, applier } = this.#shared
+    const [last, cost] = [this.#written, log.space.appendedBytes + applier.entriesApplied * entryCostBytes]
+    this.#written = { atMs, cost, perSecond: (1_000 * (cost - last.cost)) / Math.max(1, atMs - last.atMs) }
+    for (const recipient of this.#recipients.values()) {
+      const { storeId, waiting } = recipient
       this.#settle(recipient)
-      if (recipient.waiting.size + recipient.inFlight.length === 0) this.#recipients.delete(id)
+      for (const [peer, to] of waiting.paced) if (this.#isUrgent(peer, to)) this.#enqueue(recipient, 'urgent', peer, to)
+      this.#markPending(recipient)
+      if (waiting.urgent.size + waiting.paced.size + recipient.inFlight.length === 0) this.#recipients.delete(storeId)
     }
   }
 
-  allowance(peer: Peer, to: PeerId, isProbe: boolean): number {
-    const recipient = this.#recipientOf(peer, to)
-    if (recipient === undefined || this.#isUrgent(peer, to)) return Infinity
-    if (peer === this.#resumed || (recipient.waiting.size === 0 && this.#admits(recipient)))
-      return isProbe ? bytesMax.probe : bytesMax.append
-    recipient.waiting.set(peer, to)
-    this.#setTimer()
-    return 0
+  /**
+   * Marks the followers that were catching up at two polls in a row. A pending replica keeps its leader ticking, so those on a store
+   * that acknowledges nothing are left out.
+   */
+  #markPending(recipient: Recipient): void {
+    const { waiting, inFlight, acknowledgedAtMs, behind: before } = recipient
+    const isReceiving = this.#nowMs - acknowledgedAtMs < lostMs.always
+    const all = isReceiving
+      ? [...waiting.urgent, ...waiting.paced, ...inFlight.map(({ peer, to }) => [peer, to] as const)]
+      : []
+    const behind = new Map(all.filter(([peer, to]) => peer.isLiveLeader && !peer.node.isReplicating(to)))
+    recipient.behind = behind
+    for (const [peer, to] of before) {
+      const isPending = behind.get(peer) === to
+      if (isPending === peer.pacedMembers.includes(to)) continue
+      peer.pacedMembers = isPending ? [...peer.pacedMembers, to] : peer.pacedMembers.filter(id => id !== to)
+      if (isPending || peer.hasPendingReplicas) this.#events.onPendingChanged(peer)
+    }
   }
 
-  onSent(peer: Peer, to: PeerId, entries: readonly Entry[]): void {
-    const bytes = payloadBytes(entries)
-    this.sentBytes += bytes
+  #nextEntries(peer: Peer, to: PeerId, readBytesMax: number, read: ReadEntries): ReturnType<CatchUpPace> {
     const recipient = this.#recipientOf(peer, to)
-    if (recipient === undefined || this.#isUrgent(peer, to)) return
+    if (recipient === undefined) return read(readBytesMax, appendEntriesMax)
+    const priority = this.#isUrgent(peer, to) ? 'urgent' : 'paced'
+    const isFirst = recipient.waiting.urgent.size + recipient.waiting[priority].size === 0
+    this.#setTimer()
+    if (peer !== this.#resumed && !(isFirst && this.#admits(recipient, priority))) {
+      this.#enqueue(recipient, priority, peer, to)
+      return 'paced'
+    }
+    this.#resumed = undefined
+    try {
+      const entries = read(readBytesMax, appendEntriesMax)
+      if (entries !== 'compacted') this.#onSent(recipient, priority, peer, to, entries)
+      return entries
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+      // The leader's rows are intact, so a snapshot replaces the entries.
+      if (!this.#unreadable.has(peer))
+        this.#shared.env.log('warn', 'raft-log.unreadable', { region: peer.regionId, error: error.message })
+      this.#unreadable.add(peer)
+      return 'compacted'
+    }
+  }
+
+  #enqueue({ waiting }: Recipient, priority: Priority, peer: Peer, to: PeerId): void {
+    waiting[priority === 'urgent' ? 'paced' : 'urgent'].delete(peer)
+    waiting[priority].set(peer, to)
+  }
+
+  #onSent(recipient: Recipient, priority: Priority, peer: Peer, to: PeerId, entries: readonly Entry[]): void {
+    const bytes = payloadBytes(entries)
     const [cost, atMs] = [bytes + entries.length * entryCostBytes, this.#nowMs]
-    this.#bucket.take(cost, atMs)
+    this.sentBytes += bytes
+    this.#pollReadBytes += bytes + entries.length * storeLimits.entryReadBytes
+    if (priority === 'paced') this.#bucket.take(cost, atMs)
     recipient.inFlight.push({ peer, to, lastIndex: entries.at(-1)!.index, cost, atMs })
     recipient.inFlightCost += cost
   }
 
-  /** Whether writes wait for the follower: for a quorum, a leader transfer or a merge. */
+  /** Whether writes wait for the follower: for a quorum, for a leader transfer to it, or for a merge. */
   #isUrgent(peer: Peer, to: PeerId): boolean {
-    if (peer.isHandingOver || peer.isPreparingTransfer || peer.isMerging) return true
+    const { node, region, pending, driver } = peer
+    if (node.leadTransferee === to || peer.isFreezing || peer.isMerging) return true
+    if (region?.peers.some(one => one.peerId === to && votes(one)) !== true) return false
     const { electionTicksMin, tickMs } = this.#shared.config
+    const proposedAtMs = pending.proposedAt(logIndex(node.committed + 1), node.term) ?? Infinity
+    if (driver.now() - proposedAtMs > uncommittedTicksMax * tickMs + this.#shared.neighbours.farthestMs) return true
     const isCurrent = (id: PeerId): boolean =>
-      id !== to && peer.node.isReplicating(id) && peer.isAlive(id, this.#nowMs, electionTicksMin * tickMs)
-    return !haveMajority(peer.region!.peers, ({ peerId }) => peerId === peer.peerId || isCurrent(peerId))
+      id !== to && node.isReplicating(id) && peer.isAlive(id, this.#nowMs, electionTicksMin * tickMs)
+    return !haveMajority(region.peers, ({ peerId }) => peerId === peer.peerId || isCurrent(peerId))
   }
 
   #recipientOf(peer: Peer, to: PeerId): Recipient | undefined {
     const storeId = peer.peerRef(to)?.storeId
     if (storeId === undefined) return undefined
     let recipient = this.#recipients.get(storeId)
-    if (recipient === undefined)
-      this.#recipients.set(
-        storeId,
-        (recipient = { waiting: new Map(), inFlight: [], inFlightCost: 0, acknowledgedAtMs: -Infinity }),
-      )
+    if (recipient === undefined) {
+      const waiting = { urgent: new Map<Peer, PeerId>(), paced: new Map<Peer, PeerId>() }
+      recipient = { storeId, waiting, behind: new Map(), inFlight: [], inFlightCost: 0, acknowledgedAtMs: -Infinity }
+      this.#recipients.set(storeId, recipient)
+    }
     return recipient
   }
 
-  #admits({ inFlight, inFlightCost }: Recipient): boolean {
-    const hasSpace = inFlightCost < this.#windowBytes && inFlight.length < windowAppendsMax
-    return hasSpace && this.#bucket.waitMs(this.#nowMs) === 0
+  #admits({ storeId, inFlight, inFlightCost }: Recipient, priority: Priority): boolean {
+    if (this.#pollReadBytes >= pollReadBytesMax) return false
+    // The window holds twice what the rate allows until an acknowledgement is noticed.
+    const roundTripBytes = (this.#bytesPerSecond * (this.#shared.neighbours.rttMs(storeId) + pollMs)) / 1_000
+    const windows = Math.max(1, (2 * roundTripBytes) / nearWindow.bytes) * (priority === 'urgent' ? urgentWindows : 1)
+    if (inFlight.length >= windows * nearWindow.appends) return false
+    if (priority === 'urgent') return inFlightCost < windows * nearWindow.bytes
+    return inFlightCost < windows * this.#windowBytes && this.#bucket.waitMs(this.#nowMs) === 0
   }
 
   #settle(recipient: Recipient): void {
@@ -146,46 +228,34 @@ export class CatchUp {
     this.#isTimerSet = true
     this.#shared.later(pollMs, () => {
       this.#isTimerSet = false
-      this.#resumeSome()
+      this.#pollReadBytes = 0
+      for (const recipient of this.#recipients.values()) this.#settle(recipient)
+      this.#resumeSome('urgent')
+      this.#resumeSome('paced')
     })
   }
 
-  #resumeSome(): void {
-    for (const recipient of this.#recipients.values()) this.#settle(recipient)
+  #resumeSome(priority: Priority): void {
     // A recipient that is served moves to the end of the map, where this loop meets it again.
     for (const [id, recipient] of this.#recipients) {
-      const [next] = recipient.waiting
+      const [next] = recipient.waiting[priority]
       if (next === undefined) continue
-      if (!this.#admits(recipient)) {
+      if (!this.#admits(recipient, priority)) {
         this.#setTimer()
         continue
       }
       this.#recipients.delete(id)
       this.#recipients.set(id, recipient)
-      this.#resume(recipient, ...next)
+      recipient.waiting[priority].delete(next[0])
+      this.#resume(...next)
     }
   }
 
-  #resume({ waiting }: Recipient, peer: Peer, to: PeerId): void {
-    waiting.delete(peer)
+  #resume(peer: Peer, to: PeerId): void {
     if (!peer.runsRaft) return
     this.#resumed = peer
     peer.node.resumeAppends(to)
     this.#resumed = undefined
-    if (peer.hasWork) this.#markDirty(peer)
-  }
-}
-
-class PeerPace implements CatchUpPace {
-  constructor(
-    readonly catchUp: CatchUp,
-    readonly peer: Peer,
-  ) {}
-
-  allowance(to: PeerId, isProbe: boolean): number {
-    return this.catchUp.allowance(this.peer, to, isProbe)
-  }
-  onSent(to: PeerId, entries: readonly Entry[]): void {
-    this.catchUp.onSent(this.peer, to, entries)
+    if (peer.hasWork) this.#events.markDirty(peer)
   }
 }

@@ -1,16 +1,24 @@
 import { damagedDownSeconds } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
+import type { PeerId } from '../../common/ids.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from './peer.js'
 
+/** Whether a member is still waiting for old entries. They may be few, but large. */
+export const isPaced = ({ pacedMembers, node }: Peer, id: PeerId): boolean =>
+  pacedMembers.includes(id) && !node.isReplicating(id)
+
 /** The followers and learners that lag behind, for the leader's heartbeat to PD. */
-export function pendingPeersOf({ node, region, peerId }: Peer): PeerRef[] {
+export function pendingPeersOf(leader: Peer): PeerRef[] {
+  const { node, region, peerId } = leader
   const status = node.status()
   return (region?.peers ?? []).filter(one => {
     const progress = status.progress.get(one.peerId)
     if (progress === undefined || one.peerId === peerId) return false
     const needsSnapshot = progress.state === 'snapshot' || progress.match + 1 < node.firstIndex
-    return needsSnapshot || progress.match + storeLimits.pendingLagEntries < status.commit
+    return (
+      needsSnapshot || isPaced(leader, one.peerId) || progress.match + storeLimits.pendingLagEntries < status.commit
+    )
   })
 }
 

@@ -42,6 +42,7 @@ import { failWrites, withoutStale } from '../write/stale-writes.js'
 import type { WriteWatch } from '../write/write-watch.js'
 
 const noPeers: readonly DestroyedPeer[] = []
+const noMembers: readonly PeerId[] = []
 const noIds: ReadonlySet<PeerId> = new Set()
 
 export interface PeerStart {
@@ -105,6 +106,8 @@ export class Peer extends PeerStatus implements Locality {
   load: RegionLoad | undefined
   /** LazyFollowers: which followers get new entries at once. */
   followers: FollowerChoice | undefined
+  /** CatchUp: the members that have been catching up for a second or more. */
+  pacedMembers = noMembers
   /** write-watch.ts: set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
   watch: WriteWatch | undefined
   /** write-watch.ts: the index of the last transactional write or ingest that was proposed here. */

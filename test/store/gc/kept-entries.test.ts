@@ -1,9 +1,17 @@
 // A store that returns catches up from the log: what is kept for it, within which budgets, and how fast it is sent.
 import t from 'tap'
 import type { Test } from 'tap'
-import { regionId, storeId } from '../../../src/common/ids.js'
+import { StorageError } from '../../../src/common/errors.js'
+import { logIndex, regionId, storeId, term } from '../../../src/common/ids.js'
 import { keptLogRows } from '../../../src/health/kept-logs.js'
+import { EntryType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
+import { defaultStoreConfig } from '../../../src/store/config.js'
+import { KeptEntries } from '../../../src/store/gc/kept-entries.js'
+import type { LogNeeds } from '../../../src/store/gc/log-needs.js'
+import { Neighbours } from '../../../src/store/peer/neighbours.js'
+import type { Peer } from '../../../src/store/peer/peer.js'
+import type { StoreShared } from '../../../src/store/shared.js'
 import type { StoreCluster } from '../kit.js'
 import { Stores } from '../situation-kit.js'
 
@@ -223,4 +231,177 @@ await t.test('writes do not wait for a follower that is catching up', async t =>
     stores.must('the writes', () => outcomes.every(({ result }) => result?.ok === true))
   }
   t.ok(stores.world.nowMs - fromMs < 300, `${stores.world.nowMs - fromMs} ms`)
+})
+
+await t.test('an entry that cannot be truncated does not pin the log', async t => {
+  for (const hasPeer of [true, false]) {
+    const stores = new Away({ checksInvariants: hasPeer })
+    const log = stores.on(1).log!
+    if (hasPeer) {
+      stores.keeps = ({ regionId: id }) => id === stores.ids[0]
+      stores.put(stores.on(1), 'a', 'v')
+    } else {
+      const batch = log.batch()
+      batch.entries(regionId(999), [
+        { index: logIndex(1), term: term(1), type: EntryType.Normal, data: new Uint8Array(8) },
+      ])
+      log.append(batch, true, () => {})
+    }
+    stores.fill('bc', 60)
+    t.ok(stores.logBytes(1) < 6 * limit, `${stores.logBytes(1)} bytes`)
+  }
+})
+
+await t.test('entries are kept for a member that responds, although PD counts its store as down', async t => {
+  const stores = new Away()
+  stores.link()
+  stores.downStores.add(3)
+  stores.keeps = ({ to, message }) => to.storeId === 3 && message.entries.length > 0
+  stores.fill('a', 20)
+  stores.keeps = undefined
+  stores.mustAgree(t)
+  t.equal(stores.snapshots, 0)
+})
+
+await t.test('a snapshot replaces kept entries that are unreadable', async t => {
+  const stores = new Away()
+  const log = stores.on(1).log!
+  stores.kill(stores.on(3))
+  stores.fill('a', 5)
+  const [read, damaged] = [log.entries.bind(log), stores.infoOn(1, stores.ids[0]!)!.lastIndex - 2]
+  log.entries = (id, low, high, bytesMax) => {
+    if (id === stores.ids[0] && low <= damaged) throw new StorageError('corruption', 'raft log record is damaged')
+    return read(id, low, high, bytesMax)
+  }
+  stores.start(stores.on(3))
+  stores.world.runFor(2_000)
+  t.same(stores.fatal, [])
+  log.entries = read
+  stores.mustAgree(t)
+  t.equal(stores.snapshots, 1)
+})
+
+/** KeptEntries on a disk with two stores. A silent member lacks all entries of each region in `logs`. */
+function budgetOf(
+  config: Partial<StoreConfig>,
+  freeBytes: number,
+  logs: readonly { bytes: number; entries: number }[] = [],
+) {
+  const clock = { nowMs: 0, monotonicMs: (): number => clock.nowMs }
+  const log = {
+    entryBytes: (id: number) => logs[id]!.bytes,
+    region: (id: number) => ({ truncatedIndex: 0, lastIndex: logs[id]!.entries }),
+  }
+  const shared = { config: { ...defaultStoreConfig, ...config }, env: { clock, log: () => {} }, log }
+  const needs = { unneededIndex: () => 0, hasLiveReader: () => false }
+  const kept = new KeptEntries(shared as unknown as StoreShared, needs as unknown as LogNeeds, {
+    logVolume: { freeBytes, stores: 2 },
+  })
+  const peers = logs.map(({ entries }, id) => ({ regionId: id, node: { applied: entries } }) as unknown as Peer)
+  for (; clock.nowMs < 4_000; clock.nowMs += 2_000) for (const peer of peers) kept.review(peer, 1)
+  const measure = (bytes: number, isRewriting = false): void => {
+    kept.measure({ diskBytes: bytes, liveBytes: 0, pinnedBytes: bytes, appendedBytes: 0, isRewriting })
+  }
+  const givenUp = (): number[] => {
+    kept.poll()
+    return peers.filter(peer => kept.review(peer, 1) === Infinity).map(peer => peer.regionId)
+  }
+  return { kept, clock, measure, givenUp }
+}
+
+await t.test("the budget's lower bounds yield to a small disk and to the operator's limit", async t => {
+  const stated = { keptLogBytesMax: 100 * mib, statedLogBytesMax: 100 * mib }
+  for (const { kept, measure } of [budgetOf({}, 160 * mib), budgetOf(stated, 1e12)]) {
+    measure(20 * mib)
+    t.notOk(kept.isOver)
+    measure(90 * mib)
+    t.ok(kept.isFarOver)
+  }
+})
+
+await t.test('a log with too many entries to rewrite is given up first, which saves the others', async t => {
+  const logs = [
+    { bytes: 6 * mib, entries: 100 },
+    { bytes: 3 * mib, entries: 20_000 },
+  ]
+  const { measure, givenUp } = budgetOf({ logGcBytesLimit: 32 * mib, keptLogBytesMax: 64 * mib }, 1e12, logs)
+  measure(33 * mib)
+  t.same(givenUp(), [1])
+})
+
+await t.test('a key rotation waits half an hour for a kept log that it cannot move', async t => {
+  const logs = [mib, 40 * mib].map(bytes => ({ bytes, entries: 100 }))
+  const { clock, measure, givenUp } = budgetOf({}, 1e12, logs)
+  measure(41 * mib, true)
+  clock.nowMs += 29 * 60_000
+  t.same(givenUp(), [])
+  clock.nowMs += 2 * 60_000
+  t.same(givenUp(), [1])
+})
+
+/** Store 3 has missed `count` entries of the region of a, and has just received the first of them. */
+function returning(count: number, bytes: number, prepare: (stores: Away) => void = () => {}) {
+  const stores = new Away({ snapshotBytesPerSecond: mib, logGcBytesLimit: 512 * mib, checksInvariants: false })
+  const id = stores.ids[0]!
+  const lag = (): number => stores.infoOn(1, id)!.lastIndex - stores.infoOn(3, id)!.lastIndex
+  stores.kill(stores.on(3))
+  stores.fill('a', count, { bytes, pauseMs: 0 })
+  stores.world.runFor(2_500)
+  stores.latencyMs = () => 0.5
+  prepare(stores)
+  stores.start(stores.on(3))
+  stores.must('the first entries', () => lag() < count)
+  return { stores, id, lag }
+}
+
+await t.test('a paced replica is pending, and becomes urgent within a window when the other log hangs', async t => {
+  const { stores, id, lag } = returning(240, 128 * kib, ({ machines }) => {
+    Object.defineProperty(machines[0]!.store!.foreground, 'isSaturated', { value: true })
+    Object.defineProperty(machines[0]!.store!.foreground, 'hasClients', { value: true })
+  })
+  const pending = (): number[] => stores.beats.get(regionId(id))!.pendingPeers.map(one => one.storeId)
+  stores.world.runFor(2_200)
+  t.ok(lag() > 180 && lag() < 210, `a saturated store sends 2.5 MiB/s, and ${lag()} entries are left`)
+  t.same(pending(), [3])
+
+  const bytesByMs = new Map<number, number>()
+  stores.onSend = ({ message: { entries } }) => {
+    const atMs = Math.floor(stores.world.nowMs)
+    for (const { data } of entries) bytesByMs.set(atMs, (bytesByMs.get(atMs) ?? 0) + data.length)
+  }
+  stores.on(2).disk.syncMs = 1e6
+  const fromMs = stores.world.nowMs
+  stores.mustPut('a', 'v')
+  t.ok(stores.world.nowMs - fromMs < 800, `the put took ${stores.world.nowMs - fromMs} ms`)
+  t.ok(Math.max(...bytesByMs.values()) < 5 * mib)
+  stores.world.runFor(100)
+  t.same(pending(), [])
+})
+
+await t.test('a replica whose store stops while it catches up is no longer pending', async t => {
+  const { stores, id } = returning(240, 128 * kib)
+  stores.must('a pending replica', () => stores.beats.get(regionId(id))!.pendingPeers.length === 1)
+  stores.kill(stores.on(3))
+  stores.world.runFor(7_000)
+  t.same(stores.beats.get(regionId(id))!.pendingPeers, [])
+})
+
+await t.test('a distant follower catches up at the full rate', async t => {
+  const { stores, lag } = returning(160, 128 * kib, stores => {
+    stores.latencyMs = () => 150
+    t.capture(Neighbours.prototype, 'rttMs', () => 300)
+  })
+  stores.world.runFor(3_000)
+  t.equal(lag(), 0)
+})
+
+await t.test('small entries are read a few hundred at a time', async t => {
+  let most = 0
+  const { stores, lag } = returning(600, 8, stores => {
+    stores.onSend = ({ message }) => {
+      most = Math.max(most, message.entries.length)
+    }
+  })
+  stores.must('all entries', () => lag() === 0)
+  t.equal(most, 256)
 })
