@@ -53,6 +53,12 @@ async function writeBulk(cluster: ShapeCluster, rng: Rng, seconds: number): Prom
   return rate
 }
 
+/** With this many files, the tables can stay unchanged for seconds while compaction is far behind. So the backlog is checked too. */
+async function awaitCompactions({ store }: ShapeCluster): Promise<void> {
+  await store.until('its backlog is gone', async () => (await store.probe('stats')).pendingCompactionBytes === 0)
+  await store.settle(noticeMs)
+}
+
 /** Drops the old table. Meanwhile it sends small puts without the client, which would retry them. */
 async function dropTable(cluster: ShapeCluster, { record }: Reporter, limitBytes: number): Promise<void> {
   const { store, client, data } = cluster
@@ -116,13 +122,13 @@ export async function runMiniature(given: BenchOptions, context: RunContext): Pr
       await cluster.open()
       progress('warming up, and waiting for compactions')
       await writeBulk(cluster, rng, seconds / 2)
-      await store.settle(noticeMs)
+      await awaitCompactions(cluster)
       notes.push(`Sizes are divided by ${count(scale)}. The store has ${shapeText(await cluster.shape())}.`)
       progress(notes.at(-1)!)
       const before = await writeBulk(cluster, rng, seconds)
       if (before === 0) throw new BenchError('no transaction was committed before the drop')
       progress(`the bulk writer wrote ${count(before)} rows a second; waiting for compactions`)
-      await store.settle(noticeMs)
+      await awaitCompactions(cluster)
       progress(`dropping ${count(txn.oldCount / regionRows)} regions`)
       await dropTable(cluster, reporter, limitBytes)
       const after = await writeBulk(cluster, rng, seconds)
