@@ -100,6 +100,16 @@ t.test('whether a removal can end is known before it begins: stores, zones, spac
   compressed.fill(40, evenly(compressed.first))
   compressed.addStore({}, 1_000 * mib)
   t.same(obstacles(compressed, 0), [], 'its regions report more than they take on disk')
+  const even = new Model(4)
+  const [one] = even.first
+  const statsOfOne = one.stats.bind(one)
+  even.fill(44, evenly(even.first))
+  const refused = Array.from({ length: 20 }, (_, at) => 300 * mib + 7_919 * at).filter(usedBytes => {
+    one.stats = noise => ({ ...statsOfOne(noise), usedBytes })
+    even.run(10_000)
+    return obstacles(even, 0).length > 0
+  })
+  t.same(refused, [], 'each region has one target, and no rounding takes its space')
 })
 
 t.test(

@@ -133,14 +133,13 @@ function lackOfSpace(
     stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
   // A well compressed region reports more than it takes on disk.
   const usedBytes = leaving.reduce((sum, { storeId }) => sum + (liveness.statsOf(storeId)?.usedBytes ?? Infinity), 0)
-  const diskShare = usedBytes < sizeOn(leaving) ? usedBytes / sizeOn(leaving) : 1
-  const bytesOn = (stores: readonly StoreSums[]): number => diskShare * sizeOn(stores)
+  const diskShare = usedBytes > 0 && usedBytes < sizeOn(leaving) ? usedBytes / sizeOn(leaving) : 1
   const freeBytesOf = (store: StoreSums): number => {
     const { space, standing } = store.view
     if (standing.isShortOfSpace) return 0
     const belowLine = space.availableBytes - (1 - config.lowSpaceRatio) * space.capacityBytes
     // A move within one disk frees the space that it takes.
-    const freed = bytesOn(leaving.filter(one => diskOf(one) !== '' && diskOf(one) === diskOf(store)))
+    const freed = diskShare * sizeOn(leaving.filter(one => diskOf(one) !== '' && diskOf(one) === diskOf(store)))
     // A store with few regions may exceed the low-space threshold.
     return space.capacityBytes === 0
       ? Infinity
@@ -149,13 +148,12 @@ function lackOfSpace(
   const freeByPlace = new Map<object, number>()
   for (const store of others)
     freeByPlace.set(voterPlaceOf(store), (freeByPlace.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
-  const bytes = bytesOn(leaving)
-  const freeBytes = [...freeByPlace].reduce(
-    (sum, [place, free]) => sum + Math.min(free, bytes - diskShare * (shared.get(place) ?? 0)),
+  // The sizes stay whole numbers, because what the places can receive may add up to exactly `size`.
+  const size = sizeOn(leaving)
+  const room = [...freeByPlace].reduce(
+    (sum, [place, free]) => sum + Math.min(free / diskShare, size - (shared.get(place) ?? 0)),
     0,
   )
-  const mib = (count: number): string => `${Math.round(count / 2 ** 20)} MiB`
-  return bytes <= freeBytes
-    ? []
-    : [`it holds ${mib(bytes)}, and the other stores have room for ${mib(freeBytes)}: add space`]
+  const mib = (count: number): string => `${Math.round((diskShare * count) / 2 ** 20)} MiB`
+  return size <= room ? [] : [`it holds ${mib(size)}, and the other stores have room for ${mib(room)}: add space`]
 }
