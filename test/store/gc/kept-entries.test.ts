@@ -252,6 +252,23 @@ await t.test('an entry that cannot be truncated does not pin the log', async t =
   }
 })
 
+await t.test('nothing is rewritten while the log hangs, because the read would wait for it', async t => {
+  const stores = new Away({ checksInvariants: false })
+  const log = stores.on(1).log!
+  const batch = log.batch()
+  batch.entries(regionId(999), [{ index: logIndex(1), term: term(1), type: EntryType.Normal, data: new Uint8Array(8) }])
+  log.append(batch, true, () => {})
+  let rewrites = 0
+  log.rewrite = () => void rewrites++
+  stores.fill('bc', 60)
+  t.ok(rewrites > 0)
+  stores.on(1).disk.syncMs = 1e6
+  stores.world.runFor(100)
+  rewrites = 0
+  stores.world.runFor(5_000)
+  t.equal(rewrites, 0)
+})
+
 await t.test('entries are kept for a member that responds, although PD counts its store as down', async t => {
   const stores = new Away()
   stores.link()
