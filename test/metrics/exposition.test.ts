@@ -26,6 +26,7 @@ const board = JSON.parse(boardText) as {
 const boundedLabels = [
   'node',
   'store',
+  'on_store',
   'member',
   'le',
   'quantile',
