@@ -79,14 +79,15 @@ async function replicasOn({ connection }: KarstCluster, { address }: NodeProcess
   throw new BenchError(`the store at ${address} does not list its replicas`)
 }
 
-/** Gets and puts in equal shares over all regions, for as long as `work` takes. */
+/** Gets and puts in equal shares over all regions, for as long as `work` takes. The rate leaves out `leadIn`, and the errors do not. */
 async function underLoad(
   { connection }: KarstCluster,
   { regions }: Data,
   work: () => Promise<void>,
+  leadIn: () => Promise<void> = async () => {},
 ): Promise<{ readonly perSecond: number; readonly seconds: number; readonly errors: readonly string[] }> {
   const { raw } = connection.client
-  const [errors, startMs, state] = [[] as string[], performance.now(), { calls: 0, isOver: false }]
+  const [errors, state] = [[] as string[], { calls: 0, startMs: 0, isOver: false }]
   const loops = Array.from({ length: loadInFlight }, async () => {
     while (!state.isOver) {
       const key = keyOf(Math.floor(Math.random() * regions))
@@ -96,10 +97,14 @@ async function underLoad(
       )
     }
   })
-  await work().finally(() => {
+  try {
+    await leadIn()
+    Object.assign(state, { calls: 0, startMs: performance.now() })
+    await work()
+  } finally {
     state.isOver = true
-  })
-  const seconds = (performance.now() - startMs) / 1_000
+  }
+  const seconds = (performance.now() - state.startMs) / 1_000
   const perSecond = state.calls / seconds
   await Promise.all(loops)
   return { perSecond, seconds, errors }
@@ -185,11 +190,11 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
     const missed = await replicasOn(cluster, processes.stores[0]!)
     say(`${options.mib} MiB are written, and the leaders have moved`)
 
-    const during = await underLoad(cluster, data, async () => {
+    const start = async (): Promise<void> => {
       processes.launch(away)
       await untilReady(away)
-      await catchUp(cluster, away, missed)
-    })
+    }
+    const during = await underLoad(cluster, data, () => catchUp(cluster, away, missed), start)
     const snapshots = await figureOf(away, 'snapshots_received_total')
     const receivedBytes = await figureOf(away, 'transport_received_bytes_total')
     if (receivedBytes === 0) throw new BenchError('the store does not report the bytes that it has received')
