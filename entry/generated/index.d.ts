@@ -84,8 +84,11 @@ interface RaftLog {
     oldestRegions(limit: number): readonly RegionId[];
     /** The size of a region's entries on disk. */
     entryBytes(regionId: RegionId): number;
-    /** Moves a region's records to the end of the log, so that they no longer pin old segments. It blocks while it reads them. */
-    rewrite(regionId: RegionId): void;
+    /**
+     * Moves a region's records to the end of the log, so that they no longer pin old segments. It blocks while it reads them.
+     * @returns false if it did nothing, because the region's last entry is not written yet and the disk may hang. Try again later.
+     */
+    rewrite(regionId: RegionId): boolean;
     /** The log rewrites short logs in old segments by itself. After this call it does so only once between two truncations. */
     rewriteOnlyOnce(): void;
     readonly space: LogSpace;

@@ -45,8 +45,8 @@ class RaftLog {
   void Collect();
   /** From now on, Collect rewrites a region's entries only once between two truncations. */
   void RewriteOnlyOnce() { rewritesOnce_ = true; }
-  /** Writes a region's whole log again at the end. */
-  Failure Rewrite(uint64_t id);
+  /** Writes a region's whole log again at the end. @param isPostponed  see RewriteRegion */
+  Failure Rewrite(uint64_t id, bool* isPostponed);
   uint64_t EntryBytes(uint64_t id) const;
 
   struct RewriteProgress {
@@ -77,7 +77,8 @@ class RaftLog {
   Failure RecordEncryption(uint32_t nextSegment);
   Failure ApplyScanned(const Record& record, Position position, const Keystream& stream);
   bool RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOnce);
-  Failure RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records);
+  Failure RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records, bool* isPostponed);
+  bool WaitsForWriter(const RegionState& region, uint32_t oldest);
   Failure ReadEntries(const RegionState& region, size_t from, size_t to, std::string* records);
 
   const LogOptions options_;
@@ -90,7 +91,7 @@ class RaftLog {
   uint64_t rewriteSequence_ = 0;
   bool collectLater_ = true;
   bool rewritesOnce_ = false;
-  /** The region whose long log keeps a segment: nothing is looked for before it has moved on. */
+  /** The region whose long or partly unwritten log keeps a segment: nothing is looked for before it has moved on. */
   uint64_t pinningRegion_ = 0;
   uint64_t rewrittenBytes_ = 0;
 };

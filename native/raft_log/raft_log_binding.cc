@@ -148,13 +148,14 @@ napi_value LogEntryBytes(napi_env env, napi_callback_info info) {
   return Number(env, static_cast<double>(session->log()->EntryBytes(args.U64(1))));
 }
 
-/** logRewriteRegion(handle, region): moves its records to the end of the log. Page cache or disk. */
+/** logRewriteRegion(handle, region): moves its records to the end of the log. 1, or 0 for "try later". Page cache or disk. */
 napi_value LogRewriteRegion(napi_env env, napi_callback_info info) {
   const Args<2> args(env, info);
   LogSession* session = nullptr;
   if (Failure failure = LogOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
-  if (Failure failure = session->log()->Rewrite(args.U64(1)); !failure.ok()) return Throw(env, failure);
-  return nullptr;
+  bool isPostponed = false;
+  if (Failure failure = session->log()->Rewrite(args.U64(1), &isPostponed); !failure.ok()) return Throw(env, failure);
+  return Number(env, isPostponed ? 0 : 1);
 }
 
 /** logRewriteOnlyOnce(handle) */

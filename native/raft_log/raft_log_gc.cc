@@ -56,17 +56,19 @@ void RaftLog::Collect() {
   if (oldest->first >= active || oldest->second.liveBytes > options_.segmentBytes / kAliveShare) return;
   const RegionState* pinning = index_.Find(pinningRegion_);
   if (pinning != nullptr && Pins(*pinning, oldest->first, kRegionBytesMax, rewritesOnce_)) return;
+  if (pinning != nullptr && WaitsForWriter(*pinning, oldest->first)) return;
   pinningRegion_ = 0;
   // Not looked at again before something was compacted or freed.
   collectLater_ = RewriteRegions(oldest->first, kRegionBytesMax, rewritesOnce_);
 }
 
-Failure RaftLog::Rewrite(uint64_t id) {
+Failure RaftLog::Rewrite(uint64_t id, bool* isPostponed) {
   if (!open_) return Failure::Of(Code::closed, "raft log is closed");
   const RegionState* region = index_.Find(id);
   if (region == nullptr || region->entries.empty()) return {};
   std::string records;
-  if (Failure failure = RewriteRegion(id, *region, region->entries.front().position.segment, &records); !failure.ok()) return failure;
+  const uint32_t oldest = region->entries.front().position.segment;
+  if (Failure failure = RewriteRegion(id, *region, oldest, &records, isPostponed); !failure.ok() || *isPostponed) return failure;
   rewrittenBytes_ += records.size();
   return Append(reinterpret_cast<const uint8_t*>(records.data()), records.size(), false, &rewriteSequence_);
 }
@@ -97,18 +99,35 @@ bool RaftLog::RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOn
       more = true;
       break;
     }
-    if (!RewriteRegion(id, *index_.Find(id), oldest, &records).ok()) return false;  // an unreadable segment stays
+    bool isPostponed = false;
+    if (!RewriteRegion(id, *index_.Find(id), oldest, &records, &isPostponed).ok()) return false;  // an unreadable segment stays
+    if (isPostponed) pinningRegion_ = id;
+    more = more || isPostponed;
   }
-  if (records.empty()) return false;
+  if (records.empty()) return more;
   rewrittenBytes_ += records.size();
   return Append(reinterpret_cast<const uint8_t*>(records.data()), records.size(), false, &rewriteSequence_).ok() || more;
+}
+
+bool LogWriter::IsWritten(Position position, uint64_t bytes) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return !started_ || writtenEnd_.Packed() >= position.Packed() + bytes;
+}
+
+/** Whether moving the region out of the segment would read an entry that is not written yet. */
+bool RaftLog::WaitsForWriter(const RegionState& region, uint32_t oldest) {
+  return HasEntriesIn(region, oldest) && !writer_.IsWritten(region.entries.back().position, region.entries.back().bytes);
 }
 
 /**
  * With entries in the segment, the region's whole log moves: a Reset first, so that replay forgets what it saw of the
  * region in the segments between. Without, only the small records that are in the segment.
+ * @param isPostponed  nothing was added, and the caller must try again later. Reading an unwritten entry would block the JS thread
+ *   for as long as the disk hangs.
  */
-Failure RaftLog::RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records) {
+Failure RaftLog::RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records, bool* isPostponed) {
+  *isPostponed = WaitsForWriter(region, oldest);
+  if (*isPostponed) return {};
   const bool whole = HasEntriesIn(region, oldest);
   if (whole) records->append(NewRecord(kReset, 0, id, region.truncatedTerm, region.truncatedIndex, ""));
   else if (region.baseSegment == oldest) {

@@ -82,6 +82,8 @@ class LogWriter {
   /** Seals `records` (crc and epoch), puts a group header before them, gives it a place and queues it. @returns where
    *  the first record is and the group's sequence. Copies. */
   Position Append(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, uint64_t* sequence, const Gap& gap);
+  /** Whether `Read` of these bytes would not have to wait for the writer thread. */
+  bool IsWritten(Position position, uint64_t bytes);
   /** A record that may still be on its way to the file. */
   Failure Read(Position position, uint8_t* to, uint64_t bytes);
   /** Oldest first, and only segments nothing needs any more. */

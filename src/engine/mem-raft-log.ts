@@ -25,6 +25,7 @@ interface Pending {
   readonly sequence: number
   readonly ops: readonly LogOp[]
   readonly bytes: number
+  readonly sync: boolean
   readonly onDurable: () => void
 }
 
@@ -62,7 +63,7 @@ export class MemRaftLog implements RaftLog {
     this.#visible.apply(ops)
     this.#visibleSpace.append(ops, batch.bytes)
     const sequence = ++this.#sequence
-    this.#pending.push({ sequence, ops, bytes: batch.bytes, onDurable })
+    this.#pending.push({ sequence, ops, bytes: batch.bytes, sync, onDurable })
     this.#unsyncedBytes += batch.bytes
     if (!sync) return
     const incarnation = this.#incarnation
@@ -137,8 +138,12 @@ export class MemRaftLog implements RaftLog {
   entryBytes(regionId: RegionId): number {
     return this.#visibleSpace.entryBytes(regionId)
   }
-  rewrite(regionId: RegionId): void {
+  /** Pending entries count as unwritten while a sync is in progress, as the native log's writer thread is busy then. */
+  rewrite(regionId: RegionId): boolean {
+    const hasEntries = ({ ops }: Pending): boolean => ops.some(op => op.kind === 'entries' && op.regionId === regionId)
+    if (this.#pending.some(({ sync }) => sync) && this.#pending.some(hasEntries)) return false
     this.#visibleSpace.rewrite(regionId)
+    return true
   }
   rewriteOnlyOnce(): void {
     this.#visibleSpace.rewritesOnce = this.#durableSpace.rewritesOnce = true

@@ -253,10 +253,10 @@ export class NativeRaftLog implements RaftLog {
     return addon.logEntryBytes(this.#handle, regionId)
   }
 
-  rewrite(regionId: RegionId): void {
+  rewrite(regionId: RegionId): boolean {
     this.#assertOpen()
     try {
-      addon.logRewriteRegion(this.#handle, regionId)
+      return addon.logRewriteRegion(this.#handle, regionId) === 1
     } catch (error) {
       throw storageError(error)
     }

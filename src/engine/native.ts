@@ -187,7 +187,7 @@ export interface Addon {
   logDump(log: number): Uint8Array
   logOldest(log: number, limit: number): number[]
   logEntryBytes(log: number, region: number): number
-  logRewriteRegion(log: number, region: number): void
+  logRewriteRegion(log: number, region: number): number
   logRewriteOnlyOnce(log: number): void
   logStats(log: number): number[]
   logBytesByKey(log: number): Uint8Array

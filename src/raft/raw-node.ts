@@ -37,6 +37,7 @@ import {
 import type { StorageWrite } from './storage-messages.js'
 import { statusOf } from './status.js'
 import type { Status } from './status.js'
+import type { Progress } from './tracker/progress.js'
 import { EntryType, MessageType } from './types.js'
 import type { ConfState, Entry, HardState, Message, NodeId, RaftSnapshot, Role } from './types.js'
 
@@ -430,6 +431,11 @@ export class RawNode {
   /** On a leader: see `Progress.isReplicating`. */
   isReplicating(id: NodeId): boolean {
     return this.#raft.tracker.get(id)?.isReplicating === true
+  }
+
+  /** On a leader: how far replication to this member has come. Undefined if it is no member. */
+  progressOf(id: NodeId): Readonly<Pick<Progress, 'state' | 'match' | 'next'>> | undefined {
+    return this.#raft.tracker.get(id)
   }
 
   /** On a leader: the last index that this member has acknowledged. */

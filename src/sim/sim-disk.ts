@@ -459,8 +459,8 @@ class WatchedLog implements RaftLog {
   entryBytes(regionId: RegionId): number {
     return this.#inner.entryBytes(regionId)
   }
-  rewrite(regionId: RegionId): void {
-    this.#inner.rewrite(regionId)
+  rewrite(regionId: RegionId): boolean {
+    return this.#inner.rewrite(regionId)
   }
   rewriteOnlyOnce(): void {
     this.#inner.rewriteOnlyOnce()

@@ -407,7 +407,12 @@ export function readLater<T>(
     fail(err({ kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 }))
 }
 
-export type HeartbeatsDone = (operators: readonly ReceivedOperator[], isKnown: boolean | undefined) => void
+/** @param failed  the heartbeats of a request that has failed */
+export type HeartbeatsDone = (
+  operators: readonly ReceivedOperator[],
+  isKnown: boolean | undefined,
+  failed?: readonly RegionBeat[],
+) => void
 
 /** The store's requests to PD. Callbacks run in a later turn, and get undefined if PD is unreachable. */
 export interface StorePd {

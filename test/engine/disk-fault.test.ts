@@ -1,5 +1,5 @@
 // A disk that fails once fails for good: the process ends with 70 at the first error, and never tries again.
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -139,4 +139,20 @@ void t.test('durable means synced: a slow sync is a slow append', async t => {
   const syncs = ended.trace.filter(line => line.startsWith('sync')).length
   t.ok(syncs >= 10 && ended.ms >= syncs * 20, `${syncs} syncs of 20 ms in ${Math.round(ended.ms)} ms`)
   life.remove()
+})
+
+void t.test('no rewrite waits for an entry that a slow disk has yet to write', async t => {
+  const life = temporaryFolder()
+  t.teardown(life.remove)
+  const script = fileURLToPath(new URL('./slow-rewrite-child.js', import.meta.url))
+  const env = {
+    ...process.env,
+    LD_PRELOAD: [process.env['LD_PRELOAD'], library].filter(Boolean).join(':'),
+    KARST_SHIM_PATH: join(life.path, '00000'),
+    KARST_SHIM_SYNC_DELAY_MS: '200',
+  }
+  t.strictSame(JSON.parse(execFileSync(process.execPath, [script, life.path], { env, encoding: 'utf8' })), {
+    waiting: { isMoved: false, bytes: 0 },
+    written: { isCollected: true, isMoved: true },
+  })
 })

@@ -368,7 +368,7 @@ for (const [name, make] of subjects) {
         }
         const { pinnedBytes } = log.space
         t.ok(pinnedBytes > 4 * segmentBytes, `${pinnedBytes / segmentBytes} segments`)
-        log.rewrite(region(1))
+        t.ok(log.rewrite(region(1)))
         await durable(log, () => {})
         t.ok(log.space.pinnedBytes <= segmentBytes, `${log.space.pinnedBytes} are pinned`)
         t.same(show((await subject.reopen()).entries(region(1), at(1), at(4), Infinity)), kept)

@@ -97,6 +97,8 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   readonly shapes = new Map<RegionId, Region>()
   /** PD says of no digest that it knows the same. */
   pdForgets = false
+  failsRegionHeartbeats = false
+  failedRegionHeartbeats = 0
   /** All regions of which PD was told, in order. */
   readonly reportedRegions: RegionId[] = []
   readonly fatal: string[] = []
@@ -363,6 +365,12 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
         })
       },
       regionHeartbeat: (beats, done, led) => {
+        if (this.failsRegionHeartbeats) {
+          this.failedRegionHeartbeats++
+          return later(() => {
+            done([], undefined, beats)
+          })
+        }
         for (const beat of beats) {
           this.shapes.set(beat.region.regionId, beat.region)
           this.beats.set(beat.region.regionId, beat)

@@ -218,7 +218,11 @@ export class StorePdAdapter implements StorePd {
     if (isAll) this.#led = undefined
     this.#request('RegionHeartbeat', this.#pd.regionHeartbeat(beats, from), response => {
       this.#isSending = false
-      this.#onResponse?.(response?.operators ?? [], isAll ? response?.knowsAll : undefined)
+      this.#onResponse?.(
+        response?.operators ?? [],
+        isAll ? response?.knowsAll : undefined,
+        response === undefined ? beats : [],
+      )
       this.#sendHeartbeats()
     })
   }

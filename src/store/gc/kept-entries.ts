@@ -26,8 +26,8 @@ const sparedOver = 1.25
 const farOver = 1.5
 /** The shares of the budgets that stay in use after regions were given up. What stays on disk must be rewritten, so that is little. */
 const remaining = { bytes: 1 / 4, indexBytes: 3 / 4 } as const
-/** A region's log is read and rewritten in one step, on the event loop. One with a higher `rewriteCost` is given up instead. */
-const rewriteCostMax = 16 << 20
+/** A region's log is read and rewritten in one step, on the event loop. One with a higher `rewriteCost` is never rewritten. */
+export const rewriteCostMax = 16 << 20
 /** A key rotation cannot move a log above `bytesMax` (kMovedRegionBytesMax in native/raft_log), and waits this long for its member. */
 const rotation = { bytesMax: 32 << 20, waitMs: 30 * 60_000 } as const
 /** A member is behind if it still lacks an entry after this long. Shorter lags are normal. */
@@ -62,6 +62,8 @@ export class KeptEntries {
   /** Nothing is kept for a member that lacks this index. */
   readonly #givenUp = new WeakMap<Peer, number>()
   readonly #unmeasured: { readonly lag: Lag; readonly region: Region }[] = []
+  /** The regions whose unreadable entries were logged. */
+  readonly #unreadable = new Set<RegionId>()
   #givenUpCount = 0
   #logBytes = 0
   #entries = 0
@@ -267,19 +269,23 @@ export class KeptEntries {
       if (!this.#isSpared(peer)) this.#giveUp(peer)
       return 0
     }
+    const outcome = this.rewrite(peer.regionId)
+    if (outcome === 'postponed') return 0
     lag.rewrittenAt = appendedBytes
-    if (!this.rewrite(peer.regionId)) this.#giveUp(peer)
+    if (outcome === 'unreadable') this.#giveUp(peer)
     return cost
   }
 
-  /** Moves a region's log out of the old segments. @returns false if it is unreadable */
-  rewrite(regionId: RegionId): boolean {
+  /** Moves a region's log out of the old segments. @returns `postponed` if the caller must try again later (`RaftLog.rewrite`) */
+  rewrite(regionId: RegionId): 'moved' | 'postponed' | 'unreadable' {
     try {
-      this.#shared.log.rewrite(regionId)
-      return true
+      return this.#shared.log.rewrite(regionId) ? 'moved' : 'postponed'
     } catch (error) {
       if (!isUnreadable(error)) throw error
-      return false
+      if (!this.#unreadable.has(regionId))
+        this.#shared.env.log('warn', 'raft-log.unreadable', { region: regionId, error: error.message })
+      this.#unreadable.add(regionId)
+      return 'unreadable'
     }
   }
 

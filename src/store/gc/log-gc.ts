@@ -9,6 +9,7 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { applyKey, decodeApplyState } from '../apply/state-records.js'
+import { rewriteCostMax } from './kept-entries.js'
 import type { KeptEntries } from './kept-entries.js'
 import type { LogNeeds } from './log-needs.js'
 
@@ -25,8 +26,6 @@ const truncatedBytesMax = 128 << 20
 const fullDiskMemtableBytes = 32 << 20
 /** What one slice rewrites, by `KeptEntries.rewriteCost`. */
 const sliceRewrittenBytes = 1 << 20
-/** The highest `KeptEntries.rewriteCost` of a log that is rewritten because it cannot be truncated. */
-const blockingCostMax = 64 << 20
 /** A healthy log is flushed for about once in this multiple of its size limit. */
 const healthyFlushLimits = 2
 
@@ -79,9 +78,8 @@ export class LogGc {
   #round: Iterator<Peer> | undefined
   /** The peers to visit before those, in order. */
   readonly #queue = new Map<Peer, Reason>()
-  /** The regions to rewrite before any visit, oldest last, each with the last index that is known to be on disk. */
-  #blocking: { readonly id: RegionId; readonly lastIndex: LogIndex | undefined }[] = []
-  #isSyncingBlocking = false
+  /** The regions to rewrite before any visit, oldest last. */
+  #blocking: RegionId[] = []
   /** A slice is scheduled, or waits for the engine. */
   #isSliceDue = false
   #appendedAtRun = 0
@@ -110,7 +108,7 @@ export class LogGc {
     this.#kept.measure(space)
     const lags = this.#kept.poll()
     const oldest = isOversized ? this.#oldest() : []
-    this.#queueBlocking(this.#isMostlyDead(space) ? this.#blockingOf(oldest) : [])
+    this.#blocking = this.#isMostlyDead(space) ? this.#blockingOf(oldest) : []
     for (const peer of oldest.flatMap(id => this.#shared.peers.get(id) ?? []))
       if (this.#kept.isOver || !this.#kept.isChecked(peer)) this.#enqueue(peer, 'oldest')
     for (const peer of lags) this.#enqueue(peer, 'lag')
@@ -152,32 +150,20 @@ export class LogGc {
       if (peer === undefined || peer.isStuck || peer.isDamaged) return false
       return peer.node.applied > (this.#logToCut(peer, 1)?.truncatedIndex ?? Infinity)
     }
-    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || this.#kept.rewriteCost(id) > blockingCostMax)
+    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || this.#kept.rewriteCost(id) > rewriteCostMax)
     return oldest.slice(0, end < 0 ? oldest.length : end).reverse()
   }
 
-  /** It syncs first, because reading an entry that is not written yet blocks the event loop, and the disk may hang. */
-  #queueBlocking(ids: readonly RegionId[]): void {
-    const { log } = this.#shared
-    this.#blocking = []
-    if (ids.length === 0 || this.#isSyncingBlocking) return
-    const blocking = ids.map(id => ({ id, lastIndex: log.region(id)?.lastIndex }))
-    this.#isSyncingBlocking = true
-    log.append(log.batch(), true, () => {
-      this.#isSyncingBlocking = false
-      this.#blocking = blocking
-      this.#planSlice()
-    })
-  }
-
-  /** @returns the cost of what it rewrote */
+  /** A region whose rewrite is postponed stays first for the next slice. @returns the cost of what it rewrote */
   #rewriteBlocking(): number {
     let cost = 0
     while (this.#blocking.length > 0 && cost < sliceRewrittenBytes) {
-      const { id, lastIndex } = this.#blocking.pop()!
-      if (this.#shared.log.region(id)?.lastIndex !== lastIndex) continue
+      const id = this.#blocking.at(-1)!
+      const outcome = this.#kept.rewrite(id)
+      if (outcome === 'postponed') break
       cost += this.#kept.rewriteCost(id)
-      if (!this.#kept.rewrite(id)) this.#blocking = []
+      if (outcome === 'moved') this.#blocking.pop()
+      else this.#blocking = []
     }
     return cost
   }

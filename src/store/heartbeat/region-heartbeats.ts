@@ -88,6 +88,11 @@ export class RegionHeartbeats {
   readonly #shared: Shared
   readonly #events: HeartbeatEvents
   readonly #due = new Set<Peer>()
+  /**
+   * The regions whose last heartbeat has failed. The digest does not cover pending replicas or sizes, so they are sent again with the
+   * next one. Their heartbeats are built anew then, and only if this store still leads them.
+   */
+  readonly #failed = new Set<Peer>()
   readonly #reported = new WeakMap<Peer, Reported>()
   #lap: Iterator<Peer, undefined> | undefined
   /** The regions whose sizes the periodic report waits for. */
@@ -181,7 +186,7 @@ export class RegionHeartbeats {
   }
 
   #sendWithDigest(peers: readonly Peer[]): void {
-    for (const peer of peers) this.#due.add(peer)
+    for (const peer of [...peers, ...this.#failed]) this.#due.add(peer)
     this.#isReportDue = true
     if (!this.#isSendScheduled) this.#send()
   }
@@ -269,6 +274,7 @@ export class RegionHeartbeats {
     for (const peer of this.#due) {
       if (checked++ === this.#limits.perTurn) break
       this.#due.delete(peer)
+      this.#failed.delete(peer)
       const heartbeat = this.#heartbeatOf(peer)
       if (heartbeat !== undefined) beats.push(heartbeat)
     }
@@ -279,8 +285,12 @@ export class RegionHeartbeats {
     if (beats.length === 0 && !isReport) return
     this.#shared.deps.pd.regionHeartbeat(
       beats,
-      (operators, isKnown) => {
+      (operators, isKnown, failed = []) => {
         this.#shared.guarded(() => {
+          for (const heartbeat of failed) {
+            const peer = this.#shared.peers.get(heartbeat.region.regionId)
+            if (peer !== undefined && this.#reported.get(peer)?.heartbeat === heartbeat) this.#failed.add(peer)
+          }
           for (const operator of operators) this.#events.onOperator(operator)
           const again = isKnown === undefined ? [] : this.#search.onDigest(isKnown)
           if (again.length > 0) this.#sendWithDigest(again)

@@ -43,9 +43,21 @@ const saturatedShare = 1 / 4
 interface Append {
   readonly peer: Peer
   readonly to: PeerId
+  readonly isProbe: boolean
+  readonly firstIndex: number
   readonly lastIndex: number
   readonly cost: number
   readonly atMs: number
+}
+
+/**
+ * Whether the leader still expects the follower to acknowledge an append. It does not after a rejection, a report that the follower
+ * is unreachable, a change of leader, the follower's removal, or the start of a snapshot.
+ */
+function isAwaited({ peer, to, isProbe, firstIndex, lastIndex }: Append): boolean {
+  const progress = peer.isLiveLeader ? peer.node.progressOf(to) : undefined
+  if (isProbe) return progress?.state === 'probe' && progress.next === firstIndex
+  return progress?.state === 'replicate' && progress.next > lastIndex
 }
 
 /** `urgent`: writes wait for the follower. */
@@ -90,7 +102,7 @@ export class CatchUp {
   }
 
   of(peer: Peer): CatchUpPace {
-    return (to, isProbe, read) => this.#nextEntries(peer, to, isProbe ? bytesMax.probe : bytesMax.append, read)
+    return (to, isProbe, read) => this.#nextEntries(peer, to, isProbe, read)
   }
 
   /** The rate of Raft snapshots, plus that of new writes, which a follower has to outrun. */
@@ -139,7 +151,8 @@ export class CatchUp {
     }
   }
 
-  #nextEntries(peer: Peer, to: PeerId, readBytesMax: number, read: ReadEntries): ReturnType<CatchUpPace> {
+  #nextEntries(peer: Peer, to: PeerId, isProbe: boolean, read: ReadEntries): ReturnType<CatchUpPace> {
+    const readBytesMax = isProbe ? bytesMax.probe : bytesMax.append
     const recipient = this.#recipientOf(peer, to)
     if (recipient === undefined) return read(readBytesMax, appendEntriesMax)
     const priority = this.#isUrgent(peer, to) ? 'urgent' : 'paced'
@@ -152,7 +165,7 @@ export class CatchUp {
     this.#resumed = undefined
     try {
       const entries = read(readBytesMax, appendEntriesMax)
-      if (entries !== 'compacted') this.#onSent(recipient, priority, peer, to, entries)
+      if (entries !== 'compacted') this.#onSent(recipient, priority, { peer, to, isProbe }, entries)
       return entries
     } catch (error) {
       if (!isUnreadable(error)) throw error
@@ -169,13 +182,18 @@ export class CatchUp {
     waiting[priority].set(peer, to)
   }
 
-  #onSent(recipient: Recipient, priority: Priority, peer: Peer, to: PeerId, entries: readonly Entry[]): void {
+  #onSent(
+    recipient: Recipient,
+    priority: Priority,
+    append: Pick<Append, 'peer' | 'to' | 'isProbe'>,
+    entries: readonly Entry[],
+  ): void {
     const bytes = payloadBytes(entries)
     const [cost, atMs] = [bytes + entries.length * entryCostBytes, this.#nowMs]
     this.sentBytes += bytes
     this.#pollReadBytes += bytes + entries.length * storeLimits.entryReadBytes
     if (priority === 'paced') this.#bucket.take(cost, atMs)
-    recipient.inFlight.push({ peer, to, lastIndex: entries.at(-1)!.index, cost, atMs })
+    recipient.inFlight.push({ ...append, firstIndex: entries[0]!.index, lastIndex: entries.at(-1)!.index, cost, atMs })
     recipient.inFlightCost += cost
   }
 
@@ -186,7 +204,9 @@ export class CatchUp {
     if (region?.peers.some(one => one.peerId === to && votes(one)) !== true) return false
     const { electionTicksMin, tickMs } = this.#shared.config
     const proposedAtMs = pending.proposedAt(logIndex(node.committed + 1), node.term) ?? Infinity
-    if (driver.now() - proposedAtMs > uncommittedTicksMax * tickMs + this.#shared.neighbours.farthestMs) return true
+    const isLate = driver.now() - proposedAtMs > uncommittedTicksMax * tickMs + this.#shared.neighbours.farthestMs
+    // A proposal is pending until it is applied, but no follower can speed up one that is committed.
+    if (isLate && node.lastIndex > node.committed) return true
     const isCurrent = (id: PeerId): boolean =>
       id !== to && node.isReplicating(id) && peer.isAlive(id, this.#nowMs, electionTicksMin * tickMs)
     return !haveMajority(region.peers, ({ peerId }) => peerId === peer.peerId || isCurrent(peerId))
@@ -219,8 +239,18 @@ export class CatchUp {
     const open = recipient.inFlight.filter(({ peer, to, lastIndex }) => peer.node.matchOf(to) < lastIndex)
     if (open.length < recipient.inFlight.length) recipient.acknowledgedAtMs = nowMs
     const waitMs = nowMs - recipient.acknowledgedAtMs < lostMs.ifSilent ? lostMs.always : lostMs.ifSilent
-    recipient.inFlight = open.filter(({ peer, atMs }) => peer.isLiveLeader && nowMs - atMs < waitMs)
+    recipient.inFlight = open.filter(append => isAwaited(append) && nowMs - append.atMs < waitMs)
     recipient.inFlightCost = recipient.inFlight.reduce((sum, { cost }) => sum + cost, 0)
+    for (const append of open) if (!isAwaited(append)) this.#repeatTurn(recipient, append.peer)
+  }
+
+  /** A leader whose append was rejected goes first. Otherwise no follower would advance until all regions had been probed. */
+  #repeatTurn(recipient: Recipient, peer: Peer): void {
+    const priority = recipient.waiting.urgent.has(peer) ? 'urgent' : 'paced'
+    const to = recipient.waiting[priority].get(peer)
+    if (to === undefined || !this.#admits(recipient, priority)) return
+    recipient.waiting[priority].delete(peer)
+    this.#resume(peer, to)
   }
 
   #setTimer(): void {

@@ -136,6 +136,18 @@ t.test(
   },
 )
 
+t.test('the heartbeats of a failed request are returned to the store', async t => {
+  const { adapter, beats } = new ScriptedPd()
+  const failed: RegionBeat[] = []
+  for (const id of [1, 2])
+    adapter.regionHeartbeat([beat(id)], (_operators, _isKnown, some = []) => failed.push(...some))
+  beats[0]!.reject(new PdUnavailableError('gone'))
+  await settle()
+  beats[1]!.resolve([])
+  await settle()
+  t.strictSame([failed, beats.length], [[beat(1)], 2])
+})
+
 t.test('many regions go in several requests', async t => {
   const { adapter, beats } = new ScriptedPd()
   adapter.regionHeartbeat(

@@ -236,37 +236,80 @@ await t.test('writes do not wait for a follower that is catching up', async t =>
 await t.test('an entry that cannot be truncated does not pin the log', async t => {
   for (const hasPeer of [true, false]) {
     const stores = new Away({ checksInvariants: hasPeer })
-    const log = stores.on(1).log!
     if (hasPeer) {
       stores.keeps = ({ regionId: id }) => id === stores.ids[0]
       stores.put(stores.on(1), 'a', 'v')
     } else {
-      const batch = log.batch()
-      batch.entries(regionId(999), [
-        { index: logIndex(1), term: term(1), type: EntryType.Normal, data: new Uint8Array(8) },
-      ])
-      log.append(batch, true, () => {})
+      growOrphan(stores)
     }
     stores.fill('bc', 60)
     t.ok(stores.logBytes(1) < 6 * limit, `${stores.logBytes(1)} bytes`)
   }
 })
 
-await t.test('nothing is rewritten while the log hangs, because the read would wait for it', async t => {
+/** Appends an entry to the log of a region that has no Peer on store 1, so that nothing truncates it. */
+function growOrphan(stores: Stores): void {
+  const [log, id] = [stores.on(1).log!, regionId(999)]
+  const index = logIndex((log.region(id)?.lastIndex ?? 0) + 1)
+  const batch = log.batch()
+  batch.entries(id, [{ index, term: term(1), type: EntryType.Normal, data: new Uint8Array(1) }])
+  log.append(batch, true, () => {})
+}
+
+await t.test('a log that cannot be truncated is rewritten although it keeps growing', async t => {
+  const stores = new Away({ checksInvariants: false })
+  stores.on(1).disk.syncMs = 4
+  for (let round = 0; round < 1_200; round++) {
+    growOrphan(stores)
+    if (round % 3 === 0) stores.put(stores.on(1), 'a', 'v'.padEnd(6 * kib))
+    stores.world.runFor(7)
+  }
+  // At this rate, the entries that are not flushed yet take up to 25 times the limit.
+  t.ok(stores.logBytes(1) < 40 * limit, `${stores.logBytes(1)} bytes are left of 150 times the limit`)
+})
+
+await t.test('a log is not rewritten while its last entry waits for a hung disk', async t => {
   const stores = new Away({ checksInvariants: false })
   const log = stores.on(1).log!
-  const batch = log.batch()
-  batch.entries(regionId(999), [{ index: logIndex(1), term: term(1), type: EntryType.Normal, data: new Uint8Array(8) }])
-  log.append(batch, true, () => {})
-  let rewrites = 0
-  log.rewrite = () => void rewrites++
-  stores.fill('bc', 60)
-  t.ok(rewrites > 0)
+  const rewrite = log.rewrite.bind(log)
+  log.rewrite = () => false
+  growOrphan(stores)
+  stores.fill('bc', 30)
   stores.on(1).disk.syncMs = 1e6
-  stores.world.runFor(100)
-  rewrites = 0
-  stores.world.runFor(5_000)
-  t.equal(rewrites, 0)
+  growOrphan(stores)
+  const rewrites = t.capture(log, 'rewrite', rewrite)
+  stores.world.runFor(1_900)
+  t.same([...new Set(rewrites().map(call => 'returned' in call && call.returned))], [false])
+  stores.on(1).disk.syncMs = 1
+  growOrphan(stores)
+  stores.world.runFor(3_000)
+  t.ok(stores.logBytes(1) < 6 * limit, `${stores.logBytes(1)} bytes`)
+})
+
+await t.test('a log that cannot be truncated is not rewritten if it is too long for one step', async t => {
+  const stores = new Away({ checksInvariants: false })
+  const log = stores.on(1).log!
+  const entryBytes = log.entryBytes.bind(log)
+  log.entryBytes = id => (id === regionId(999) ? 17 * mib : entryBytes(id))
+  const rewrites = t.capture(log, 'rewrite', log.rewrite.bind(log))
+  growOrphan(stores)
+  stores.fill('bc', 30)
+  t.equal(rewrites().length, 0)
+})
+
+await t.test('a log that is too damaged to rewrite causes one warning', async t => {
+  const stores = new Away({ checksInvariants: false })
+  const logged = t.capture(stores.on(1).env, 'log')
+  const rewrites = t.capture(stores.on(1).log!, 'rewrite', () => {
+    throw new StorageError('corruption', 'raft log record is damaged')
+  })
+  growOrphan(stores)
+  stores.fill('bc', 30)
+  t.ok(rewrites().length > 1)
+  t.same(
+    logged().flatMap(({ args }) => (args[1] === 'raft-log.unreadable' ? [args] : [])),
+    [['warn', 'raft-log.unreadable', { region: 999, error: 'raft log record is damaged' }]],
+  )
 })
 
 await t.test('entries are kept for a member that responds, although PD counts its store as down', async t => {
@@ -308,6 +351,7 @@ function budgetOf(
   const log = {
     entryBytes: (id: number) => logs[id]!.bytes,
     region: (id: number) => ({ truncatedIndex: 0, lastIndex: logs[id]!.entries }),
+    rewrite: (): boolean => true,
   }
   const shared = { config: { ...defaultStoreConfig, ...config }, env: { clock, log: () => {} }, log }
   const needs = { unneededIndex: () => 0, hasLiveReader: () => false }
@@ -323,7 +367,7 @@ function budgetOf(
     kept.poll()
     return peers.filter(peer => kept.review(peer, 1) === Infinity).map(peer => peer.regionId)
   }
-  return { kept, clock, measure, givenUp }
+  return { kept, clock, log, peers, measure, givenUp }
 }
 
 await t.test("the budget's lower bounds yield to a small disk and to the operator's limit", async t => {
@@ -344,6 +388,18 @@ await t.test('a log with too many entries to rewrite is given up first, which sa
   const { measure, givenUp } = budgetOf({ logGcBytesLimit: 32 * mib, keptLogBytesMax: 64 * mib }, 1e12, logs)
   measure(33 * mib)
   t.same(givenUp(), [1])
+})
+
+await t.test('a kept log whose rewrite is postponed is not given up, and is rewritten at the next visit', async t => {
+  const config = { logGcBytesLimit: 32 * mib, keptLogBytesMax: 64 * mib }
+  const { kept, log, peers, measure, givenUp } = budgetOf(config, 1e12, [{ bytes: mib, entries: 100 }])
+  const space = { diskBytes: 33 * mib, liveBytes: mib, pinnedBytes: 33 * mib, appendedBytes: 33 * mib }
+  measure(33 * mib)
+  log.rewrite = () => false
+  t.equal(kept.unpin(peers[0]!, space), 0)
+  t.same(givenUp(), [])
+  log.rewrite = () => true
+  t.ok(kept.unpin(peers[0]!, space) > mib)
 })
 
 await t.test('a key rotation waits half an hour for a kept log that it cannot move', async t => {

@@ -34,6 +34,22 @@ t.test('an idle region is not reported again; only one with writes is', t => {
   t.end()
 })
 
+t.test('a failed heartbeat is sent again with the next report, if the store still leads the region', async t => {
+  for (const isStillLed of [true, false]) {
+    const stores = new Stores(3)
+    stores.world.runFor(3 * intervalMs)
+    stores.mustPut('k', 'v')
+    stores.failsRegionHeartbeats = true
+    stores.world.runFor(4 * intervalMs)
+    t.ok(stores.failedRegionHeartbeats <= 3 * 5, `${stores.failedRegionHeartbeats} requests of 3 stores in 4 intervals`)
+    if (!isStillLed) stores.lead(1, 2)
+    stores.failsRegionHeartbeats = false
+    stores.reportedRegions.length = 0
+    stores.world.runFor(4 * intervalMs)
+    t.same([stores.reportedRegions, stores.beats.get(regionId(1))!.leader.storeId], [[1], isStillLed ? 1 : 2])
+  }
+})
+
 t.test('all regions are resent after a digest mismatch, and to a new PD leader before it asks', t => {
   const cluster = quietCluster()
   const all = [...cluster.beats.keys()].sort()
