@@ -33,8 +33,8 @@ struct RowTotals {
 bool IsLargeShare(double part, double whole) { return part > 0 && part * kDeadShare >= whole; }
 
 /**
- * Extends a move through the levels that can hold only a small share of the versions that it hides. A stop there would free
- * little, and the next move would read and write all its rows again. RocksDB adds the overlapping files of the levels on the way.
+ * Extends a move through the levels that can hold less than half of the versions that it hides. A stop there would leave
+ * most of them, and the next move would read and write all its rows again. RocksDB adds the overlapping files of the levels on the way.
  */
 CompactionStep ThroughThinLevels(const StepPlanner& planner, CompactionStep move, double obsoleteKeys) {
   RowTotals upper;
@@ -44,7 +44,7 @@ CompactionStep ThroughThinLevels(const StepPlanner& planner, CompactionStep move
   uint64_t bytes = move.Bytes();
   std::string smallest = move.smallest;
   std::string largest = move.largest;
-  for (size_t level = move.outputLevel + 1; level <= planner.tree().bottom() && lower.rows * kDeadShare < obsoleteKeys; level++) {
+  for (size_t level = move.outputLevel + 1; level <= planner.tree().bottom() && 2 * lower.rows < obsoleteKeys; level++) {
     if (move.lower.empty()) break;
     smallest = std::min(smallest, move.lower.begin()->smallest);
     largest = std::max(largest, move.lower.end()[-1].largest);
