@@ -16,8 +16,11 @@ import { debtLimitKey, sizesAt } from './scale.js'
 import type { ShapeCluster } from './shape-cluster.js'
 import { checkRows, loaded, range, type Expected } from './work.js'
 
-/** The largest factor that the setting for a region's size allows. */
-const scale = 4_096
+/**
+ * A drop writes about 400 bytes for each region at any scale, which causes up to 50 MiB of debt. With a larger factor, that alone
+ * would exceed the scaled limit.
+ */
+const scale = 1_024
 const usualRegions = 13_000
 const regionRows = defaultStoreConfig.regionSplitBytes / scale / rowBytes
 const bulk = { lanes: 4, rows: 8 } as const
