@@ -62,19 +62,23 @@ await t.test('GC after a restart reads a small multiple of its data', async t =>
   await engine.close()
 })
 
-for (const step of [50, 10]) {
+// Each store fits the size limit of one compaction.
+for (const { rows, step } of [
+  { rows: 1_000, step: 50 },
+  { rows: 600, step: 10 },
+]) {
   await t.test(
     `GC merges updates with their old versions in one compaction, through a level with 1 row in ${step}`,
     async t => {
-      const levels = [commitsOf(rowsIn(0, 1_000), 0), commitsOf(rowsIn(1, 1_000, step), 5)]
+      const levels = [commitsOf(rowsIn(0, rows), 0), commitsOf(rowsIn(1, rows, step), 5)]
       const shaped = new ShapedEngine(t, await ShapedEngine.template(t, levels))
-      await shaped.store(commitsOf(rowsIn(0, 1_000, 3), 10))
+      await shaped.store(commitsOf(rowsIn(0, rows, 3), 10))
       await shaped.restart()
       const { diskBytes } = shaped
       await shaped.collect(at(20))
       const ratio = shaped.bytes.compactionRead / diskBytes
       t.ok(ratio > 0.9 && ratio <= 1.1, `compactions read ${ratio.toFixed(2)} times the tables`)
-      t.equal(shaped.count(Cf.Write), 1_000)
+      t.equal(shaped.count(Cf.Write), rows)
     },
   )
 }
