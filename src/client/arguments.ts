@@ -206,7 +206,7 @@ export function toTimeoutMs(timeoutMs: number, name = 'timeoutMs'): number {
   return Math.ceil(timeoutMs)
 }
 
-/** A store delays `low` writes at half the load at which it delays other writes. It treats `high` as `normal`. */
+/** A store delays `low` writes at half the load at which it delays other writes. Under overload it admits `high` ones first. */
 export type Priority = 'low' | 'normal' | 'high'
 
 /** @throws InvalidArgumentError */

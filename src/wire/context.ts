@@ -31,7 +31,7 @@ export interface RequestExtras {
   readonly term: Term | 0
   /** The API version of the keys. 0: the cluster's. */
   readonly apiVersion: number
-  /** A store rejects `low` requests at half the load at which it rejects others. It treats `high` as `normal`. */
+  /** A store rejects `low` requests at half the load at which it rejects others. Under overload it admits `high` ones first. */
   readonly priority: 'normal' | 'low' | 'high'
   /**
    * Which replica may serve a transactional read. `replica`: any, with data as fresh as the leader's. `stale`: any whose safe timestamp
