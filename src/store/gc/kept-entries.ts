@@ -26,7 +26,7 @@ const sparedOver = 1.25
 const farOver = 1.5
 /** The shares of the budgets that stay in use after regions were given up. What stays on disk must be rewritten, so that is little. */
 const remaining = { bytes: 1 / 4, indexBytes: 3 / 4 } as const
-/** A region's log is read and rewritten in one step, on the event loop. One with a higher `rewriteCost` is never rewritten. */
+/** A region's log is read and rewritten in one step, on the event loop. One with a higher `rewriteCost` is given up instead. */
 export const rewriteCostMax = 16 << 20
 /** A key rotation cannot move a log above `bytesMax` (kMovedRegionBytesMax in native/raft_log), and waits this long for its member. */
 const rotation = { bytesMax: 32 << 20, waitMs: 30 * 60_000 } as const

@@ -26,6 +26,8 @@ const truncatedBytesMax = 128 << 20
 const fullDiskMemtableBytes = 32 << 20
 /** What one slice rewrites, by `KeptEntries.rewriteCost`. */
 const sliceRewrittenBytes = 1 << 20
+/** Above the disk budget, a log that cannot be truncated may cost this much to rewrite. One long step is better than a full disk. */
+const overBudgetCostMax = 128 << 20
 /** A healthy log is flushed for about once in this multiple of its size limit. */
 const healthyFlushLimits = 2
 
@@ -150,7 +152,8 @@ export class LogGc {
       if (peer === undefined || peer.isStuck || peer.isDamaged) return false
       return peer.node.applied > (this.#logToCut(peer, 1)?.truncatedIndex ?? Infinity)
     }
-    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || this.#kept.rewriteCost(id) > rewriteCostMax)
+    const costMax = this.#kept.isOver ? overBudgetCostMax : rewriteCostMax
+    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || this.#kept.rewriteCost(id) > costMax)
     return oldest.slice(0, end < 0 ? oldest.length : end).reverse()
   }
 

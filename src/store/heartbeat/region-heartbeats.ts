@@ -90,7 +90,7 @@ export class RegionHeartbeats {
   readonly #due = new Set<Peer>()
   /**
    * The regions whose last heartbeat has failed. The digest does not cover pending replicas or sizes, so they are sent again with the
-   * next one. Their heartbeats are built anew then, and only if this store still leads them.
+   * next reports. Their heartbeats are built anew then, and only if this store still leads them.
    */
   readonly #failed = new Set<Peer>()
   readonly #reported = new WeakMap<Peer, Reported>()
@@ -186,7 +186,7 @@ export class RegionHeartbeats {
   }
 
   #sendWithDigest(peers: readonly Peer[]): void {
-    for (const peer of [...peers, ...this.#failed]) this.#due.add(peer)
+    for (const peer of [...peers, ...[...this.#failed].slice(0, resentPerReport)]) this.#due.add(peer)
     this.#isReportDue = true
     if (!this.#isSendScheduled) this.#send()
   }

@@ -286,15 +286,21 @@ await t.test('a log is not rewritten while its last entry waits for a hung disk'
   t.ok(stores.logBytes(1) < 6 * limit, `${stores.logBytes(1)} bytes`)
 })
 
-await t.test('a log that cannot be truncated is not rewritten if it is too long for one step', async t => {
-  const stores = new Away({ checksInvariants: false })
-  const log = stores.on(1).log!
-  const entryBytes = log.entryBytes.bind(log)
-  log.entryBytes = id => (id === regionId(999) ? 17 * mib : entryBytes(id))
-  const rewrites = t.capture(log, 'rewrite', log.rewrite.bind(log))
-  growOrphan(stores)
-  stores.fill('bc', 30)
-  t.equal(rewrites().length, 0)
+await t.test('a long log that cannot be truncated is rewritten only above the budget, and up to a limit', async t => {
+  for (const [logMib, keptLogBytesMax, isRewritten] of [
+    [17, 8 * mib, false],
+    [127, 4 * limit, true],
+    [129, 4 * limit, false],
+  ] as const) {
+    const stores = new Away({ checksInvariants: false, keptLogBytesMax })
+    const log = stores.on(1).log!
+    const entryBytes = log.entryBytes.bind(log)
+    log.entryBytes = id => (id === regionId(999) ? logMib * mib : entryBytes(id))
+    const rewrites = t.capture(log, 'rewrite', log.rewrite.bind(log))
+    growOrphan(stores)
+    stores.fill('bc', 30)
+    t.equal(rewrites().length > 0, isRewritten, `${logMib} MiB`)
+  }
 })
 
 await t.test('a log that is too damaged to rewrite causes one warning', async t => {

@@ -50,6 +50,20 @@ t.test('a failed heartbeat is sent again with the next report, if the store stil
   }
 })
 
+t.test('many failed heartbeats are sent again gradually', async t => {
+  const stores = new StoreCluster(1)
+  stores.bootstrap(1)
+  stores.failsRegionHeartbeats = true
+  for (const key of names('k', 3 * resentPerReport)) stores.mustSplit(key)
+  stores.world.runFor(5 * intervalMs)
+  stores.failsRegionHeartbeats = false
+  stores.reportedRegions.length = 0
+  stores.world.runFor(intervalMs)
+  t.equal(stores.reportedRegions.length, resentPerReport)
+  stores.world.runFor(4 * intervalMs)
+  t.equal(new Set(stores.reportedRegions).size, 3 * resentPerReport + 1)
+})
+
 t.test('all regions are resent after a digest mismatch, and to a new PD leader before it asks', t => {
   const cluster = quietCluster()
   const all = [...cluster.beats.keys()].sort()
