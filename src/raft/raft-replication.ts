@@ -22,6 +22,7 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
   if (typeof previousTerm !== 'number') return maybeSendSnapshot(raft, to)
   // With a full window, send an empty append: it detects that all appends in flight were lost.
   const entries = to.state === 'replicate' && to.inflights.full ? noEntries : nextEntries(raft, to)
+  to.awaitsPace = entries === 'paced'
   if (entries === 'paced') return false
   if (entries === 'compacted') return maybeSendSnapshot(raft, to)
   if (entries.length === 0 && !sendIfEmpty) return false

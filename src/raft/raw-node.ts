@@ -425,7 +425,9 @@ export class RawNode {
   /** On a leader: sends a follower the appends that it still needs, after `CatchUpPace` has refused one. */
   resumeAppends(id: NodeId): void {
     const to = this.#raft.role === 'leader' ? this.#raft.tracker.get(id) : undefined
-    if (to !== undefined) while (maybeSendAppend(this.#raft, to, false)) continue
+    if (to === undefined) return
+    to.awaitsPace = false
+    while (maybeSendAppend(this.#raft, to, false)) continue
   }
 
   /** On a leader: see `Progress.isReplicating`. */
@@ -434,7 +436,7 @@ export class RawNode {
   }
 
   /** On a leader: how far replication to this member has come. Undefined if it is no member. */
-  progressOf(id: NodeId): Readonly<Pick<Progress, 'state' | 'match' | 'next'>> | undefined {
+  progressOf(id: NodeId): Readonly<Pick<Progress, 'state' | 'match' | 'next' | 'awaitsPace'>> | undefined {
     return this.#raft.tracker.get(id)
   }
 

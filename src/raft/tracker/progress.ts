@@ -39,6 +39,8 @@ export class Progress {
   isLearner = false
   /** The follower was probed, and has not been sent all committed entries since. */
   isCatchingUp = false
+  /** `Config.catchUp` has delayed the last append, and so will call `RawNode.resumeAppends`. */
+  awaitsPace = false
   /** The highest commit index sent. It decreases when an append is lost or rejected. */
   sentCommit = 0
   /** The shortest vote guard that the follower has reported in this term; 0 if it has reported none. */
@@ -65,6 +67,7 @@ export class Progress {
     copy.flowPaused = this.flowPaused
     copy.isLearner = this.isLearner
     copy.isCatchingUp = this.isCatchingUp
+    copy.awaitsPace = this.awaitsPace
     copy.sentCommit = this.sentCommit
     copy.guardMs = this.guardMs
     copy.inflights = this.inflights
@@ -78,7 +81,7 @@ export class Progress {
     this.state = 'probe'
     this.pendingSnapshot = 0
     this.recentActive = this.isStalled = false
-    this.flowPaused = this.isWithheld = this.isCatchingUp = false
+    this.flowPaused = this.isWithheld = this.isCatchingUp = this.awaitsPace = false
     this.sentCommit = this.guardMs = 0
     this.inflights.reset()
   }

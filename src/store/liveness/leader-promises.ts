@@ -18,6 +18,8 @@ const requestTicks = 10
  */
 const stallTicks = { promised: 10, unpromised: 3 * requestTicks } as const
 
+const noPromises: readonly FollowerPromise[] = []
+
 const isStalled = ({ status, stalledTicks }: FollowerPromise): boolean =>
   stalledTicks >= (status === 'granted' ? stallTicks.promised : stallTicks.unpromised)
 
@@ -45,6 +47,8 @@ export class LeaderPromises {
   #isQuiet = false
   /** The last log index when the leader was last found to have no work. */
   #quietIndex = 0
+  /** The followers that were then waiting for their turn to catch up (peer/catch-up.ts). */
+  #paced: readonly FollowerPromise[] = noPromises
   /** The ticks since the leader's last turn, while it is awake. */
   #waitedTicks = 0
   #reviews = 0
@@ -69,8 +73,12 @@ export class LeaderPromises {
     return this.#isQuiet && this.isCurrent
   }
   get needsTick(): boolean {
-    return !this.isQuiet || this.#leader.node.lastIndex !== this.#quietIndex || this.#leader.hasOwnWork
+    if (!this.isQuiet || this.#leader.node.lastIndex !== this.#quietIndex || this.#leader.hasOwnWork) return true
+    return !this.#paced.every(this.#awaitsPace)
   }
+
+  readonly #awaitsPace = ({ follower }: FollowerPromise): boolean =>
+    this.#leader.node.progressOf(follower)?.awaitsPace === true
 
   /**
    * The end of the lease; -Infinity without a quorum of promises. It is not cached, so it always follows the applied configuration.
@@ -112,10 +120,11 @@ export class LeaderPromises {
       return this.#awaitsTurn(ration)
     }
     // Even without new entries: a follower may have caught up, and its last notice had a lower commit index.
-    if (!this.#isQuiet || node.lastIndex !== this.#quietIndex)
+    if (!this.#isQuiet || node.lastIndex !== this.#quietIndex || this.#paced.length > 0)
       for (const promise of this.#promises)
         if (promise.status === 'granted' || !isStalled(promise)) promise.support.notify(promise)
     this.#quietIndex = node.lastIndex
+    this.#paced = this.#promises.some(this.#awaitsPace) ? this.#promises.filter(this.#awaitsPace) : noPromises
     this.#isQuiet = true
     this.#waitedTicks = 0
     this.#reportActivity()
@@ -191,7 +200,10 @@ export class LeaderPromises {
     for (const promise of this.#promises) promise.support.add(promise)
   }
 
-  /** Whether no work is pending, a quorum has promised, and each follower in contact is stalled, or has promised and has the whole log. */
+  /**
+   * Whether no work is pending, a quorum has promised, and each follower in contact is stalled, or has promised and either has the whole
+   * log or waits for its turn to catch up.
+   */
   #isSettled(): boolean {
     const { node, state, hasOwnWork, damagedMembers } = this.#leader
     if (hasOwnWork || node.timeoutNowSent || state?.visibleIndex !== node.lastIndex || isJoint(this.#members))
@@ -200,7 +212,8 @@ export class LeaderPromises {
       const { follower, status, support } = promise
       if (!support.isInContact) continue
       if (damagedMembers.has(follower)) return false
-      if (!isStalled(promise) && (status !== 'granted' || !node.isCaughtUp(follower))) return false
+      if (isStalled(promise)) continue
+      if (status !== 'granted' || !(node.isCaughtUp(follower) || this.#awaitsPace(promise))) return false
     }
     return this.hasQuorum
   }

@@ -132,7 +132,7 @@ export class CatchUp {
   }
 
   /**
-   * Marks the followers that were catching up at two polls in a row. A pending replica keeps its leader ticking, so those on a store
+   * Marks the followers that were catching up at two polls in a row. A pending replica can keep its leader ticking, so those on a store
    * that acknowledges nothing are left out.
    */
   #markPending(recipient: Recipient): void {
@@ -207,6 +207,7 @@ export class CatchUp {
     const isLate = driver.now() - proposedAtMs > uncommittedTicksMax * tickMs + this.#shared.neighbours.farthestMs
     // A proposal is pending until it is applied, but no follower can speed up one that is committed.
     if (isLate && node.lastIndex > node.committed) return true
+    peer.promises?.recordContacts()
     const isCurrent = (id: PeerId): boolean =>
       id !== to && node.isReplicating(id) && peer.isAlive(id, this.#nowMs, electionTicksMin * tickMs)
     return !haveMajority(region.peers, ({ peerId }) => peerId === peer.peerId || isCurrent(peerId))
@@ -286,6 +287,7 @@ export class CatchUp {
     this.#resumed = peer
     peer.node.resumeAppends(to)
     this.#resumed = undefined
-    if (peer.hasWork) this.#events.markDirty(peer)
+    // Also without a message: a quiet leader that has left the queue needs ticks again.
+    this.#events.markDirty(peer)
   }
 }

@@ -1,6 +1,6 @@
 // The window of appends to a store that is catching up.
 import t from 'tap'
-import { logIndex, peerId, term } from '../../../src/common/ids.js'
+import { logIndex, peerId, regionId, term } from '../../../src/common/ids.js'
 import { Progress } from '../../../src/raft/tracker/progress.js'
 import { EntryType } from '../../../src/raft/types.js'
 import { fixedKnobs } from '../../../src/sim/drawn-knobs.js'
@@ -10,6 +10,7 @@ import { CatchUp } from '../../../src/store/peer/catch-up.js'
 import type { Peer } from '../../../src/store/peer/peer.js'
 import type { StoreShared } from '../../../src/store/shared.js'
 import { TestEnv } from '../../world.js'
+import { LeasedStores } from '../liveness/kit.js'
 import { Stores, names } from '../situation-kit.js'
 
 const to = peerId(3)
@@ -119,4 +120,43 @@ await t.test('rejected probes do not delay a store that returns after the leader
   const fromMs = stores.world.nowMs
   stores.must('all entries', () => ids.every(id => stores.infoOn(3, id)!.lastIndex === stores.infoOn(1, id)!.lastIndex))
   t.ok(stores.world.nowMs - fromMs < 600, `${stores.world.nowMs - fromMs} ms`)
+})
+
+await t.test('leaders that wait for their turn need no ticks, and recover from lost appends', async t => {
+  const keys = names('k', 8)
+  const stores = new LeasedStores(keys, 3, {
+    logGcBytesLimit: 512 << 20,
+    snapshotBytesPerSecond: 1 << 20,
+    regionHeartbeatMs: 10_000,
+  })
+  const ids = keys.map(key => stores.at(key))
+  const behind = (): number =>
+    ids.filter(id => stores.infoOn(3, id)!.lastIndex < stores.infoOn(1, id)!.lastIndex).length
+  stores.kill(stores.on(3))
+  for (let round = 0; round < 9; round++) for (const key of keys) stores.mustPut(key, 'v'.padEnd(1 << 20))
+  stores.world.runFor(3_000)
+  stores.start(stores.on(3))
+  stores.link()
+  stores.world.runFor(2_000)
+  stores.mustPut(keys[0]!, 'new')
+  const [ticks, bytes] = ['store_region_ticks_total', 'raft_catch_up_bytes_total'].map(name => stores.figure(name))
+  const messages = stores.messagesIn(3_000)
+  t.equal(behind(), keys.length)
+  t.ok(messages < 80, `${messages} messages`)
+  const moreTicks = stores.figure('store_region_ticks_total') - ticks!
+  t.ok(moreTicks < 60, `${moreTicks} ticks`)
+  const sentMib = (stores.figure('raft_catch_up_bytes_total') - bytes!) / 2 ** 20
+  t.ok(sentMib > 25 && sentMib < 35, `the rate holds although the other follower sends nothing: ${sentMib} MiB`)
+  t.equal(stores.infoOn(2, ids[0]!)!.committed, stores.infoOn(1, ids[0]!)!.committed)
+
+  let appends = 0
+  const lost = stores.hold(({ to, message }) => to.storeId === 3 && message.entries.length > 0 && appends++ % 3 === 0)
+  stores.must('all entries', () => behind() === 0, 120_000)
+  t.ok(lost.length > 5)
+  stores.world.runFor(3_000)
+  t.same(
+    ids.flatMap(id => stores.beats.get(regionId(id))!.pendingPeers),
+    [],
+  )
+  t.equal(stores.messagesIn(2_000), 0)
 })
