@@ -26,8 +26,8 @@ const truncatedBytesMax = 128 << 20
 const fullDiskMemtableBytes = 32 << 20
 /** What one slice rewrites, by `KeptEntries.rewriteCost`. */
 const sliceRewrittenBytes = 1 << 20
-/** Above the disk budget, a log that cannot be truncated may cost this much to rewrite. One long step is better than a full disk. */
-const overBudgetCostMax = 128 << 20
+/** Above the disk budget, a log that cannot be truncated is rewritten up to this size. One long step is better than a full disk. */
+const overBudgetBytesMax = 128 << 20
 /** A healthy log is flushed for about once in this multiple of its size limit. */
 const healthyFlushLimits = 2
 
@@ -147,13 +147,14 @@ export class LogGc {
    * applied would pin every later segment: that of a region without a quorum, of a stuck replica, or of one without a Peer.
    */
   #blockingOf(oldest: readonly RegionId[]): RegionId[] {
-    const { peers } = this.#shared
+    const { log, peers } = this.#shared
     const canTruncate = (peer: Peer | undefined): boolean => {
       if (peer === undefined || peer.isStuck || peer.isDamaged) return false
       return peer.node.applied > (this.#logToCut(peer, 1)?.truncatedIndex ?? Infinity)
     }
-    const costMax = this.#kept.isOver ? overBudgetCostMax : rewriteCostMax
-    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || this.#kept.rewriteCost(id) > costMax)
+    const isTooLong = (id: RegionId): boolean =>
+      this.#kept.isOver ? log.entryBytes(id) > overBudgetBytesMax : this.#kept.rewriteCost(id) > rewriteCostMax
+    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || isTooLong(id))
     return oldest.slice(0, end < 0 ? oldest.length : end).reverse()
   }
 

@@ -207,7 +207,6 @@ export class CatchUp {
     const isLate = driver.now() - proposedAtMs > uncommittedTicksMax * tickMs + this.#shared.neighbours.farthestMs
     // A proposal is pending until it is applied, but no follower can speed up one that is committed.
     if (isLate && node.lastIndex > node.committed) return true
-    peer.promises?.recordContacts()
     const isCurrent = (id: PeerId): boolean =>
       id !== to && node.isReplicating(id) && peer.isAlive(id, this.#nowMs, electionTicksMin * tickMs)
     return !haveMajority(region.peers, ({ peerId }) => peerId === peer.peerId || isCurrent(peerId))

@@ -289,7 +289,7 @@ await t.test('a log is not rewritten while its last entry waits for a hung disk'
 await t.test('a long log that cannot be truncated is rewritten only above the budget, and up to a limit', async t => {
   for (const [logMib, keptLogBytesMax, isRewritten] of [
     [17, 8 * mib, false],
-    [127, 4 * limit, true],
+    [128, 4 * limit, true],
     [129, 4 * limit, false],
   ] as const) {
     const stores = new Away({ checksInvariants: false, keptLogBytesMax })
