@@ -361,7 +361,7 @@ type KeyRangeInput<K extends Bytes = Bytes> = {
     readonly start?: undefined;
     readonly end?: undefined;
 };
-/** A store delays `low` writes at half the load at which it delays other writes. It treats `high` as `normal`. */
+/** A store delays `low` writes at half the load at which it delays other writes. Under overload it admits `high` ones first. */
 type Priority$1 = 'low' | 'normal' | 'high';
 /**
  * The replica that serves transactional reads. All choices return the same data. `follower` tries a replica other than the leader
@@ -933,7 +933,7 @@ interface RequestExtras {
     readonly term: Term | 0;
     /** The API version of the keys. 0: the cluster's. */
     readonly apiVersion: number;
-    /** A store rejects `low` requests at half the load at which it rejects others. It treats `high` as `normal`. */
+    /** A store rejects `low` requests at half the load at which it rejects others. Under overload it admits `high` ones first. */
     readonly priority: 'normal' | 'low' | 'high';
     /**
      * Which replica may serve a transactional read. `replica`: any, with data as fresh as the leader's. `stale`: any whose safe timestamp
