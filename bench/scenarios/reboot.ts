@@ -198,6 +198,8 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
     const snapshots = await figureOf(away, 'snapshots_received_total')
     const receivedBytes = await figureOf(away, 'transport_received_bytes_total')
     if (receivedBytes === 0) throw new BenchError('the store does not report the bytes that it has received')
+    const stalls = await Promise.all(processes.stores.map(node => figureOf(node, 'event_loop_delay_ever_max_seconds')))
+    say(`the stores' longest event-loop delays so far: ${stalls.map(seconds => seconds.toFixed(2)).join(', ')} s`)
     const after = await steady()
     say(`caught up in ${during.seconds.toFixed(0)} s, with ${snapshots} snapshots and ${mibText(receivedBytes)}`)
     say(`${during.perSecond.toFixed(0)} calls a second meanwhile, and ${after.perSecond.toFixed(0)} afterwards`)

@@ -37,6 +37,8 @@ const appendEntriesMax = 256
 const pollMs = 10
 /** Limits what the store reads for all followers in one poll, with `storeLimits.entryReadBytes` added for each entry. */
 const pollReadBytesMax = 8 << 20
+/** Old entries may have left the page cache, so the reads of a poll also end after this long. */
+const pollReadMsMax = 20
 /** The share of the rate that remains while clients saturate the event loop. */
 const saturatedShare = 1 / 4
 
@@ -92,6 +94,7 @@ export class CatchUp {
   #resumed: Peer | undefined
   #isTimerSet = false
   #pollReadBytes = 0
+  #pollReadMs = 0
   #written = { atMs: -Infinity, cost: 0, perSecond: 0 }
   sentBytes = 0
 
@@ -164,7 +167,9 @@ export class CatchUp {
     }
     this.#resumed = undefined
     try {
+      const startMs = this.#nowMs
       const entries = read(readBytesMax, appendEntriesMax)
+      this.#pollReadMs += this.#nowMs - startMs
       if (entries !== 'compacted') this.#onSent(recipient, priority, { peer, to, isProbe }, entries)
       return entries
     } catch (error) {
@@ -225,7 +230,7 @@ export class CatchUp {
   }
 
   #admits({ storeId, inFlight, inFlightCost }: Recipient, priority: Priority): boolean {
-    if (this.#pollReadBytes >= pollReadBytesMax) return false
+    if (this.#pollReadBytes >= pollReadBytesMax || this.#pollReadMs >= pollReadMsMax) return false
     // The window holds twice what the rate allows until an acknowledgement is noticed.
     const roundTripBytes = (this.#bytesPerSecond * (this.#shared.neighbours.rttMs(storeId) + pollMs)) / 1_000
     const windows = Math.max(1, (2 * roundTripBytes) / nearWindow.bytes) * (priority === 'urgent' ? urgentWindows : 1)
@@ -258,7 +263,7 @@ export class CatchUp {
     this.#isTimerSet = true
     this.#shared.later(pollMs, () => {
       this.#isTimerSet = false
-      this.#pollReadBytes = 0
+      this.#pollReadBytes = this.#pollReadMs = 0
       for (const recipient of this.#recipients.values()) this.#settle(recipient)
       this.#resumeSome('urgent')
       this.#resumeSome('paced')

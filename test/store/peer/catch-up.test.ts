@@ -16,8 +16,8 @@ import { Stores, names } from '../situation-kit.js'
 const to = peerId(3)
 const data = new Uint8Array(600 << 10)
 
-/** Leaders on one store, each with a follower on store 3. Each append has two entries, and fills the window of paced appends. */
-function leaders(count: number) {
+/** Leaders on one store, each with a follower on store 3. Each append has two entries, and fills the window of paced appends unless its read is slow. */
+function leaders(count: number, readMs = 0) {
   const env = new TestEnv()
   const shared = {
     env,
@@ -32,8 +32,16 @@ function leaders(count: number) {
   const all = Array.from({ length: count }, (_, at) => {
     const progress = new Progress(to, 10, { maxInflightMessages: 8, maxInflightBytes: 1e9 })
     const members = new Map([[to, progress]])
-    const read = () =>
-      [0, 1].map(i => ({ index: logIndex(progress.next + i), term: term(1), type: EntryType.Normal, data }))
+    const read = () => {
+      env.world.nowMs += readMs
+      const held = readMs > 0 ? data.subarray(0, 100) : data
+      return [0, 1].map(i => ({
+        index: logIndex(progress.next + i),
+        term: term(1),
+        type: EntryType.Normal,
+        data: held,
+      }))
+    }
     const send = (): void => {
       if (catchUp.of(peer as unknown as Peer)(to, progress.state === 'probe', read) === 'paced') return
       progress.sentEntries(2, 2 * data.length)
@@ -86,6 +94,16 @@ await t.test('a leader whose probe was rejected goes before those that wait', as
   all[0]!.send()
   await env.advance(20)
   t.same(sent, [0, 0])
+})
+
+await t.test('slow reads of the log leave the event loop time for other work', async t => {
+  const { env, all, sent } = leaders(50, 15)
+  for (const { send } of all) send()
+  t.equal(sent.length, 2)
+  env.world.step(Infinity)
+  t.equal(sent.length, 4)
+  await env.advance(2_000)
+  t.equal(sent.length, 50)
 })
 
 await t.test('an old proposal makes a follower urgent only while it is uncommitted', async t => {
