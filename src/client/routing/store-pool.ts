@@ -340,8 +340,11 @@ export class StorePool {
    * failing them leaves their outcome unknown.
    */
   async #whenSilent(storeId: StoreId, channel: RpcChannel): Promise<void> {
-    while (!this.#isClosed && channel.isSilent === true) {
-      if (await this.#options.isSucceeded(storeId)) channel.breakOff?.('no response, and its regions have a new leader')
+    const isSilent = (): boolean => !this.#isClosed && channel.isSilent === true
+    while (isSilent()) {
+      // The store may respond while PD is asked, and the new leader may come from an ordinary transfer.
+      if ((await this.#options.isSucceeded(storeId)) && isSilent())
+        channel.breakOff?.('no response, and its regions have a new leader')
       await new Promise<void>(resolve => {
         this.#options.env.setTimer(successorPollMs, resolve)
       })
