@@ -263,7 +263,10 @@ export class CatchUp {
     this.#isTimerSet = true
     this.#shared.later(pollMs, () => {
       this.#isTimerSet = false
+      const isOverdue = this.#pollReadMs >= pollReadMsMax
       this.#pollReadBytes = this.#pollReadMs = 0
+      // The timer was set before the reads, so they have used up the pause.
+      if (isOverdue) return this.#setTimer()
       for (const recipient of this.#recipients.values()) this.#settle(recipient)
       this.#resumeSome('urgent')
       this.#resumeSome('paced')
