@@ -71,6 +71,7 @@ class SstRows {
   rocksdb::Status Open(const std::string& path, bool verifiesBlocks = true);
   rocksdb::Iterator* operator->() const { return rows_.get(); }
   rocksdb::Status VerifyChecksum() { return reader_.VerifyChecksum(); }
+  std::shared_ptr<const rocksdb::TableProperties> properties() const { return reader_.GetTableProperties(); }
 
  private:
   const std::shared_ptr<rocksdb::FileSystem> files_;

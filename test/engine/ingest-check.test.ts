@@ -98,6 +98,9 @@ for (const count of [10, 1_500]) {
       replace(whole.subarray(0, length))
       t.same(await outcomes(engine, files), ['invalid', 'invalid'], `cut to ${length} bytes`)
     }
+    const sequenceAt = whole.indexOf('global_seqno') + 'global_seqno'.length
+    replace(Buffer.from(whole).fill(1, sequenceAt, sequenceAt + 1))
+    t.equal(await checked(engine, files), 'invalid', 'no checksum covers the global sequence number')
     // The end of the file has its filter, index, properties and footer.
     const wrong: string[] = []
     for (let back = 1; back <= whole.length; back += back < 60 ? 1 : back < 4_000 ? rounds(37, 1) : 4_999) {
