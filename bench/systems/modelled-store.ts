@@ -196,7 +196,8 @@ export class ModelledStore {
     const lists = { unstableStoreIds: [], inconsistentReplicas: [], conditions: [], stalledReplicaCount: 0 }
     // As for a real store, only a real clock tells how busy the event loop is.
     const busyPercent = this.#place.env.clock.activeMs === undefined ? undefined : 10
-    return { ...stats, ...lists, load: stats.load && { ...stats.load, busyPercent } }
+    const keptLog = { bytes: 0, bytesMax: 0, indexBytes: 0, indexBytesMax: 0, behind: [] }
+    return { ...stats, ...lists, keptLog, load: stats.load && { ...stats.load, busyPercent } }
   }
 
   #links(): StoreStats['links'] {

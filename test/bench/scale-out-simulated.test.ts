@@ -126,7 +126,8 @@ t.test('simulated stores are charged for what their metrics count, and their cor
     read(),
     { records: 6_000, inFlight: 384, valueBytes: 16, warmUpMs: 40, roundMs: 50, rounds: 2 },
   ]
-  await measureLoad(cluster, placement, { ...load, row: 'put' }, () => {})
+  // Together the loads last about a second, which is the period of the traffic outside Raft.
+  await measureLoad(cluster, placement, { ...load, row: 'put', roundMs: 300 }, () => {})
   const gets = await measureLoad(cluster, placement, { ...load, row: 'get' }, () => {})
   const after = read()
   for (const work of ['get', 'put', 'raftMessage', 'sync'] as const) {

@@ -45,10 +45,11 @@ t.test('a write waits for the own log, for followers, or for the engine', t =>
     delaySyncs(cluster, ['store-1'], 200)
     t.same((await slowDuring(cluster, () => raw.put('a', 'v'))).sort(), ['RaftAppend : append', 'RawPut a: append'])
     delaySyncs(cluster, ['store-1'], 0)
+    // A background write may have begun a slow sync.
+    await cluster.sleep(200)
     delaySyncs(cluster, followers, 200)
     t.same(await slowDuring(cluster, () => raw.put('b', 'v')), ['RawPut b: replicate'])
     delaySyncs(cluster, followers, 0)
-    // A background write may have begun a slow sync.
     await cluster.sleep(200)
     cluster.machine('store-1').disk.stalledUntil = cluster.now + 500
     t.same(await slowDuring(cluster, () => raw.put('c', 'v')), ['RawPut c: apply'])

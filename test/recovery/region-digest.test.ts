@@ -54,7 +54,9 @@ function digest(engine: Engine): Promise<readonly string[]> {
     scanLater: engine.scanLater.bind(engine),
     multiGetLater: engine.multiGetLater.bind(engine),
   }
-  return digestOf(new TestEnv(new World(1), 'store'), pin as Pin, { horizon: ts(25n), wallMs: 0 } as CheckPoint)
+  // The engines run in real time.
+  const env = Object.assign(new TestEnv(new World(1), 'store'), { defer: setImmediate })
+  return digestOf(env, pin as Pin, { horizon: ts(25n), wallMs: 0 } as CheckPoint)
 }
 
 t.test('the digest of the same rows is the recorded one, in memory, in memtables and in files', async t => {

@@ -1,7 +1,8 @@
 // Each cache of the engine has a setting. The block cache is too small for any block, so only those caches keep a read off the disk.
+import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import type { Test } from 'tap'
-import { utf8 } from '../../../src/common/encoding/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { ts } from '../../../src/common/ids.js'
 import { Cf } from '../../../src/engine/api.js'
@@ -39,6 +40,8 @@ async function readsWithout(t: Test, setting: string | undefined) {
   const batch = new BatchWriter().put(Cf.Default, keyOf('r'), utf8('raw')).del(Cf.Lock, keyOf('x unlocked'))
   batch.put(Cf.Write, versionKey(keyOf('x put'), ts(2n)), record(WriteType.Put, 'committed'))
   for (let at = 100; at < 300; at++) batch.put(Cf.Write, versionKey(keyOf(`x ${at}`), ts(2n)), record(WriteType.Delete))
+  // It keeps the lock and its tombstone through the compaction below.
+  const snapshot = engine.snapshot()
   engine.write(batch.finish())
   const read = (packed: ReturnType<typeof get>) =>
     packed
@@ -56,6 +59,9 @@ async function readsWithout(t: Test, setting: string | undefined) {
   engine.tryGet(Cf.Default, keyOf('r'))
   const before = results()
   await flushed(engine)
+  // Below level 0, a key outside a file's range needs no filter. So 'x put' depends only on CF write, and 'x unlocked' on CF lock.
+  for (const cf of [Cf.Write, Cf.Lock]) engine.compact(cf, emptyBytes, emptyBytes)
+  while (engine.stats().isCompacting === true) await sleep(2)
 
   const used = {
     'storage.row-cache': engine.tryGet(Cf.Default, keyOf('r')) !== 'cold',
@@ -63,6 +69,7 @@ async function readsWithout(t: Test, setting: string | undefined) {
     'storage.live-locks-cache': engine.records.tryRead(get('x unlocked').request()) !== 'cold',
   }
   const after = results()
+  snapshot.release()
   return { before, after, used: { ...used, 'storage.empty-ranges-cache': engine.stats().emptyRanges!.jumps > 0 } }
 }
 
