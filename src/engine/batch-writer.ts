@@ -120,6 +120,26 @@ export function putsOf(cf: Cf, rows: PackedRows): { readonly batch: Uint8Array; 
   return { batch, lastKey: batch.subarray(keyAt, keyAt + keyBytes) }
 }
 
+/** Cuts a batch into views of whole records. Like a scan's page, each has up to `bytesMax` of keys and values, or one record. */
+export function splitBatch(
+  batch: Uint8Array,
+  { bytesMax, rowsMax }: { readonly bytesMax: number; readonly rowsMax: number },
+): Uint8Array[] {
+  const view = new DataView(batch.buffer, batch.byteOffset, batch.length)
+  const parts: Uint8Array[] = []
+  for (let at = 0; at < batch.length; ) {
+    const start = at
+    for (let rows = 0, bytes = 0; at < batch.length && rows < rowsMax; rows++) {
+      const rowBytes = view.getUint32(at + 4, true) + view.getUint32(at + 8, true)
+      bytes += rowBytes
+      if (rows > 0 && bytes > bytesMax) break
+      at += batchRecordHeaderBytes + rowBytes
+    }
+    parts.push(batch.subarray(start, at))
+  }
+  return parts
+}
+
 export interface BatchRecord {
   readonly op: number
   readonly cf: Cf

@@ -78,7 +78,7 @@ export class SnapshotPace {
     this.#ports.nodeRate?.renew(isUrgent ? 'urgent' : running.length > 0 ? 'normal' : 'none')
   }
 
-  /** The time until the transfer may read its next chunk. */
+  /** The time until the transfer may send its next chunk. */
   waitMs(transfer: Transfer): number {
     const nowMs = this.#ports.clock.monotonicMs()
     return Math.ceil(Math.max(this.#all.waitMs(nowMs), this.#hasLeisure(transfer) ? this.#leisurely.waitMs(nowMs) : 0))

@@ -11,7 +11,7 @@ import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { ScanPage } from '../../engine/api.js'
-import { putsOf } from '../../engine/batch-writer.js'
+import { putsOf, splitBatch } from '../../engine/batch-writer.js'
 import type { Message, NodeId, RaftSnapshot } from '../../raft/types.js'
 import { attemptOf } from '../../transport/api.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
@@ -69,6 +69,12 @@ type Shared = Pick<
 >
 
 const chunkOptions = { timeoutMs: storeLimits.snapshotStallMs, limitMs: Infinity, isBulk: true }
+
+const chunkRowsMax = 1 << 12
+/** A read bypasses the cache, so its seek fetches a block of every level and level-0 file again. It therefore serves several chunks. */
+const pageLimits = { chunks: 4, bytes: 1 << 20 } as const
+/** Rows do not fill their chunks exactly. A full page would leave a tiny last chunk, which takes a whole place in the window. */
+const pageFill = 31 / 32
 
 /** A transfer that waits for the rate limit checks again after this long, because the limit may have risen. */
 const paceMsMax = 1_000
@@ -296,6 +302,8 @@ class SendJob implements StandbyJob {
   readonly #done: (failure: string | undefined) => void
   #cf = 0
   #start: Uint8Array
+  /** The chunks that were read and are not sent yet, in order. */
+  #unsent: Uint8Array[] = []
   #sequence = 0
   /** The unacknowledged chunks, in order. */
   #underWay: Requests['SnapshotChunk'][] = []
@@ -396,7 +404,7 @@ class SendJob implements StandbyJob {
   /** Reads and sends chunks while the window and the rate limit allow, one per event-loop iteration. */
   #pump(): void {
     if (this.#isOver || this.#isWaiting || this.#underWay.length >= this.#limits.window) return
-    if (this.#cf >= rowFamilies.length) {
+    if (this.#cf >= rowFamilies.length && this.#unsent.length === 0) {
       if (this.#underWay.length === 0) this.#finish()
       return
     }
@@ -412,14 +420,20 @@ class SendJob implements StandbyJob {
       this.#shared.env.setTimer(Math.min(waitMs, paceMsMax), again)
       return
     }
-    this.#read(page => {
-      this.#sendChunk(this.#packed(page))
+    const sendNext = (): void => {
+      const rows = this.#unsent.shift()
+      if (rows !== undefined) this.#sendChunk(rows)
       this.#shared.env.defer(again)
+    }
+    if (this.#unsent.length > 0) return sendNext()
+    this.#read(page => {
+      const bytesMax = this.#shared.config.snapshotChunkBytes
+      this.#unsent = splitBatch(this.#packed(page), { bytesMax, rowsMax: chunkRowsMax })
+      sendNext()
     })
   }
 
   #sendChunk(rows: Uint8Array): void {
-    if (rows.length === 0) return
     const { snapshotId } = this.#parts
     const crc = this.#shared.checksum(rows, 0)
     this.#crc = this.#shared.checksum(rows, this.#crc)
@@ -473,12 +487,14 @@ class SendJob implements StandbyJob {
   /** Reads the next page on a read thread. A read failure aborts the transfer, but does not stop the store. */
   #read(take: (page: ScanPage) => void): void {
     const { view, region } = this.#parts
+    const chunkBytes = this.#shared.config.snapshotChunkBytes
+    const chunks = Math.max(1, Math.min(pageLimits.chunks, Math.floor(pageLimits.bytes / chunkBytes)))
     const options = {
       cf: rowFamilies[this.#cf]!,
       start: this.#start,
       end: region.endKey,
-      rowsMax: 1 << 12,
-      bytesMax: this.#shared.config.snapshotChunkBytes,
+      rowsMax: chunks * chunkRowsMax,
+      bytesMax: Math.max(chunkBytes, Math.floor(pageFill * chunks * chunkBytes)),
       isOnce: true,
     }
     const pending = view.scanLater(options, result => {
