@@ -624,6 +624,8 @@ export interface StoreApi extends RegionStore {
   lagSuspects(countMax: number): readonly PeerInfo[]
   /** The regions that this store would read under a lease now. It changes nothing: the simulator calls it after each event. */
   leasedRegions(): readonly Region[]
+  /** The regions that wait for a check of their size, which may split them. The simulator waits for these. */
+  queuedSizeChecks(): number
   /** The region of the local replica that contains the greatest key below this one. The empty key means the end of the key space. */
   regionBefore(engineKey: Uint8Array): Region | undefined
   stats(): StoreStats

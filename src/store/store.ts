@@ -287,6 +287,10 @@ class Store implements StoreApi {
     return suspects.map(peer => peerInfo(peer, this.#shared.log))
   }
 
+  queuedSizeChecks(): number {
+    return this.#parts.splitChecker.queued
+  }
+
   leasedRegions(): readonly Region[] {
     const regions: Region[] = []
     for (const peer of this.#shared.peers.values()) if (peer.canReadLocally()) regions.push(peer.region!)

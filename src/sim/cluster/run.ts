@@ -25,6 +25,7 @@ import { describeFreezes, describePdLease, withFreezes, withPdLease } from './fa
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
 import {
   createQuietRegions,
+  hasManyRegions,
   describeStoreLeases,
   restDeadlineOf,
   switchStoreLeases,
@@ -268,6 +269,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   if (mergeScheduleLimit > 0) await runUntil(world.scheduler.now + gcLifeTimeMs)
   // Placement rules can return leaders to a recovered store even in a seed without balancers.
   const mayRulesMoveLeaders = world.plan.placement !== undefined && isRecovering(world)
+  await awaitSizeChecks(world, runUntil)
   await comeToRest(world, runUntil)
   if (world.plan.schedulersMs > 0 || world.slowStoreAtMs !== undefined || mayRulesMoveLeaders)
     await endBalancing(world, runUntil)
@@ -284,6 +286,16 @@ async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<vo
     if (places() === before && !wasRecovering) return
     if (world.scheduler.now > untilMs)
       throw new OracleFailure('balancing comes to an end', file, `${before}; then ${places()}`)
+  }
+}
+
+/** Elections have queued a size check of every region. With many regions, the last one may come long after `settleMs`. */
+async function awaitSizeChecks(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
+  const queued = (): number => world.storeHosts.reduce((sum, { store }) => sum + (store?.queuedSizeChecks() ?? 0), 0)
+  if (!hasManyRegions(world.plan)) return
+  for (let before = Infinity; queued() > 0 && queued() < before; ) {
+    before = queued()
+    await runUntil(world.scheduler.now + world.plan.store.splitCheckMs)
   }
 }
 

@@ -96,3 +96,5 @@ export function switchStoreLeases(world: ClusterWorld): void {
     switchStoreLeases(world)
   })
 }
+
+export const hasManyRegions = ({ storeLeases }: ClusterPlan): boolean => storeLeases?.quietRegions === many.regions

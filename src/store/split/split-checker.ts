@@ -47,6 +47,10 @@ export class SplitChecker {
     this.#due.add(peer)
   }
 
+  get queued(): number {
+    return this.#due.size
+  }
+
   /** Starts the checks of a limited number of regions. */
   run(): void {
     let checks = 0
