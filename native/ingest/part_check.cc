@@ -14,19 +14,11 @@ using rocksdb::Status;
 
 Status Lost(const std::string& reason) { return Status::InvalidArgument("a staged file is missing or damaged", reason); }
 
-/** No checksum covers this property. It is zero in a staged file, and RocksDB refuses to ingest one in which it is not. */
-bool HasGlobalSequence(const rocksdb::TableProperties& properties) {
-  const auto found = properties.user_collected_properties.find("rocksdb.external_sst_file.global_seqno");
-  return found != properties.user_collected_properties.end() && found->second.find_first_not_of('\0') != std::string::npos;
-}
-
 /** @param firstKey  set to the part's first key */
 Status Verify(const Engine* engine, const Part& part, std::string* firstKey) {
   if (access(part.path.c_str(), F_OK) != 0 && errno == ENOENT) return Lost(part.path + " does not exist");
   SstRows rows(engine, SstRows::kOwn);
-  Status status = rows.Open(part.path);
-  if (status.ok()) status = rows.VerifyChecksum();
-  if (status.ok() && HasGlobalSequence(*rows.properties())) return Lost(part.path + " has a global sequence number");
+  Status status = OpenVerified(part, &rows);
   if (status.ok()) {
     rows->SeekToFirst();
     if (rows->Valid()) *firstKey = rows->key().ToString();

@@ -222,14 +222,24 @@ Status ReadPart(const Engine* engine, const Part& part, const Slice& start, size
   return OfPart(part, rows->status());
 }
 
+Status OpenVerified(const Part& part, SstRows* rows) {
+  Status status = rows->Open(part.path);
+  if (status.ok()) status = rows->VerifyChecksum();
+  if (!status.ok()) return status;
+  // No checksum covers this property. It is zero in a staged file, and RocksDB refuses to ingest one in which it is not.
+  const auto properties = rows->properties();
+  const auto found = properties->user_collected_properties.find("rocksdb.external_sst_file.global_seqno");
+  const bool isSet = found != properties->user_collected_properties.end() && found->second.find_first_not_of('\0') != std::string::npos;
+  return isSet ? Status::Corruption(part.path + " has a global sequence number") : status;
+}
+
 Status IngestParts(Engine* engine, const std::vector<Part>& parts, uint64_t bytes, const std::string& start, const std::string& end) {
   if (bytes <= engine->Scaled(engine->knobs().smallIngestBytes)) return IngestAsBatch(engine, parts);
   MovedFiles moved(engine);
   std::map<int, rocksdb::IngestExternalFileArg> families;
   for (const Part& part : parts) {
     SstRows rows(engine, SstRows::kOwn);
-    Status status = rows.Open(part.path);
-    if (status.ok()) status = rows.VerifyChecksum();
+    Status status = OpenVerified(part, &rows);
     if (!status.ok()) return OfPart(part, status);
     const std::string path = moved.Next();
     if (part.kind == kDeletes) status = WriteTombstones(engine, rows, path);

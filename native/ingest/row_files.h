@@ -96,4 +96,7 @@ rocksdb::Status ReadPart(const Engine* engine, const Part& part, const rocksdb::
 rocksdb::Status IngestParts(Engine* engine, const std::vector<Part>& parts, uint64_t bytes, const std::string& start,
                             const std::string& end);
 
+/** Opens a part and reads all of it. @returns Corruption if it is damaged */
+rocksdb::Status OpenVerified(const Part& part, SstRows* rows);
+
 }  // namespace karst::ingest

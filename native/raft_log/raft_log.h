@@ -45,7 +45,7 @@ class RaftLog {
   void Collect();
   /** From now on, Collect rewrites a region's entries only once between two truncations. */
   void RewriteOnlyOnce() { rewritesOnce_ = true; }
-  /** Writes a region's whole log again at the end. @param isPostponed  see RewriteRegion */
+  /** Writes a region's whole log again at the end. @param isPostponed  nothing was done, because its last entry is not written yet */
   Failure Rewrite(uint64_t id, bool* isPostponed);
   uint64_t EntryBytes(uint64_t id) const;
 
@@ -77,7 +77,7 @@ class RaftLog {
   Failure RecordEncryption(uint32_t nextSegment);
   Failure ApplyScanned(const Record& record, Position position, const Keystream& stream);
   bool RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOnce);
-  Failure RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records, bool* isPostponed);
+  Failure RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records);
   bool WaitsForWriter(const RegionState& region, uint32_t oldest);
   Failure ReadEntries(const RegionState& region, size_t from, size_t to, std::string* records);
 

@@ -66,9 +66,11 @@ Failure RaftLog::Rewrite(uint64_t id, bool* isPostponed) {
   if (!open_) return Failure::Of(Code::closed, "raft log is closed");
   const RegionState* region = index_.Find(id);
   if (region == nullptr || region->entries.empty()) return {};
-  std::string records;
   const uint32_t oldest = region->entries.front().position.segment;
-  if (Failure failure = RewriteRegion(id, *region, oldest, &records, isPostponed); !failure.ok() || *isPostponed) return failure;
+  *isPostponed = WaitsForWriter(*region, oldest);
+  if (*isPostponed) return {};
+  std::string records;
+  if (Failure failure = RewriteRegion(id, *region, oldest, &records); !failure.ok()) return failure;
   rewrittenBytes_ += records.size();
   return Append(reinterpret_cast<const uint8_t*>(records.data()), records.size(), false, &rewriteSequence_);
 }
@@ -99,22 +101,20 @@ bool RaftLog::RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOn
       more = true;
       break;
     }
-    bool isPostponed = false;
-    if (!RewriteRegion(id, *index_.Find(id), oldest, &records, &isPostponed).ok()) return false;  // an unreadable segment stays
-    if (isPostponed) pinningRegion_ = id;
-    more = more || isPostponed;
+    const RegionState& region = *index_.Find(id);
+    if (WaitsForWriter(region, oldest)) {
+      pinningRegion_ = id;
+      more = true;
+    } else if (!RewriteRegion(id, region, oldest, &records).ok()) {
+      return false;  // an unreadable segment stays
+    }
   }
   if (records.empty()) return more;
   rewrittenBytes_ += records.size();
   return Append(reinterpret_cast<const uint8_t*>(records.data()), records.size(), false, &rewriteSequence_).ok() || more;
 }
 
-bool LogWriter::IsWritten(Position position, uint64_t bytes) {
-  const std::lock_guard<std::mutex> lock(mutex_);
-  return !started_ || writtenEnd_.Packed() >= position.Packed() + bytes;
-}
-
-/** Whether moving the region out of the segment would read an entry that is not written yet. */
+/** Whether moving the region out of the segment would read an unwritten entry, and so block the JS thread while the disk hangs. */
 bool RaftLog::WaitsForWriter(const RegionState& region, uint32_t oldest) {
   return HasEntriesIn(region, oldest) && !writer_.IsWritten(region.entries.back().position, region.entries.back().bytes);
 }
@@ -122,12 +122,8 @@ bool RaftLog::WaitsForWriter(const RegionState& region, uint32_t oldest) {
 /**
  * With entries in the segment, the region's whole log moves: a Reset first, so that replay forgets what it saw of the
  * region in the segments between. Without, only the small records that are in the segment.
- * @param isPostponed  nothing was added, and the caller must try again later. Reading an unwritten entry would block the JS thread
- *   for as long as the disk hangs.
  */
-Failure RaftLog::RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records, bool* isPostponed) {
-  *isPostponed = WaitsForWriter(region, oldest);
-  if (*isPostponed) return {};
+Failure RaftLog::RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records) {
   const bool whole = HasEntriesIn(region, oldest);
   if (whole) records->append(NewRecord(kReset, 0, id, region.truncatedTerm, region.truncatedIndex, ""));
   else if (region.baseSegment == oldest) {

@@ -432,8 +432,7 @@ Failure LogWriter::Read(Position position, uint8_t* to, uint64_t bytes) {
   std::shared_ptr<SegmentFile> file;
   {
     std::unique_lock<std::mutex> lock(mutex_);
-    const Position end{position.segment, static_cast<uint32_t>(position.offset + bytes)};
-    written_.wait(lock, [&] { return !started_ || writtenEnd_.Packed() >= end.Packed(); });
+    written_.wait(lock, [&] { return HasWritten(position, bytes); });
     const auto found = files_.find(position.segment);
     if (found == files_.end()) return Failure::Of(Code::corruption, "raft log segment is missing: " + SegmentName(position.segment));
     file = found->second;

@@ -83,7 +83,10 @@ class LogWriter {
    *  the first record is and the group's sequence. Copies. */
   Position Append(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, uint64_t* sequence, const Gap& gap);
   /** Whether `Read` of these bytes would not have to wait for the writer thread. */
-  bool IsWritten(Position position, uint64_t bytes);
+  bool IsWritten(Position position, uint64_t bytes) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return HasWritten(position, bytes);
+  }
   /** A record that may still be on its way to the file. */
   Failure Read(Position position, uint8_t* to, uint64_t bytes);
   /** Oldest first, and only segments nothing needs any more. */
@@ -122,6 +125,8 @@ class LogWriter {
   };
   Position Queue(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap = {});
   Position Place(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap = {});
+  /** The caller holds `mutex_`. */
+  bool HasWritten(Position position, uint64_t bytes) const { return !started_ || writtenEnd_.Packed() >= position.Packed() + bytes; }
   std::map<uint32_t, uint64_t> SegmentSizes() const;
   void WriteLoop();
   void WriteChunks(std::vector<Chunk>& chunks, bool sync);
