@@ -197,6 +197,7 @@ export class StoreShared {
   isStopping = false
   isStopped = false
   #onTicksNeeded: () => void = () => {}
+  readonly #unreadable = new Set<RegionId>()
   /** The bits of the features that the cluster has enabled. Empty after a restart until PD reports them. */
   features = 0n
   /** Called when the engine cannot read a region's data; see Quarantine. */
@@ -308,6 +309,12 @@ export class StoreShared {
   /** Whether every node of the cluster supports the feature. */
   supports(feature: Feature): boolean {
     return hasFeature(this.features, feature)
+  }
+
+  /** Warns, once for each region, that entries of its Raft log cannot be read. */
+  warnUnreadable(region: RegionId, { message }: Error): void {
+    if (!this.#unreadable.has(region)) this.env.log('warn', 'raft-log.unreadable', { region, error: message })
+    this.#unreadable.add(region)
   }
 
   /**

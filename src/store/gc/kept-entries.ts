@@ -10,7 +10,7 @@ import type { StoreShared } from '../shared.js'
 import { estimateSizes } from '../split/region-size.js'
 import type { LogNeeds } from './log-needs.js'
 
-type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log'>
+type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log' | 'warnUnreadable'>
 
 /** The memory of an entry in the log's index, with the allocator's overhead. */
 export const indexBytesPerEntry = 32
@@ -62,8 +62,6 @@ export class KeptEntries {
   /** Nothing is kept for a member that lacks this index. */
   readonly #givenUp = new WeakMap<Peer, number>()
   readonly #unmeasured: { readonly lag: Lag; readonly region: Region }[] = []
-  /** The regions whose unreadable entries were logged. */
-  readonly #unreadable = new Set<RegionId>()
   #givenUpCount = 0
   #logBytes = 0
   #entries = 0
@@ -282,9 +280,7 @@ export class KeptEntries {
       return this.#shared.log.rewrite(regionId) ? 'moved' : 'postponed'
     } catch (error) {
       if (!isUnreadable(error)) throw error
-      if (!this.#unreadable.has(regionId))
-        this.#shared.env.log('warn', 'raft-log.unreadable', { region: regionId, error: error.message })
-      this.#unreadable.add(regionId)
+      this.#shared.warnUnreadable(regionId, error)
       return 'unreadable'
     }
   }

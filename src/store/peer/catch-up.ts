@@ -12,7 +12,10 @@ import type { StoreShared } from '../shared.js'
 import { background } from '../snapshot/snapshot-pace.js'
 import type { Peer } from './peer.js'
 
-type Shared = Pick<StoreShared, 'applier' | 'config' | 'env' | 'foreground' | 'later' | 'log' | 'neighbours'>
+type Shared = Pick<
+  StoreShared,
+  'applier' | 'config' | 'env' | 'foreground' | 'later' | 'log' | 'neighbours' | 'warnUnreadable'
+>
 
 export interface CatchUpEvents {
   readonly markDirty: (peer: Peer) => void
@@ -88,8 +91,6 @@ export class CatchUp {
   readonly #windowBytes: number
   readonly #bucket = new TokenBucket(() => this.#bytesPerSecond)
   readonly #recipients = new Map<StoreId, Recipient>()
-  /** The leaders whose unreadable entries were logged. */
-  readonly #unreadable = new WeakSet<Peer>()
   /** The leader whose turn it is, for one append. */
   #resumed: Peer | undefined
   #isTimerSet = false
@@ -175,9 +176,7 @@ export class CatchUp {
     } catch (error) {
       if (!isUnreadable(error)) throw error
       // The leader's rows are intact, so a snapshot replaces the entries.
-      if (!this.#unreadable.has(peer))
-        this.#shared.env.log('warn', 'raft-log.unreadable', { region: peer.regionId, error: error.message })
-      this.#unreadable.add(peer)
+      this.#shared.warnUnreadable(peer.regionId, error)
       return 'compacted'
     }
   }
