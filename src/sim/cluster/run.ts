@@ -269,7 +269,6 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   if (mergeScheduleLimit > 0) await runUntil(world.scheduler.now + gcLifeTimeMs)
   // Placement rules can return leaders to a recovered store even in a seed without balancers.
   const mayRulesMoveLeaders = world.plan.placement !== undefined && isRecovering(world)
-  await awaitSizeChecks(world, runUntil)
   await comeToRest(world, runUntil)
   if (world.plan.schedulersMs > 0 || world.slowStoreAtMs !== undefined || mayRulesMoveLeaders)
     await endBalancing(world, runUntil)
@@ -289,15 +288,9 @@ async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<vo
   }
 }
 
-/** Elections have queued a size check of every region. With many regions, the last one may come long after `settleMs`. */
-async function awaitSizeChecks(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
-  const queued = (): number => world.storeHosts.reduce((sum, { store }) => sum + (store?.queuedSizeChecks() ?? 0), 0)
-  if (!hasManyRegions(world.plan)) return
-  for (let before = Infinity; queued() > 0 && queued() < before; ) {
-    before = queued()
-    await runUntil(world.scheduler.now + world.plan.store.splitCheckMs)
-  }
-}
+/** Elections queue a size check of every region. With many regions, the last one may come long after `settleMs`. */
+const queuedSizeChecks = ({ storeHosts }: ClusterWorld): number =>
+  storeHosts.reduce((sum, { store }) => sum + (store?.queuedSizeChecks() ?? 0), 0)
 
 /** Checks that splits, merges and moves end. One may trigger another after a delay, and a move to a distant zone takes seconds. */
 async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
@@ -311,8 +304,10 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
       .sort()
       .join()
   for (const deadlineMs = restDeadlineOf(world, convergeMsMax); ; ) {
-    const before = borders()
+    const [before, queued] = [borders(), queuedSizeChecks(world)]
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
+    const left = queuedSizeChecks(world)
+    if (hasManyRegions(plan) && left > 0 && left < queued) continue
     if (borders() === before && !isMergeDue(world) && !isMoving(world)) return
     if (scheduler.now > deadlineMs())
       throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
