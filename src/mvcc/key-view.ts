@@ -46,10 +46,13 @@ export class KeyView {
   readonly #read: KeyRead
   readonly #memory: KeyMemory
 
-  constructor(read: KeyRead, memory: KeyMemory) {
+  /** @param floors  the region's raised floors, by start timestamp. `lock` has its own floor or that one, whichever is later */
+  constructor(read: KeyRead, memory: KeyMemory, floors?: ReadonlyMap<Ts, Ts>) {
     this.key = read.key
     this.engineKey = read.engineKey
-    this.lock = memory.lock && decodeLock(memory.lock)
+    const lock = memory.lock && decodeLock(memory.lock)
+    const raisedTs = lock?.floorTs === undefined ? undefined : floors?.get(lock.startTs)
+    this.lock = raisedTs !== undefined && raisedTs > lock!.floorTs! ? { ...lock!, floorTs: raisedTs } : lock
     this.#read = read
     this.#memory = memory
   }

@@ -33,9 +33,11 @@ export interface OpenTxn {
   commitsAbove: Ts
   /** One of its locks is guarded. It may commit that lock just above the floor, whatever its primary key shows. */
   isGuarded: boolean
+  /** One of its locks has no floor, so raising the floors does not bound the transaction. */
+  hasUnguarded: boolean
 }
 
-/** Records that a transaction's primary key rules out a commit at or below `ts`. */
+/** Records that a transaction's primary key rules out a commit at or below `ts`. Guarded locks need txn/stream/floor-raiser.ts. */
 export function raiseBound(txn: OpenTxn, ts: Ts): void {
   if (!txn.isGuarded) txn.commitsAbove = laterTs(txn.commitsAbove, ts)
 }
@@ -154,6 +156,9 @@ export class LockIndex {
     if (floorTs !== undefined) {
       txn.isGuarded = true
       if (floorTs < txn.commitsAbove) txn.commitsAbove = floorTs
+    } else if (!txn.hasUnguarded) {
+      txn.hasUnguarded = true
+      if (txn.isGuarded) txn.commitsAbove = startTs
     }
     if (isKnown) return
     txn.more++
@@ -189,6 +194,7 @@ export class LockIndex {
       more: 0,
       commitsAbove: floorTs ?? this.#commitsAbove(startTs, record),
       isGuarded: false,
+      hasUnguarded: false,
     }
     this.#open.splice(at, 0, txn)
     return txn

@@ -62,7 +62,8 @@ export class FeatureSurvey {
     const on = state.features | this.#proposed
     // A registry that is in use is logged as soon as every node can do that.
     const implied = hasFeature(on | demanded, 'registry') ? featureBits.registryLog : 0n
-    let common = this.#own & ~on & (~onDemandFeatures | demanded | implied)
+    const forTenants = state.registry.table('guards').size > 0 ? featureBits.raisedFloors : 0n
+    let common = this.#own & ~on & (~onDemandFeatures | demanded | implied | forTenants)
     if (common === 0n || !state.isBootstrapped || this.#registering > 0) return 0n
     for (const features of members) common &= features ?? 0n
     for (const { storeId, state: storeState } of state.stores.values()) {

@@ -260,9 +260,10 @@ export class Scheduler {
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
         const shortValueBytes = store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax
+        const { floors } = store.ingestHistory(viewed.value.region.regionId)
         let decision: ReturnType<typeof decide<Request, Value>>
         try {
-          decision = decide(command.action, adapted.value, { reads, memory }, concurrency, shortValueBytes)
+          decision = decide(command.action, adapted.value, { reads, memory, floors }, concurrency, shortValueBytes)
         } catch (error) {
           return this.#end(command, held, err(readFailure(viewed.value, error)))
         }

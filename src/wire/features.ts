@@ -67,13 +67,16 @@ export const features = {
   storeLeases: 1n << 42n,
   /** A continuous backup logs the registry. A restore may renumber unused keyspaces, and stores know the history that it begins. */
   registryLog: 1n << 44n,
+  /** A region's ingest history raises the floors of guarded locks. PD enables it once a keyspace has had a read-write grant. */
+  raisedFloors: 1n << 50n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
 export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, bit) => sum | bit, 0n)
 
 /** The features that PD enables only when they are first used. Until then, they do not prevent a rollback. */
-export const onDemandFeatures: bigint = features.registry | features.storeLeases | features.registryLog
+export const onDemandFeatures: bigint =
+  features.raisedFloors | features.registry | features.storeLeases | features.registryLog
 
 export const hasFeature = (bits: bigint, feature: Feature): boolean => (bits & features[feature]) !== 0n
 

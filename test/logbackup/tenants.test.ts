@@ -202,9 +202,104 @@ t.test('no key commits below the checkpoint, whatever happens to its region', t 
   }),
 )
 
+const flushOf = (names: readonly string[], startTs: Ts): Omit<Requests['KvFlush'], 'context'> => ({
+  mutations: names.map(name => put(name, 'v')),
+  primary: key('a'),
+  startTs,
+  generation: 1n,
+  lockTtl,
+  assertionLevel: 'Off',
+  txnSource: 0n,
+})
+
+async function commitTsOf({ admin }: Scene, name: string, startTs: Ts): Promise<Ts | undefined> {
+  const [error] = (await admin.send('KvCleanup', name, { key: key(name), startTs, currentTs: tsZero })).errors
+  return error?.kind === 'Committed' ? error.commitTs : undefined
+}
+
+const floorsOf = async (c: Cluster, at: string): Promise<number[]> => {
+  const { region } = await routeOf(c, at)
+  return [...c.stores.values()].map(store => store.ingestHistory(region.regionId).floors?.size ?? 0)
+}
+
+t.test('the log passes an open transaction, whose keys cannot commit below the checkpoint afterwards', t =>
+  withGrant(t, 'read-write', 3, async scene => {
+    const { c, log, tenant, admin, now } = scene
+    const startTs = await now()
+    const namesOf = (change: string): string[] => [`y-${change}`, `z-${change}`]
+    const names = ['a', 'b', 'x', ...Object.keys(changes).flatMap(namesOf)]
+    t.match(await tenant.send('KvFlush', 'a', flushOf(names, startTs)), succeeded)
+    for (const [change, run] of Object.entries(changes)) {
+      const early = await now()
+      await log.catchUp(c)
+      const { checkpointTs } = log.checkpoint!
+      await run(scene)
+      const [committed, resolved] = namesOf(change) as [string, string]
+      t.match(await tenant.commit(committed, startTs, early), succeeded)
+      t.match(await admin.resolve(resolved, startTs, early, true), succeeded)
+      for (const name of namesOf(change)) t.ok((await commitTsOf(scene, name, startTs))! > checkpointTs, name)
+    }
+    await split(scene, 'm')
+    await log.catchUp(c)
+    await c.sleep(60_000)
+    t.ok((await log.catchUp(c)) < 5_000, 'the log keeps up')
+
+    let commitTs = await now()
+    while ((await tenant.commit('a', startTs, commitTs)).errors[0]?.kind === 'CommitTsExpired') commitTs = await now()
+    await c.sleep(3_000)
+    for (const name of ['a', 'b', 'x'])
+      t.equal(await commitTsOf(scene, name, startTs), commitTs, "a correct client's keys do not move")
+
+    t.same(await floorsOf(c, 'a'), [1, 1, 1])
+    await changes.merge!(scene)
+    await c.sleep(10_000)
+    t.same(await floorsOf(c, 'a'), [0, 0, 0], 'a new leader drops the floors of ended transactions')
+  }),
+)
+
+t.test('the log waits for a commit that was decided before its floor was raised', t =>
+  withGrant(t, 'read-write', 1, async scene => {
+    const { c, log, tenant, now } = scene
+    const startTs = await now()
+    await tenant.send('KvFlush', 'a', flushOf(['a', 'b'], startTs))
+    const store = [...c.stores.values()][0]!
+    const write = store.write.bind(store)
+    store.write = (...args) => {
+      store.write = write
+      c.env.setTimer(5_000, () => write(...args))
+    }
+    const early = await now()
+    const committing = tenant.commit('b', startTs, early)
+    await c.sleep(4_000)
+    t.same(await floorsOf(c, 'a'), [1])
+    t.ok(log.checkpoint!.checkpointTs < early)
+    t.match(await committing, succeeded)
+  }),
+)
+
+t.test('the log does not pass a lock without a floor for the raised floors of its transaction', t =>
+  withGrant(t, 'read-write', 1, async scene => {
+    const { c, log, tenant, admin, now } = scene
+    const startTs = await now()
+    await tenant.send('KvFlush', 'a', flushOf(['a'], startTs))
+    await log.catchUp(c)
+    await admin.prewrite('b', startTs, { primary: utf8('x\0\0\x01k') })
+    const commitTs = await now()
+    await c.sleep(5_000)
+    t.ok(log.checkpoint!.checkpointTs < commitTs)
+    t.match(await admin.commit('b', startTs, commitTs), succeeded)
+    await tenant.send('KvBatchRollback', 'a', { keys: [key('a')], startTs })
+  }),
+)
+
 t.test('no stream passes a guarded lock for what its primary key or a watcher says', t =>
   withGrant(t, 'read-write', 1, async scene => {
     const { c, tenant, admin, now } = scene
+    // As while a node runs 0.7.0.
+    for (const store of c.stores.values()) {
+      const supports = store.supports.bind(store)
+      store.supports = feature => feature !== 'raisedFloors' && supports(feature)
+    }
     const startTs = await now()
     // A tenant can commit the locks of a client with a role too.
     await admin.prewrite('a', startTs)

@@ -10,6 +10,8 @@ import { afterKey, overlaps } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
+import { changedFloors, readFloors, writeFloors } from './raised-floors.js'
+import type { RaisedFloors } from './raised-floors.js'
 import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
 import type { ReplayedDeletes } from './replayed-deletes.js'
 
@@ -36,6 +38,8 @@ export interface IngestHistory {
   readonly gcPauseTs?: Ts
   /** Where BR has replayed Deletes. It outlives the pause, and is never empty. */
   readonly deletes?: readonly ReplayedDeletes[]
+  /** The raised floors of guarded locks, which must follow splits, merges and snapshots as the ranges do. It is never empty. */
+  readonly floors?: RaisedFloors
 }
 
 export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
@@ -105,6 +109,7 @@ export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, 
  * A change that a leader proposes. `open` names the ranges of running watches, which coalescing avoids. `close` ends
  * all open ranges, and drops those that were ingested up to `safePoint`. `pause` comes in one entry with replayed
  * versions, of which none is older than `oldestTs`. `resume` ends a pause, unless the region has a later one by then.
+ * `floors` is for `changedFloors`, and needs the feature `raisedFloors`.
  */
 export type IngestNote =
   | (KeyRange & {
@@ -114,6 +119,7 @@ export type IngestNote =
       readonly watched?: readonly KeyRange[]
     })
   | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
+  | { readonly kind: 'floors'; readonly floors: RaisedFloors }
   | PauseNote
 
 type PauseNote =
@@ -131,8 +137,16 @@ const withPause = (history: IngestHistory, gcPauseTs = tsZero): IngestHistory =>
 const withDeletes = (history: IngestHistory, more: readonly ReplayedDeletes[] = []): IngestHistory =>
   more.length === 0 ? history : { ...history, deletes: coalescedDeletes([...(history.deletes ?? []), ...more]) }
 
+function withFloors(history: IngestHistory, changes: RaisedFloors | undefined): IngestHistory {
+  if (changes === undefined) return history
+  const { floors: before, ...rest } = history
+  const floors = changedFloors(before, changes)
+  return floors === undefined ? rest : { ...rest, floors }
+}
+
 export function withNote(history: IngestHistory, note: IngestNote, rangesMax = ingestedRanges.usual): IngestHistory {
   const { gcPauseTs, ...unpaused } = history
+  if (note.kind === 'floors') return withFloors(history, note.floors)
   if (note.kind === 'pause') return withDeletes(withPause(history, note.pauseTs), note.deletes && [note.deletes])
   if (note.kind === 'resume') return gcPauseTs !== undefined && gcPauseTs <= note.pauseTs ? unpaused : history
   return { ...history, ...withRangeNote(history, note, rangesMax) }
@@ -140,7 +154,7 @@ export function withNote(history: IngestHistory, note: IngestNote, rangesMax = i
 
 function withRangeNote(
   { ranges, floorTs }: IngestHistory,
-  note: Exclude<IngestNote, PauseNote>,
+  note: Extract<IngestNote, { kind: 'open' | 'close' }>,
   rangesMax: number,
 ): IngestHistory {
   if (note.kind === 'open') {
@@ -192,7 +206,10 @@ export function joinedHistory(
     ranges: bounded([...one.ranges, ...other.ranges], rangesMax),
     floorTs: laterTs(one.floorTs, other.floorTs),
   }
-  return [one, other].reduce((all, part) => withDeletes(withPause(all, part.gcPauseTs), part.deletes), joined)
+  return [one, other].reduce(
+    (all, part) => withFloors(withDeletes(withPause(all, part.gcPauseTs), part.deletes), part.floors),
+    joined,
+  )
 }
 
 const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
@@ -289,7 +306,9 @@ const coalesced = ([left, right]: Pair): IngestedRange => ({
 // --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
 
 const recordVersion = 1
-const noteKinds = ['open', 'close', 'pause', 'resume'] as const
+/** Only a history with floors has this version, so that 0.7.0 reads all others. */
+const floorsVersion = 2
+const noteKinds = ['open', 'close', 'pause', 'resume', 'floors'] as const
 
 /*
  * Release 0.5.0 has no field for `isStamped`. It must read these bytes, and must lose the flag whenever it could make it untrue, which is
@@ -324,8 +343,10 @@ const isStampedMark = ({ start, end }: KeyRange): boolean =>
   equalBytes(start, stampedMark.start) && equalBytes(end, stampedMark.end)
 
 export function encodeIngestHistory(history: IngestHistory): Uint8Array {
-  const [{ floorTs, gcPauseTs, deletes }, ranges] = [history, inStoredOrder(history.ranges)]
-  const writer = new ByteWriter('wide').u8(recordVersion).u64(floorTs).uint(ranges.length)
+  const [{ floorTs, gcPauseTs, deletes, floors }, ranges] = [history, inStoredOrder(history.ranges)]
+  const writer = new ByteWriter('wide').u8(floors === undefined ? recordVersion : floorsVersion)
+  if (floors !== undefined) writeFloors(writer, floors)
+  writer.u64(floorTs).uint(ranges.length)
   for (const { start, end, oldestTs, ingestedTs } of ranges)
     writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
   if ((gcPauseTs ?? deletes) !== undefined) writer.u64(gcPauseTs ?? tsZero)
@@ -337,7 +358,7 @@ export function encodeIngestHistory(history: IngestHistory): Uint8Array {
 export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistory {
   if (bytes === undefined) return noIngests
   const reader = new ByteReader(bytes, 'ingest history', 'wide')
-  reader.version(recordVersion)
+  const floors = reader.version(floorsVersion) === floorsVersion ? readFloors(reader) : undefined
   const floorTs = ts(reader.u64())
   const ranges: IngestedRange[] = []
   for (let left = reader.uint(); left > 0; left--)
@@ -350,7 +371,7 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
   const gcPauseTs = reader.isAtEnd ? undefined : ts(reader.u64())
   const deletes: ReplayedDeletes[] = []
   while (!reader.isAtEnd) deletes.push(readDeletes(reader))
-  return withDeletes(withPause({ ranges: fromStoredOrder(ranges), floorTs }, gcPauseTs), deletes)
+  return withFloors(withDeletes(withPause({ ranges: fromStoredOrder(ranges), floorTs }, gcPauseTs), deletes), floors)
 }
 
 export function encodeIngestNote(note: IngestNote): Uint8Array {
@@ -360,6 +381,7 @@ export function encodeIngestNote(note: IngestNote): Uint8Array {
     if (note.deletes !== undefined) writeDeletes(writer, note.deletes)
     return writer.finish()
   }
+  if (note.kind === 'floors') return writeFloors(writer, note.floors).finish()
   if (note.kind === 'resume') return writer.u64(note.pauseTs).finish()
   if (note.kind === 'close') return writer.u64(note.ingestedTs).u64(note.safePoint).finish()
   writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
@@ -377,6 +399,7 @@ export function decodeIngestNote(bytes: Uint8Array): IngestNote {
     const [pauseTs, oldestTs] = [ts(reader.u64()), ts(reader.u64())]
     return { kind, pauseTs, oldestTs, deletes: reader.isAtEnd ? undefined : readDeletes(reader) }
   }
+  if (kind === 'floors') return { kind, floors: readFloors(reader) }
   if (kind === 'resume') return { kind, pauseTs: ts(reader.u64()) }
   const note: IngestNote =
     kind === 'open'

@@ -11,6 +11,7 @@ import type { Lock } from '../../mvcc/lock.js'
 import type { KeyRead } from '../../mvcc/prefetch.js'
 import { newWrite } from '../../mvcc/write.js'
 import type { Changes } from './changes.js'
+import { holdStreams } from './commit-floor.js'
 import { readLock } from './decide.js'
 import type { Action } from './decide.js'
 import { abort } from './key-errors.js'
@@ -112,6 +113,7 @@ function commitKey(
   const writtenTs = isHidden ? minCommitTs : laterTs(commitTs, lowestTs)
   changes.putWrite(view, writtenTs, writeOf(lock, writtenTs))
   changes.unlock(view, startTs, writtenTs)
+  if (lock.floorTs !== undefined) holdStreams(view, lock, writtenTs, changes)
   return undefined
 }
 

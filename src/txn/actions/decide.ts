@@ -66,6 +66,8 @@ export interface Fetched {
   readonly reads: readonly KeyRead[]
   /** The prefetched records, one item per read. */
   readonly memory: readonly KeyMemory[]
+  /** The region's raised floors. */
+  readonly floors?: ReadonlyMap<Ts, Ts> | undefined
 }
 
 /**
@@ -76,7 +78,7 @@ export interface Fetched {
 export function decide<Request, Value>(
   action: Action<Request, Value>,
   request: Request,
-  { reads, memory }: Fetched,
+  { reads, memory, floors }: Fetched,
   concurrency: ConcurrencyManager,
   shortValueBytes = shortValueBytesMax,
 ): Decision<Value> | Undecided {
@@ -89,7 +91,7 @@ export function decide<Request, Value>(
   if (concurrency.isAhead(latestTs) || !concurrency.raiseMaxTs(readTs)) {
     return refused(isAhead(laterTs(latestTs, readTs), reads[0]?.key ?? emptyBytes))
   }
-  const views = reads.map((read, at) => new KeyView(read, memory[at]!))
+  const views = reads.map((read, at) => new KeyView(read, memory[at]!, floors))
   const changes = new Changes(shortValueBytes)
   let outcome: Outcome<Value>
   try {

@@ -5,6 +5,7 @@ import { raiseBound, sampleOf } from '../../mvcc/lock-index.js'
 import type { OpenTxn } from '../../mvcc/lock-index.js'
 import { lockInfo } from '../../mvcc/lock.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
+import type { FloorRaiser } from './floor-raiser.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { hasExpired, TxnChecks } from './txn-checks.js'
 import type { Status, TxnCheck } from './txn-checks.js'
@@ -40,6 +41,7 @@ const mayDiscard = ({ txn, now }: Blocker): boolean =>
  */
 export class LockClearer {
   readonly #calls: LeaderCalls
+  readonly #floors: FloorRaiser
   readonly #onProgress: (led: LedRegion) => void
   readonly #checks: TxnChecks
   readonly #waiting: Blocker[] = []
@@ -51,9 +53,10 @@ export class LockClearer {
   /** The transactions whose locks were resolved, counted once for each region. */
   resolvedCount = 0
 
-  constructor(calls: LeaderCalls, onProgress: (led: LedRegion) => void) {
+  constructor(calls: LeaderCalls, floors: FloorRaiser, onProgress: (led: LedRegion) => void) {
     this.#checks = new TxnChecks(calls)
     this.#calls = calls
+    this.#floors = floors
     this.#onProgress = onProgress
   }
 
@@ -64,7 +67,8 @@ export class LockClearer {
       const sample = txn.commitsAbove < heldTs && !this.#busy.has(txn) ? sampleOf(txn) : undefined
       if (sample === undefined) continue
       this.#busy.add(txn)
-      this.#waiting.push({ led, txn, lock: lockInfo(sample.key, sample.lock), now, pushes: !txn.isGuarded })
+      const pushes = !txn.isGuarded || this.#floors.canRaise(txn)
+      this.#waiting.push({ led, txn, lock: lockInfo(sample.key, sample.lock), now, pushes })
     }
     this.#next()
   }
@@ -88,6 +92,7 @@ export class LockClearer {
     if (status === undefined) return void this.#busy.delete(txn)
     if ('commitsAbove' in status) {
       this.#busy.delete(txn)
+      if (txn.isGuarded) return this.#floors.raise(led, txn, status.commitsAbove < now ? status.commitsAbove : now)
       raiseBound(txn, status.commitsAbove)
       if (status.commitsAbove !== tsZero) this.#onProgress(led)
       return

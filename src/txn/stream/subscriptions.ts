@@ -26,6 +26,7 @@ import type {
   SubscribeRequest,
   SubscriptionInfo,
 } from './api.js'
+import { FloorRaiser } from './floor-raiser.js'
 import { contextOf } from './followed-regions.js'
 import type { FollowedRegions, FollowPorts } from './followed-regions.js'
 import { lateCommitGap, upgradeGap } from './gaps.js'
@@ -101,6 +102,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   readonly #ports: SubscriptionPorts
   readonly #parts: StreamParts
   readonly #host: SessionHost
+  readonly #floors: FloorRaiser
   readonly #clearer: LockClearer
   readonly #pace = new CommitPace()
   readonly #sessions = new Set<Session>()
@@ -130,7 +132,8 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const scans = new ScanQueue(env, () => this.#settings, ports.isSaturated)
     const counters = { changes: 0, scannedRows: 0, overflows: 0 }
     this.#parts = { env, store, scans, counters, limits: knobValues(subscriptionKnobs, env.knobs) }
-    this.#clearer = new LockClearer(ports.calls, led => this.#prompt(led))
+    this.#floors = new FloorRaiser(ports, led => this.#prompt(led))
+    this.#clearer = new LockClearer(ports.calls, this.#floors, led => this.#prompt(led))
     this.#host = {
       env,
       limits: knobValues(sessionKnobs, env.knobs),
@@ -255,6 +258,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   }
 
   // --- region events ---------------------------------------------------------------------------------------------------
+
+  onLeading(region: Region): void {
+    this.#floors.onLeading(region)
+  }
 
   onFollowing(regionId: RegionId): void {
     const region = this.#regions.get(regionId)
