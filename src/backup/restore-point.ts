@@ -13,21 +13,20 @@ import type { KeyRange } from '../common/keys/key-range.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
 import type { Ts } from '../common/ids.js'
-import { chainOf, listBackups, nameOf } from './catalog.js'
-import type { Summary } from './catalog.js'
+import { chainOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { filledKeyspaces } from './contents.js'
 import { BackupError } from './errors.js'
 import { findChange } from './foreign-changes.js'
+import { choosePoint } from './log/choose-point.js'
 import type { Destructions } from './log/destructions.js'
-import { damageText, findPoint, logAt, notLatest, readLogs, timeText } from './log/intervals.js'
+import { timeText } from './log/intervals.js'
 import type { Point, WantedPoint } from './log/intervals.js'
 import { inLanes } from './log/log-folder.js'
 import { keyspacesOfLog, replayLog, surveyLog } from './log/replay.js'
 import type { LogInterval, ReplayPorts } from './log/replay.js'
 import { restorableOf } from './log/restorable.js'
 import { writeChanges } from './log/write-changes.js'
-import { checkFiles, piecesOf } from './pieces.js'
 import { checkKeyView, Restore } from './restore.js'
 import type { Restored, RestoreOptions } from './restore.js'
 import { RestoreState } from './restore-state.js'
@@ -138,60 +137,6 @@ const isSamePoint = (record: RestoreRecord | undefined, { log, base, toTs }: Poi
   record.clusterId === log.checkpoint.clusterId &&
   record.name === base.name &&
   record.ts === String(toTs)
-
-/** It lists the files of all backups only if the one that it would take is damaged, or if it finds none. */
-export async function choosePoint(
-  storage: BackupStorage,
-  earlier: RestoreRecord | undefined,
-  options: Pick<PointOptions, 'to' | 'name'>,
-): Promise<Point> {
-  try {
-    const point = await chooseAmong(await listBackups(storage, false), storage, earlier, options)
-    const problem = await checkFiles((await chainOf(storage, point.base.name)).flatMap(piecesOf))
-    if (problem !== undefined) throw problem
-    return point
-  } catch (error) {
-    if (!(error instanceof BackupError) || error.code.startsWith('Storage')) throw error
-    return await chooseAmong(await listBackups(storage), storage, earlier, options)
-  }
-}
-
-/** The same command resumes its restore, even if the location has got a later point or a newer base since. */
-async function chooseAmong(
-  backups: readonly Summary[],
-  storage: BackupStorage,
-  earlier: RestoreRecord | undefined,
-  { to, name }: Pick<PointOptions, 'to' | 'name'>,
-): Promise<Point> {
-  const logs = await readLogs(storage, backups)
-  if (earlier?.point !== undefined && (name ?? earlier.name) === earlier.name) {
-    const ts = BigInt(earlier.ts) as Ts
-    const isWanted = to === 'latest' || (to.fromTs <= ts && ts <= to.toTs)
-    const isHere = logs.some(
-      ({ checkpoint, bases }) =>
-        checkpoint?.clusterId === earlier.clusterId && bases.some(base => base.name === earlier.name),
-    )
-    if (isWanted && isHere) return findPoint(storage, logs, { fromTs: ts, toTs: ts }, earlier.name)
-  }
-  const point = findPoint(storage, logs, to, name)
-  const newest = backups.findLast(({ status }) => status === 'complete')!
-  if (to !== 'latest' || name !== undefined) return point
-  if (BigInt(newest.ts!) <= point.toTs) {
-    for (const later of backups.filter(one => one.name > nameOf(point.toTs))) {
-      if (later.status === 'damaged') throw notLatest(damageText(later), point.toTs)
-      // A base begins only once its log has a checkpoint.
-      const log = logAt(logs, later.name)
-      if (log !== undefined && log.checkpoint === undefined)
-        throw notLatest(`${log.folder.name} has no checkpoint, and backup ${later.name} has no manifest`, point.toTs)
-    }
-    return point
-  }
-  const end = timeText(point.toTs)
-  throw new BackupError(
-    'PointUnavailable',
-    `the log ends at ${end}, and backup ${newest.name} is newer. Restore that without --to, or the log's end with --to '${end}'`,
-  )
-}
 
 /** A store checks its features before the pause, so it responds with Unsupported only if it is old, or PD has not enabled replays. */
 async function checkSupport(link: ClusterLink): Promise<void> {
