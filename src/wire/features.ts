@@ -67,6 +67,8 @@ export const features = {
   storeLeases: 1n << 42n,
   /** A continuous backup logs the registry. A restore may renumber unused keyspaces, and stores know the history that it begins. */
   registryLog: 1n << 44n,
+  /** PD numbers the checkpoints of a continuous backup, and stores write each file of its log once. */
+  writeOnceLog: 1n << 46n,
   /** A region's ingest history raises the floors of guarded locks. PD enables it once a keyspace has had a read-write grant. */
   raisedFloors: 1n << 50n,
 } as const satisfies Readonly<Record<string, bigint>>
@@ -76,7 +78,7 @@ export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, 
 
 /** The features that PD enables only when they are first used. Until then, they do not prevent a rollback. */
 export const onDemandFeatures: bigint =
-  features.raisedFloors | features.registry | features.storeLeases | features.registryLog
+  features.raisedFloors | features.registry | features.storeLeases | features.registryLog | features.writeOnceLog
 
 export const hasFeature = (bits: bigint, feature: Feature): boolean => (bits & features[feature]) !== 0n
 

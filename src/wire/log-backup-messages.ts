@@ -6,6 +6,20 @@ export interface CheckpointSpan extends KeyRange {
   readonly ts: Ts
 }
 
+/** A numbered checkpoint of a write-once log. PD fixes its contents until a store has written it. */
+export interface LogPublication {
+  /** Counts from 1; 0 before the first. */
+  readonly number: number
+  /** Random, so that a copy of the cluster has other ones. */
+  readonly id: string
+  readonly previousId: string
+  readonly checkpointTs: Ts
+  /** These three are as in `LogTask`. Only a store that writes the checkpoint gets the lists. */
+  readonly heads: readonly string[]
+  readonly bases: readonly string[]
+  readonly registryTs?: Ts | undefined
+}
+
 /** What PD knows of the cluster's log backup task. */
 export interface LogTask {
   /** The etcd revision of the task's definition. */
@@ -36,6 +50,8 @@ export interface LogTask {
   readonly registryTs?: Ts | undefined
   /** For a store that writes the checkpoint: the changes up to `registryTs` that the storage may lack (meta/registry-journal.ts). */
   readonly registrySteps?: readonly string[] | undefined
+  /** The newest numbered checkpoint. Absent unless the log is write-once. */
+  readonly publication?: LogPublication | undefined
 }
 
 export interface LogBackupRequests {
@@ -82,6 +98,8 @@ export interface LogBackupRequests {
     readonly baseTs?: string | undefined
     /** That backup has no manifest yet. The command sends `baseTs` again when it has. */
     readonly isBasePending?: boolean | undefined
+    /** For `start`: the command can read a write-once log. PD starts one if every node supports that. */
+    readonly isWriteOnce?: boolean | undefined
   }
 }
 

@@ -43,7 +43,16 @@ export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: reado
     { ...report, spans: [], problem: '', failure: bytes, packedFlush: 9, packedSpans: bytes },
   ],
   ControlLogBackup: [
-    { action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n), baseTs: '7', isBasePending: true },
+    {
+      action: 'start',
+      revision: 7n,
+      info: bytes,
+      startTs: late,
+      wantedTs: ts(4n),
+      baseTs: '7',
+      isBasePending: true,
+      isWriteOnce: true,
+    },
   ],
 }
 
@@ -63,6 +72,7 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
         endCause: 'copy',
         registryTs: ts(8n),
         registrySteps: ['{}'],
+        publication: { number: 2, id: 'b', previousId: 'a', checkpointTs: late, heads: ['one'], bases: ['0'] },
       },
       problems: [],
       failures: [],

@@ -1700,6 +1700,32 @@ export function readCheckpointSpan(r: BodyReader, t: number): Requests['SyncLogB
   }
 }
 
+export function writeLogPublication(w: FrameWriter, v: plain.LogPublication): number {
+  const t = w.table(layouts.logPublicationLayout)
+  w.setU64(t + 4, v.number)
+  w.string(t + 28, v.id)
+  w.string(t + 32, v.previousId)
+  w.setBig(t + 12, v.checkpointTs)
+  w.strings(t + 36, v.heads)
+  w.strings(t + 40, v.bases)
+  if (v.registryTs === undefined) w.absent(t, 16)
+  else w.setBig(t + 20, v.registryTs)
+  return t
+}
+
+export function readLogPublication(r: BodyReader, t: number): plain.LogPublication {
+  const vt = r.vtable(t)
+  return {
+    number: r.fieldU64(t, vt, 4) as never,
+    id: r.string(t, vt, 6),
+    previousId: r.string(t, vt, 8),
+    checkpointTs: r.fieldBig(t, vt, 10) as never,
+    heads: r.strings(t, vt, 12),
+    bases: r.strings(t, vt, 14),
+    registryTs: r.fieldBigOrNone(t, vt, 16) as never,
+  }
+}
+
 export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBackup']['task']>): number {
   const t = w.table(layouts.logTaskLayout)
   w.setBig(t + 4, v.revision)
@@ -1709,7 +1735,7 @@ export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBa
     const list = w.offsetVector(t + 60, v.ranges.length)
     for (let i = 0; i < v.ranges.length; i++) w.link(list + i * 4, writeKeySpan(w, v.ranges[i]!))
   }
-  w.setU8(t + 84, v.isPaused ? 1 : 0)
+  w.setU8(t + 88, v.isPaused ? 1 : 0)
   w.setBig(t + 12, v.checkpointTs)
   w.setBig(t + 20, v.fromTs)
   w.setBig(t + 28, v.storedTs)
@@ -1726,6 +1752,8 @@ export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBa
   else w.setBig(t + 44, v.registryTs)
   if (v.registrySteps === undefined) w.absent(t, 32)
   else w.strings(t + 80, v.registrySteps)
+  if (v.publication === undefined) w.absent(t, 34)
+  else w.link(t + 84, writeLogPublication(w, v.publication))
   return t
 }
 
@@ -1747,6 +1775,7 @@ export function readLogTask(r: BodyReader, t: number): NonNullable<Responses['Sy
     endCause: r.stringOrNone(t, vt, 28),
     registryTs: r.fieldBigOrNone(t, vt, 30) as never,
     registrySteps: r.strings(t, vt, 32),
+    publication: r.tableOrNone(t, vt, 34, readLogPublication),
   }
 }
 
@@ -1841,6 +1870,8 @@ export function writeControlLogBackupRequest(w: FrameWriter, v: Requests['Contro
   else w.string(t + 36, v.baseTs)
   if (v.isBasePending === undefined) w.absent(t, 16)
   else w.setU8(t + 40, v.isBasePending ? 1 : 0)
+  if (v.isWriteOnce === undefined) w.absent(t, 18)
+  else w.setU8(t + 41, v.isWriteOnce ? 1 : 0)
   return t
 }
 
@@ -1854,6 +1885,7 @@ export function readControlLogBackupRequest(r: BodyReader, t: number): Requests[
     wantedTs: r.fieldBig(t, vt, 12) as never,
     baseTs: r.stringOrNone(t, vt, 14),
     isBasePending: r.fieldU8(t, vt, 16) !== 0,
+    isWriteOnce: r.fieldU8(t, vt, 18) !== 0,
   }
 }
 

@@ -1047,8 +1047,21 @@ export const checkpointSpanLayout: Layout = {
   ],
 }
 
+export const logPublicationLayout: Layout = {
+  name: 'LogPublication', isResponse: false, tableBytes: 44, vtable: [18, 44, 4, 28, 32, 12, 36, 40, 20],
+  fields: [
+    { path: 'number', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'id', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'previousId', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'checkpointTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'heads', slot: 12, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'bases', slot: 14, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'registryTs', slot: 16, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const logTaskLayout: Layout = {
-  name: 'LogTask', isResponse: false, tableBytes: 88, vtable: [34, 88, 4, 52, 56, 60, 84, 12, 20, 28, 64, 68, 72, 36, 76, 44, 80],
+  name: 'LogTask', isResponse: false, tableBytes: 92, vtable: [36, 92, 4, 52, 56, 60, 88, 12, 20, 28, 64, 68, 72, 36, 76, 44, 80, 84],
   fields: [
     { path: 'revision', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'name', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1065,6 +1078,7 @@ export const logTaskLayout: Layout = {
     { path: 'endCause', slot: 28, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'registryTs', slot: 30, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'registrySteps', slot: 32, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'publication', slot: 34, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logPublicationLayout },
   ],
 }
 
@@ -1105,7 +1119,7 @@ export const syncLogBackupResponseLayout: Layout = {
 }
 
 export const controlLogBackupRequestLayout: Layout = {
-  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 44, vtable: [18, 44, 28, 4, 32, 12, 20, 36, 40],
+  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 44, vtable: [20, 44, 28, 4, 32, 12, 20, 36, 40, 41],
   fields: [
     { path: 'action', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1114,6 +1128,7 @@ export const controlLogBackupRequestLayout: Layout = {
     { path: 'wantedTs', slot: 12, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'baseTs', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isBasePending', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isWriteOnce', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -669,6 +669,15 @@ export interface ListPeersResponse {
   readonly peers: readonly (PeerInfo)[]
   readonly isFiltered?: boolean | undefined
 }
+export interface LogPublication {
+  readonly number: number
+  readonly id: string
+  readonly previousId: string
+  readonly checkpointTs: bigint
+  readonly heads: readonly string[]
+  readonly bases: readonly string[]
+  readonly registryTs?: bigint | undefined
+}
 export interface SyncLogBackupRequest {
   readonly incarnation: number
   readonly revision: bigint
@@ -704,6 +713,7 @@ export interface ControlLogBackupRequest {
   readonly wantedTs: bigint
   readonly baseTs?: string | undefined
   readonly isBasePending?: boolean | undefined
+  readonly isWriteOnce?: boolean | undefined
 }
 export interface ControlLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
