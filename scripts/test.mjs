@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // Runs the built test files (dist/test/**/*.test.js) with plain node, in groups that share a process, and reads their TAP.
 // tap is used as a library: its own runner costs ten times as much a file.
-//   npm test                      the quick tier (test/tiers.txt)
+//   npm test                      the quick tier (test/costs.txt, test/tiers.txt)
 //   npm test -- --rest            what `npm run test:all` adds to it
 //   npm test -- --all             both: everything but *.long.test.js
 //   npm test -- store/split       files of any tier whose path contains the text
@@ -9,6 +9,7 @@
 //   npm test -- raft --rewrite    other flags reach the test file
 //   npm test -- --failed          the files that failed when they last ran; --quick or --rest limits them to a tier
 //   npm test -- --alone           each file in a process of its own
+//   npm test -- --all --record    write the CPU time of the files that pass to test/costs.txt
 import { spawn, spawnSync } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
@@ -26,7 +27,7 @@ import { groupTests } from './testing/groups.mjs'
 import { machineQueue, remoteQueue } from './testing/job-queue.mjs'
 import { buildStartupSnapshot, testEnvironment, testFlags } from './testing/node-tuning.mjs'
 import { toSourcePlaces } from './testing/source-places.mjs'
-import { hideExtraTools, tierOf, tierRules } from './testing/tiers.mjs'
+import { hideExtraTools, recordCosts, recordedCosts, tierOf, tierRules } from './testing/tiers.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const isLong = process.env.KARST_TEST_LONG === '1'
@@ -134,10 +135,11 @@ function runGroup(group, report) {
 }
 
 const all = testFiles(join(root, 'dist/test')).sort()
-const rules = tierRules()
+const [rules, costs] = [tierRules(), recordedCosts()]
+const measured = new Map()
 const nameOf = file => relative(join(root, 'dist/test'), file).replace(/\.test\.js$/, '')
 const files = all.filter(file => words.length > 0 ? words.some(word => relative(join(root, 'dist'), file).includes(word))
-  : tiers.includes(tierOf(nameOf(file), rules))).filter(file => !isRerun || failedLastTime(nameOf(file)))
+  : tiers.includes(tierOf(nameOf(file), rules, costs))).filter(file => !isRerun || failedLastTime(nameOf(file)))
 if (files.length === 0 && !isRerun) {
   console.error(`no test file matches ${words.join(' ')}`)
   process.exit(1)
@@ -164,6 +166,7 @@ function report(file, result) {
   console.log(`${result.failed === 0 ? '✓' : '✗'} ${name}  ${result.passed} passed${result.failed ? `, ${result.failed} failed` : ''}  ${result.times}`)
   if (result.failed === 0 && runsWholeFiles) {
     recordPass(nameOf(file))
+    measured.set(nameOf(file), Number(/(\d+) ms CPU/.exec(result.times)?.[1] ?? 0) / 1_000)
     // A file that runs alone takes another time than in a whole tier.
     if (words.length === 0 && !isRerun && !isLong) recordTime(nameOf(file), parseInt(result.times))
   }
@@ -175,10 +178,11 @@ function report(file, result) {
   }
 }
 const queue = process.env.KARST_JOB_QUEUE ? remoteQueue(process.env.KARST_JOB_QUEUE) : machineQueue()
-const groupMs = group => group.map(nameOf).reduce((sum, name) => sum + expectedMs(name, tierOf(name, rules)), 0)
+const groupMs = group => group.map(nameOf).reduce((sum, name) => sum + expectedMs(name, tierOf(name, rules, costs)), 0)
 await Promise.all(groups.sort((left, right) => groupMs(right) - groupMs(left)).map(group => queue.run(groupMs(group), async () => {
   while (group.length > 0) group = await runGroup(group, report)
 })))
+if (flags.includes('--record')) recordCosts(new Map([...costs, ...measured].filter(([name]) => all.some(file => nameOf(file) === name))))
 for (const failure of failures) console.log(`failed: ${failure}`)
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exit(total.failed === 0 ? 0 : 1)

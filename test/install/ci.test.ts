@@ -101,7 +101,8 @@ function runnerCheckout(t: Test) {
   const { folder, run } = checkout(t)
   writeFiles(folder, {
     steps: 'quick tests node scripts/test.mjs\nrest tests node scripts/test.mjs -- --rest\n',
-    'test/tiers.txt': 'slow\n',
+    'test/tiers.txt': '',
+    'test/costs.txt': 'slow 9.0\n',
     'dist/test/bad.test.js': 'not ok',
     'dist/test/good.test.js': 'ok',
     'dist/test/slow.test.js': 'not ok',

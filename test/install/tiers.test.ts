@@ -2,18 +2,21 @@
 import { readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { tierOf, tierRules } from '#scripts/testing/tiers.mjs'
+import { recordedCosts, tierOf, tierRules } from '#scripts/testing/tiers.mjs'
 import { read, root } from '../docs/markdown.js'
 
-const rules = tierRules()
+const [rules, costs] = [tierRules(), recordedCosts()]
 const names = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
   .filter(path => path.endsWith('.test.ts'))
   .map(path => path.slice(0, -'.test.ts'.length))
-const quick = names.filter(name => tierOf(name, rules) === 'quick')
+const quick = names.filter(name => tierOf(name, rules, costs) === 'quick')
 
-t.test('a file is quick unless its name or the last line that matches says otherwise', async t => {
+t.test('a cheap or new file is quick unless its name or the last line that matches says otherwise', async t => {
   const sample = tierRules('# a comment\n\ne2e/*\n!e2e/stop  # why\n*.browser\nclient/txn.pd\n')
+  const seconds = new Map(Object.entries({ 'store/cheap': 1.5, 'store/costly': 1.6, 'e2e/new': 0.1, 'e2e/stop': 9 }))
   const expected = {
+    'store/cheap': 'quick',
+    'store/costly': 'rest',
     'store/new': 'quick',
     'e2e/new': 'rest',
     'e2e/stop': 'quick',
@@ -23,7 +26,7 @@ t.test('a file is quick unless its name or the last line that matches says other
     'client/txn-pd': 'quick',
     'client/txn.pd-more': 'quick',
   }
-  t.strictSame(Object.fromEntries(Object.keys(expected).map(name => [name, tierOf(name, sample)])), expected)
+  t.strictSame(Object.fromEntries(Object.keys(expected).map(name => [name, tierOf(name, sample, seconds)])), expected)
 })
 
 t.test('every line of tiers.txt matches a file', async t => {
@@ -50,7 +53,9 @@ t.test('npm test covers every module', async t => {
 
 t.test('npm test has the files that show the whole product working', async t => {
   for (const [name, what] of [
-    ['sim/clean', 'seeds of the simulator'],
+    ['sim/gateway', 'seeds of the simulator'],
+    ['client/txn.fault', 'transactions under faults'],
+    ['backup/direct-restore', 'a restore'],
     ['engine/engine-contract', 'the real engine'],
     ['docs/readme-example', "the README's example"],
     ['e2e/kills', 'real processes that lose a store'],
