@@ -303,11 +303,14 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
       .map(({ region }) => `${region.regionId}/${region.epoch.version}`)
       .sort()
       .join()
-  for (const deadlineMs = restDeadlineOf(world, convergeMsMax); ; ) {
+  for (let deadlineMs = restDeadlineOf(world, convergeMsMax); ; ) {
     const [before, queued] = [borders(), queuedSizeChecks(world)]
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
     const left = queuedSizeChecks(world)
-    if (hasManyRegions(plan) && left > 0 && left < queued) continue
+    if (hasManyRegions(plan) && left > 0 && left < queued) {
+      deadlineMs = restDeadlineOf(world, convergeMsMax)
+      continue
+    }
     if (borders() === before && !isMergeDue(world) && !isMoving(world)) return
     if (scheduler.now > deadlineMs())
       throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
