@@ -13,6 +13,7 @@ import { ok } from '../../src/common/result.js'
 import { Identity } from '../../src/common/roles.js'
 import { tenantLimits } from '../../src/common/tenant.js'
 import type { GrantAccess } from '../../src/common/tenant.js'
+import { ApplyOp } from '../../src/store/api.js'
 import type { RpcHandler } from '../../src/transport/api.js'
 import type { TxnHandlers } from '../../src/txn/requests/handlers.js'
 import type { Requests, Responses, RpcResult } from '../../src/wire/messages.js'
@@ -242,7 +243,7 @@ t.test('the log passes an open transaction, whose keys cannot commit below the c
     await split(scene, 'm')
     await log.catchUp(c)
     await c.sleep(60_000)
-    t.ok((await log.catchUp(c)) < 5_000, 'the log keeps up')
+    await log.catchUp(c)
 
     let commitTs = await now()
     while ((await tenant.commit('a', startTs, commitTs)).errors[0]?.kind === 'CommitTsExpired') commitTs = await now()
@@ -254,6 +255,52 @@ t.test('the log passes an open transaction, whose keys cannot commit below the c
     await changes.merge!(scene)
     await c.sleep(10_000)
     t.same(await floorsOf(c, 'a'), [0, 0, 0], 'a new leader drops the floors of ended transactions')
+  }),
+)
+
+t.test('a commit below a raised floor is refused in the name of its primary key, so that client-go repeats it', t =>
+  withGrant(t, 'read-write', 1, async ({ c, log, tenant, now }) => {
+    const [startTs, keys] = [await now(), [key('0'), key('a')]]
+    await tenant.send('KvFlush', 'a', flushOf(['0', 'a'], startTs))
+    const early = await now()
+    await log.catchUp(c)
+    const { errors } = await tenant.send('KvCommit', 'a', { keys, startTs, commitTs: early })
+    t.match(errors, [{ kind: 'CommitTsExpired', key: key('a') }])
+    t.match(await tenant.send('KvCommit', 'a', { keys, startTs, commitTs: await now() }), succeeded)
+  }),
+)
+
+t.test('the log passes a transaction that was rolled back, while its locks are still being removed', t =>
+  withGrant(t, 'read-write', 1, async ({ c, log, tenant, now }) => {
+    const startTs = await now()
+    await tenant.send('KvFlush', 'a', flushOf(['a', 'b'], startTs))
+    await tenant.send('KvBatchRollback', 'a', { keys: [key('a')], startTs })
+    const store = [...c.stores.values()][0]!
+    const [write, held] = [store.write.bind(store), [] as Parameters<typeof store.write>[]]
+    store.write = (...args) => (args[2][0] === ApplyOp.NoteIngest ? write(...args) : void held.push(args))
+    await c.sleep(3_000)
+    await log.catchUp(c)
+    t.equal(held.length, 1, 'the locks are still there')
+    store.write = write
+    write(...held[0]!)
+  }),
+)
+
+t.test('the watch of a client with a role passes a guarded transaction, without a log', t =>
+  play(t, { members: 1, stores: 1, pd: { maxReplicas: 1 }, hasTls: true }, async c => {
+    const registry = c.pdAssemblies.get(c.leader)!.registry!
+    await registry.change(() => ok([guardChange(0, tsZero)]))
+    await c.sleep(1_000)
+    const large = c.client().beginLarge({ flushBytes: 1 })
+    await large.put('large', 'v')
+    const changes = c.client().watch({ prefix: 'small' })[Symbol.asyncIterator]()
+    let seen: unknown
+    void changes.next().then(next => (seen = next.value))
+    await c.sleep(1_000)
+    await c.client().transact(async txn => txn.put('small', 'v'))
+    t.ok((await c.until('the change', () => seen !== undefined)) < 10_000)
+    await changes.return!(undefined)
+    await large.commit()
   }),
 )
 

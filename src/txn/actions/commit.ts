@@ -77,9 +77,12 @@ export function commitKeys(
   commitTs: Ts,
   changes: Changes,
 ): KeyError | undefined {
-  const hasPrimary = views.some(({ key, lock }) => lock?.startTs === startTs && equalBytes(key, lock.primary))
+  const primary = views.find(({ key, lock }) => lock?.startTs === startTs && equalBytes(key, lock.primary))
   for (const view of views) {
-    const error = commitKey(view, startTs, commitTs, hasPrimary, changes)
+    const error = commitKey(view, startTs, commitTs, primary !== undefined, changes)
+    // Any key's floor can be too high, but client-go takes a new timestamp only if the error names the primary.
+    if (error?.kind === 'CommitTsExpired')
+      return { ...error, key: primary!.key, minCommitTs: laterTs(error.minCommitTs, primary!.lock!.minCommitTs) }
     if (error !== undefined) return error
   }
   return undefined
@@ -113,7 +116,7 @@ function commitKey(
   const writtenTs = isHidden ? minCommitTs : laterTs(commitTs, lowestTs)
   changes.putWrite(view, writtenTs, writeOf(lock, writtenTs))
   changes.unlock(view, startTs, writtenTs)
-  if (lock.floorTs !== undefined) holdStreams(view, lock, writtenTs, changes)
+  if (lock.floorTs !== undefined && lock.type !== LockType.Lock) holdStreams(view, lock, writtenTs, changes)
   return undefined
 }
 

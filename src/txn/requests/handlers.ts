@@ -101,10 +101,11 @@ export function resolvedTsHandlers({ timestamps, delayed, hub, safe, subscriptio
     KvWatch: (request, respond, rpc) => {
       // Stop delaying commits while the region is watched, because any lock holds back its resolved timestamp.
       delayed.suspend(request.context.regionId, Math.min(request.waitMs, pollWaitMsMax) + nextPollMs)
-      if (rpc.identity?.standing !== 'tenant' || (request.bounds?.length ?? 0) === 0) return hub.watch(request, respond)
-      // A false bound would make every stream of the region pass a commit, so the store finds the bounds itself.
-      subscriptions.checkLocks(request.context.regionId)
-      hub.watch({ ...request, bounds: [] }, respond)
+      if ((request.bounds?.length ?? 0) === 0) return hub.watch(request, respond)
+      // A false bound would make every stream of the region pass a commit, so the store finds a tenant's bounds itself.
+      const isTenant = rpc.identity?.standing === 'tenant'
+      subscriptions.checkLocks(request.context.regionId, isTenant ? 'all' : 'guarded')
+      hub.watch(isTenant ? { ...request, bounds: [] } : request, respond)
     },
     TellSafeTs: (request, respond, rpc) => {
       timestamps.observe(request.closedTs)

@@ -47,6 +47,7 @@ export class LockClearer {
   readonly #waiting: Blocker[] = []
   /** The transactions that are waiting, being checked, or being resolved. */
   readonly #busy = new Set<OpenTxn>()
+  readonly #rolledBack = new WeakSet<OpenTxn>()
   /** For each region whose locks are being resolved, the outcomes that wait for the next request. */
   readonly #fates = new Map<LedRegion, Fate[]>()
   #running = 0
@@ -64,6 +65,7 @@ export class LockClearer {
   clear(led: LedRegion, heldTs: Ts, now: Ts): void {
     for (const txn of led.locks.open) {
       if (txn.startTs >= heldTs || this.#busy.size >= waitingMax) break
+      if (txn.isGuarded && this.#rolledBack.has(txn)) this.#floors.raise(led, txn, now)
       const sample = txn.commitsAbove < heldTs && !this.#busy.has(txn) ? sampleOf(txn) : undefined
       if (sample === undefined) continue
       this.#busy.add(txn)
@@ -101,6 +103,7 @@ export class LockClearer {
     // The region need not wait until the locks of a large transaction are gone, except for those that commit. The client of
     // an async commit does not consult its primary key, which a tenant may have rolled back.
     if (!blocker.lock.useAsyncCommit) raiseBound(txn, commitTs === tsZero ? now : tsPrevious(commitTs))
+    if (!blocker.lock.useAsyncCommit && commitTs === tsZero) this.#rolledBack.add(txn)
     const fate = { blocker, commitTs }
     if (this.#fates.get(led)?.push(fate) === undefined) {
       this.#fates.set(led, [fate])

@@ -398,9 +398,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     for (const session of this.#sessions) session.flushSoon()
   }
 
-  /** Checks the transactions that hold a region back, for a watcher whose own findings are not trusted. */
-  checkLocks(regionId: RegionId): void {
+  /** Checks the transactions that hold a region back, where a watcher's own findings do not count. */
+  checkLocks(regionId: RegionId, which: 'all' | 'guarded'): void {
     const { timestamps, resolved } = this.#ports
+    if (which === 'guarded' && resolved.get(regionId)?.locks.open.some(txn => txn.isGuarded) !== true) return
     timestamps.fresh(now => {
       const led = resolved.get(regionId)
       if (now !== undefined && led !== undefined) this.#clearer.clear(led, msBefore(now, checkMs), now)
