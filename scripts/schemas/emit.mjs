@@ -25,6 +25,7 @@ const ownTypes = {
   StoredFile: "NonNullable<Requests['StageBackup']['range']>['files'][number]",
   FeedSubscription: "Responses['ListSubscriptions']['subscriptions'][number]",
   LogTask: "NonNullable<Responses['SyncLogBackup']['task']>", KeySpan: "NonNullable<Responses['SyncLogBackup']['task']>['ranges'][number]",
+  LogPublication: "NonNullable<NonNullable<Responses['SyncLogBackup']['task']>['publication']>",
   CheckpointSpan: "Requests['SyncLogBackup']['spans'][number]",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
   ClusterEvent: "Responses['GetEvents']['events'][number]", FeedLoad: "NonNullable<Responses['StoreVitals']['feeds']>",

@@ -49,6 +49,7 @@ const requestNames: ReadonlyMap<string | symbol, OptionNames> = new Map([
       wantedTs: true,
       baseTs: true,
       isBasePending: true,
+      isWriteOnce: true,
     }),
   ],
 ])

@@ -1700,7 +1700,7 @@ export function readCheckpointSpan(r: BodyReader, t: number): Requests['SyncLogB
   }
 }
 
-export function writeLogPublication(w: FrameWriter, v: plain.LogPublication): number {
+export function writeLogPublication(w: FrameWriter, v: NonNullable<NonNullable<Responses['SyncLogBackup']['task']>['publication']>): number {
   const t = w.table(layouts.logPublicationLayout)
   w.setU64(t + 4, v.number)
   w.string(t + 28, v.id)
@@ -1713,7 +1713,7 @@ export function writeLogPublication(w: FrameWriter, v: plain.LogPublication): nu
   return t
 }
 
-export function readLogPublication(r: BodyReader, t: number): plain.LogPublication {
+export function readLogPublication(r: BodyReader, t: number): NonNullable<NonNullable<Responses['SyncLogBackup']['task']>['publication']> {
   const vt = r.vtable(t)
   return {
     number: r.fieldU64(t, vt, 4) as never,

@@ -669,15 +669,6 @@ export interface ListPeersResponse {
   readonly peers: readonly (PeerInfo)[]
   readonly isFiltered?: boolean | undefined
 }
-export interface LogPublication {
-  readonly number: number
-  readonly id: string
-  readonly previousId: string
-  readonly checkpointTs: bigint
-  readonly heads: readonly string[]
-  readonly bases: readonly string[]
-  readonly registryTs?: bigint | undefined
-}
 export interface SyncLogBackupRequest {
   readonly incarnation: number
   readonly revision: bigint
