@@ -10,6 +10,8 @@ const boundBytesMax = Math.ceil(keyBytesMax / 8 + 1) * 9
 
 /** The most keys in one command of a TiKV client. That many of TiDB's keys exceed one Raft entry, which is also TiKV's limit. */
 export const unpagedKeysMax = 131_072
+/** The most ranges of one KvCheckReads request. */
+export const checkedRangesMax = 4_096
 /** Limits of one KvInspect response. */
 export const versionsMax = 1_024
 export const versionsBytesMax = 1 << 20

@@ -19,6 +19,7 @@ import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
 import { ObtainedTimestamps } from './obtained-timestamps.js'
 import { FreshReads } from './read/fresh-reads.js'
+import { ReadChecks } from './read/read-checks.js'
 import { ReadWaits } from './read/read-waits.js'
 import { ReplicaReads } from './read/replica-reads.js'
 import { ResolvedTs } from './resolved-ts/resolved-ts.js'
@@ -130,6 +131,7 @@ export function openTxns(ports: TxnPorts): Txns {
   })
   const replicaReads = new ReplicaReads(store, reads, fresh, safe, new LeaderQueries(env, store, channelTo))
   const readWaits = new ReadWaits(env, issued => timestamps.ageMs(issued))
+  const readChecks = new ReadChecks(store, concurrency, env.knobs)
   const onReleased = (keys: readonly Uint8Array[]): void => {
     for (const key of keys) {
       waits.next(key)
@@ -154,7 +156,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const checks = new TxnChecks(calls)
   const commands = new CommandRunner({ timestamps, delayed, scheduler })
   const requests: KeyRequests = {
-    read: new ReadRequests({ timestamps, delayed, reads, fresh, replicaReads, readWaits }),
+    read: new ReadRequests({ timestamps, delayed, reads, fresh, replicaReads, readWaits, readChecks }),
     write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits, guards }),
     resolve: new ResolveRequests({ env, commands, reads, locks, retries: commits.retries, timestamps, checks }),
     ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, subscriptions, recorder }),

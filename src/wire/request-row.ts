@@ -55,6 +55,8 @@ export type KeyUse =
   | 'engineKey'
   | 'engineStart'
   | 'engineEnd'
+  /** The starts and ends of sorted ranges. */
+  | 'engineBounds'
   /** The number of a keyspace. */
   | 'keyspace'
   /** Keys of PD's etcd store. */

@@ -77,6 +77,8 @@ const table = {
     api: 'txn', traffic: 'writes', waitsForLocks: true },
   KvBufferGet: { kind: 114, server: ['store'], role: 'read-only', from: 'anybody', work: 'data', priority: 'continuing',
     writes: false, response: page, keys: { keys: 'data' }, api: 'txn', traffic: 'reads' },
+  KvCheckReads: { kind: 300, server: ['store'], role: 'read-only', from: 'anybody', work: 'data', priority: 'continuing',
+    writes: false, response: repeatable, keys: { keys: 'data', bounds: 'engineBounds', passedLocks: 'noKey' }, api: 'txn' },
   KvInspect: { kind: 115, server: ['store'], role: 'read-only', from: 'anybody', work: 'data', priority: 'exempt',
     writes: false, response: page, keys: { key: 'data' }, api: 'txn' },
   KvDeleteRange: { kind: 118, server: ['store'], role: 'admin', from: 'anybody', work: 'data', priority: 'exempt',

@@ -139,6 +139,14 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
   },
   KvResolveLock: { admit: txnKeys },
   KvBufferGet: { admit: txnKeys },
+  // The handler refuses bounds that are empty or out of order, so the first and the last enclose all ranges.
+  KvCheckReads: {
+    admit: (request, tenant, name) => {
+      const { bounds } = request
+      const range = bounds.length === 0 ? undefined : tenant.range(bounds[0]!, bounds.at(-1)!, 'txn')
+      return typeof range === 'string' ? range : txnKeys(request, tenant, name)
+    },
+  },
   KvWatch: {
     admit: txnRange,
     show: (poll, tenant) => ({

@@ -120,6 +120,16 @@ export interface TxnRequests {
     readonly maxTs: Ts
     readonly locksMax: number
   }
+  /** Checks that no key, and no key of the ranges, has a put or a delete in (readTs, commitTs]. */
+  KvCheckReads: InRegion & {
+    readonly readTs: Ts
+    readonly commitTs: Ts
+    readonly keys: readonly Uint8Array[]
+    /** The start and end of each range, in engine keys and in order. */
+    readonly bounds: readonly Uint8Array[]
+    /** The transactions whose locks are ignored. */
+    readonly passedLocks: readonly Ts[]
+  }
   /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
   KvFlush: InRegion & FlushRequest & { readonly waitMs?: number | undefined }
@@ -210,6 +220,8 @@ export interface TxnResponses {
   KvCleanup: WithKeyErrors
   KvBatchRollback: WithKeyErrors
   KvScanLock: WithKeyErrors & { readonly locks: readonly LockInfo[]; readonly resume: Uint8Array | undefined }
+  /** `resume`: the engine key from which the ranges are still to be checked. */
+  KvCheckReads: WithKeyErrors & { readonly resume: Uint8Array | undefined }
   KvResolveLock: WithKeyErrors
   KvFlush: WithKeyErrors
   KvDeleteRange: { readonly kind?: undefined }

@@ -2,6 +2,7 @@ import t from 'tap'
 import { defaultKeyspace, keyspaceChange } from '../../src/meta/keyspaces.js'
 import { Registry } from '../../src/meta/registry.js'
 import { KeyCodec } from '../../src/common/keys/key-codec.js'
+import { spaceOf } from '../../src/common/tenant.js'
 import type { CoprocessorRequest } from '../../src/coprocessor/api.js'
 import { wireKeyOfText } from '../../src/rawkv/codec.js'
 import { KeyspaceGate } from '../../src/tenancy/store/keyspace-gate.js'
@@ -15,18 +16,21 @@ t.test("a restarted store's refusal of a disabled keyspace is final only once PD
   const run = (): never => {
     throw new Error('the request has passed the gate')
   }
-  const handlers = gate.handlers<RpcHandlers>({ RawGet: run })
+  const handlers = gate.handlers<RpcHandlers>({ RawGet: run, KvCheckReads: run })
   const rpc = {} as RpcHandlerContext
   const refusals = (): unknown[] => {
     const results: unknown[] = []
     handlers.RawGet!({ key: wireKeyOfText(5, 'k') } as Requests['RawGet'], result => results.push(result), rpc)
+    const { start, end } = spaceOf('txn', 5)
+    const check = { keys: [], bounds: [start, end] } as unknown as Requests['KvCheckReads']
+    handlers.KvCheckReads!(check, result => results.push(result), rpc)
     const query = { codec: KeyCodec.keyspace(5) } as CoprocessorRequest
     gate.coprocessor({ run }).run(query, result => results.push(result), rpc)
     return results
   }
-  const twice = (kind: string): object[] => [{ error: { kind } }, { error: { kind } }]
-  t.match(refusals(), twice('ServerIsBusy'))
+  const all = (kind: string): object[] => Array.from({ length: 3 }, () => ({ error: { kind } }))
+  t.match(refusals(), all('ServerIsBusy'))
   source.isCurrent = true
-  t.match(refusals(), twice('InvalidArgument'))
+  t.match(refusals(), all('InvalidArgument'))
   t.end()
 })

@@ -159,7 +159,8 @@ function requestOf({ name, keys }: NamedRow, { keyspace, first, last, route, now
     pairs: both.map(key => ({ key, value: utf8('v'), ttlSeconds: 0 })),
     start: keys['start' as never] === 'start' ? first : encodeBytes(first),
     end: keys['end' as never] === 'end' ? last : encodeBytes(last),
-    bounds: name === 'Query' ? both.map(key => encodeBytes(key)) : [],
+    bounds: name === 'Query' || name === 'KvCheckReads' ? both.map(key => encodeBytes(key)) : [],
+    ...(name === 'KvCheckReads' && { keys: [], readTs: now }),
     rows: PackedRows.of([]),
   }
   const request = Object.entries(sample).map(([field, value]) => [field, field in fields ? fields[field] : value])

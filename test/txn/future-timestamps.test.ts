@@ -66,6 +66,8 @@ const requests: Readonly<Record<string, (stores: TxnStores, future: Ts, now: Ts)
       sampleStep: 0,
     }),
   'scan lock': (stores, maxTs) => stores.ask('KvScanLock', { ...range, maxTs, locksMax: 1 }),
+  'check of reads': (stores, commitTs, readTs) =>
+    stores.ask('KvCheckReads', { readTs, commitTs, keys, bounds: [], passedLocks: [] }),
   'prewrite startTs': (stores, future) =>
     stores.ask('KvPrewrite', stores.prewriteOf(future, [put('row', '')], { tryOnePc: true })),
   'prewrite minCommitTs': (stores, minCommitTs, now) =>

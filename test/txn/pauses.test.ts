@@ -118,6 +118,8 @@ const atOldLeader: Record<string, Request> = {
   'pessimistic lock': (stores, ts) =>
     stores.ask('KvPessimisticLock', stores.lockOf(ts, 'row', 0, { returnValues: true }), stores.on(1)),
   commit: (stores, ts) => stores.ask('KvCommit', { keys: [row], startTs: ts, commitTs: stores.now() }, stores.on(1)),
+  'check of reads': (stores, ts) =>
+    stores.ask('KvCheckReads', { readTs: ts, commitTs: ts, keys: [row], bounds: [], passedLocks: [] }, stores.on(1)),
   'scan of locks': (stores, maxTs) =>
     stores.ask('KvScanLock', { start: emptyBytes, end: emptyBytes, maxTs, locksMax: 9 }, stores.on(1)),
 }

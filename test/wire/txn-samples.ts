@@ -214,6 +214,10 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
   KvFlush: [
     { context, ...txn, mutations, generation: 3n, lockTtl: 3_000n, assertionLevel: 'Fast', txnSource: 0n, waitMs: 200 },
   ],
+  KvCheckReads: [
+    { context, readTs: startTs, commitTs, keys: [key], bounds: [key, primary], passedLocks: [startTs] },
+    { context, readTs: startTs, commitTs, keys: [], bounds: [], passedLocks: [] },
+  ],
   KvBufferGet: [{ context, keys: [key], startTs }],
   KvInspect: [{ context, key, versionsMax: 10 }],
   KvDeleteRange: [
@@ -310,6 +314,10 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
   ],
   KvResolveLock: [noErrors],
   KvFlush: [noErrors],
+  KvCheckReads: [
+    { ...noErrors, resume: key },
+    { errors: keyErrors, resume: undefined },
+  ],
   KvBufferGet: [{ rows, keysRead: 3 }],
   KvDeleteRange: [{}],
   SurveyLocks: [

@@ -40,6 +40,9 @@ export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads
     KvScanLock: (request, respond) => {
       read.scanLock(request, respond)
     },
+    KvCheckReads: (request, respond) => {
+      read.checkReads(request, respond)
+    },
     KvBufferGet: (request, respond) => {
       reads.bufferGet(request, respond)
     },

@@ -14,6 +14,8 @@ import type { ReplicaRead } from '../read/leader-queries.js'
 import type { FreshReads } from '../read/fresh-reads.js'
 import { readWaitMsMax } from '../read/read-waits.js'
 import type { ReadWaits } from '../read/read-waits.js'
+import type { ReadChecks } from '../read/read-checks.js'
+import { checkedRanges } from '../read/read-checks.js'
 import type { ReplicaReads } from '../read/replica-reads.js'
 import type { Timestamps } from '../timestamps.js'
 import { nothingRead } from '../read/txn-reads.js'
@@ -29,6 +31,7 @@ export interface ReadRequestPorts {
   readonly fresh: FreshReads
   readonly replicaReads: ReplicaReads
   readonly readWaits: ReadWaits
+  readonly readChecks: ReadChecks
 }
 
 /** Routes reads to the leader or a replica, after the delayed commits of their keys and the check of their timestamp. */
@@ -39,6 +42,7 @@ export class ReadRequests {
   readonly #fresh: FreshReads
   readonly #replicaReads: ReplicaReads
   readonly #readWaits: ReadWaits
+  readonly #readChecks: ReadChecks
 
   constructor(ports: ReadRequestPorts) {
     this.#timestamps = ports.timestamps
@@ -47,6 +51,7 @@ export class ReadRequests {
     this.#fresh = ports.fresh
     this.#replicaReads = ports.replicaReads
     this.#readWaits = ports.readWaits
+    this.#readChecks = ports.readChecks
   }
 
   get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
@@ -125,6 +130,20 @@ export class ReadRequests {
         })
       },
     )
+  }
+
+  checkReads(request: Requests['KvCheckReads'], respond: Respond<'KvCheckReads'>): void {
+    const ranges = checkedRanges(request)
+    if (!ranges.ok) return respond(ranges)
+    const { regionId } = request.context
+    const check = (): void => {
+      this.#timestamps.whenKnown(request.commitTs, respond, () => {
+        this.#readChecks.check(request, ranges.value, respond)
+      })
+    }
+    this.#delayed.beforeGet(regionId, request.keys, () => {
+      this.#delayed.beforeScan(regionId, () => ranges.value, check)
+    })
   }
 
   scanLock(request: Requests['KvScanLock'], respond: Respond<'KvScanLock'>): void {

@@ -5193,6 +5193,49 @@ export function readKvScanLockResponse(r: BodyReader, t: number): Responses['KvS
   }
 }
 
+export function writeKvCheckReadsRequest(w: FrameWriter, v: Requests['KvCheckReads']): number {
+  const t = w.table(layouts.kvCheckReadsRequestLayout)
+  w.link(t + 20, writeRequestContext(w, v.context))
+  w.setBig(t + 4, v.readTs)
+  w.setBig(t + 12, v.commitTs)
+  blocks.writeKeys(w, t + 24, v.keys)
+  blocks.writeKeys(w, t + 28, v.bounds)
+  txnBlocks.writeTimestamps(w, t + 32, v.passedLocks)
+  return t
+}
+
+export function readKvCheckReadsRequest(r: BodyReader, t: number): Requests['KvCheckReads'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    readTs: r.fieldBig(t, vt, 6) as never,
+    commitTs: r.fieldBig(t, vt, 8) as never,
+    keys: blocks.readKeys(r, r.target(t, vt, 10))!,
+    bounds: blocks.readKeys(r, r.target(t, vt, 12))!,
+    passedLocks: txnBlocks.readTimestamps(r, r.target(t, vt, 14))!,
+  }
+}
+
+export function writeKvCheckReadsResponse(w: FrameWriter, v: Responses['KvCheckReads']): number {
+  const t = w.table(layouts.kvCheckReadsResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.errors.length)
+    for (let i = 0; i < v.errors.length; i++) w.link(list + i * 4, writeKeyError(w, v.errors[i]!))
+  }
+  if (v.resume === undefined) w.absent(t, 8)
+  else w.bytes(t + 12, v.resume)
+  return t
+}
+
+export function readKvCheckReadsResponse(r: BodyReader, t: number): Responses['KvCheckReads'] {
+  const vt = r.vtable(t)
+  return {
+    errors: r.tables(t, vt, 6, readKeyError),
+    resume: r.bytesOrNone(t, vt, 8),
+  }
+}
+
 export function writeTxnFate(w: FrameWriter, v: TxnFate): number {
   const t = w.table(layouts.txnFateLayout)
   w.setBig(t + 4, v.startTs)
@@ -6858,6 +6901,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.getHistoryRequestLayout, responseLayout: layouts.getHistoryResponseLayout,
     writeRequest: writeGetHistoryRequest, readRequest: readGetHistoryRequest,
     writeResponse: writeGetHistoryResponse, readResponse: readGetHistoryResponse,
+  },
+  KvCheckReads: {
+    name: 'KvCheckReads', kind: 300,
+    requestLayout: layouts.kvCheckReadsRequestLayout, responseLayout: layouts.kvCheckReadsResponseLayout,
+    writeRequest: writeKvCheckReadsRequest, readRequest: readKvCheckReadsRequest,
+    writeResponse: writeKvCheckReadsResponse, readResponse: readKvCheckReadsResponse,
   },
   GetLogNeeds: {
     name: 'GetLogNeeds', kind: 315,

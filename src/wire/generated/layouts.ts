@@ -2712,6 +2712,27 @@ export const kvScanLockResponseLayout: Layout = {
   ],
 }
 
+export const kvCheckReadsRequestLayout: Layout = {
+  name: 'KvCheckReadsRequest', isResponse: false, tableBytes: 36, vtable: [16, 36, 20, 4, 12, 24, 28, 32],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'readTs', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'commitTs', slot: 8, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'keys', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'bounds', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'passedLocks', slot: 14, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const kvCheckReadsResponseLayout: Layout = {
+  name: 'KvCheckReadsResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'errors', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => keyErrorLayout },
+    { path: 'resume', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const txnFateLayout: Layout = {
   name: 'TxnFate', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
   fields: [

@@ -131,6 +131,7 @@ export interface SchemaKinds {
   TellSafeTs: 119
   GetSafeTs: 121
   KvWatch: 122
+  KvCheckReads: 300
   CheckRegion: 35
   GetDigest: 36
   SurveyReplicas: 37
@@ -257,6 +258,7 @@ export interface SchemaRequests {
   TellSafeTs: TellSafeTsRequest
   GetSafeTs: GetSafeTsRequest
   KvWatch: KvWatchRequest
+  KvCheckReads: KvCheckReadsRequest
   CheckRegion: CheckRegionRequest
   GetDigest: GetDigestRequest
   SurveyReplicas: SurveyReplicasRequest
@@ -383,6 +385,7 @@ export interface SchemaResponses {
   TellSafeTs: TellSafeTsResponse
   GetSafeTs: GetSafeTsResponse
   KvWatch: KvWatchResponse
+  KvCheckReads: KvCheckReadsResponse
   CheckRegion: CheckRegionResponse
   GetDigest: GetDigestResponse
   SurveyReplicas: SurveyReplicasResponse
@@ -1314,6 +1317,18 @@ export interface KvScanLockRequest {
 export interface KvScanLockResponse {
   readonly errors: readonly (KeyError)[]
   readonly locks: readonly (LockInfo)[]
+  readonly resume?: Uint8Array | undefined
+}
+export interface KvCheckReadsRequest {
+  readonly context: RequestContext
+  readonly readTs: bigint
+  readonly commitTs: bigint
+  readonly keys: readonly Uint8Array[]
+  readonly bounds: readonly Uint8Array[]
+  readonly passedLocks: readonly Ts[]
+}
+export interface KvCheckReadsResponse {
+  readonly errors: readonly (KeyError)[]
   readonly resume?: Uint8Array | undefined
 }
 export interface KvResolveLockRequest {
