@@ -1059,7 +1059,7 @@ type KeyError = {
 
 /** The requests and results of transactional commands. src/txn/actions carries them out, and src/wire encodes them. */
 
-interface Mutation {
+interface Mutation$1 {
     /** Insert is a Put that requires the key to be absent. CheckNotExists requires the same and writes nothing. */
     readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists';
     readonly key: Uint8Array;
@@ -1088,7 +1088,7 @@ interface PrewriteTxn {
     readonly generation: bigint;
 }
 interface PrewriteRequest extends PrewriteTxn {
-    readonly mutations: readonly Mutation[];
+    readonly mutations: readonly Mutation$1[];
     readonly lockTtl: bigint;
     readonly txnSize: bigint;
     readonly minCommitTs: Ts;
@@ -1107,7 +1107,7 @@ interface PrewriteResult {
     readonly onePcCommitTs: Ts;
 }
 interface FlushRequest {
-    readonly mutations: readonly Mutation[];
+    readonly mutations: readonly Mutation$1[];
     readonly primary: Uint8Array;
     readonly startTs: Ts;
     /** Grows from 1 with each flush of the transaction. A later flush overwrites a key; a delayed earlier one does not. */
@@ -1209,7 +1209,7 @@ interface SecondaryLocks {
  * The requests and results of MVCC reads. The reference reader (reader.ts) and the native one must return identical results,
  * which tests compare in the text form of read-text.ts.
  */
-type Isolation = 
+type Isolation$1 = 
 /** Snapshot isolation: locks that might commit at or below ts block the read. */
 'SI'
 /** Read committed: locks are ignored. */
@@ -1219,7 +1219,7 @@ type Isolation =
 interface ReadAt$1 {
     /** The read timestamp. tsMax reads the latest version. */
     readonly ts: Ts;
-    readonly isolation: Isolation;
+    readonly isolation: Isolation$1;
     /** Start timestamps of transactions that are rolled back or commit above ts. Their locks are ignored. */
     readonly resolvedLocks: readonly Ts[];
     /**
@@ -1511,6 +1511,16 @@ interface TxnRequests {
         readonly maxTs: Ts;
         readonly locksMax: number;
     };
+    /** Checks that no key, and no key of the ranges, has a put or a delete in (readTs, commitTs]. */
+    KvCheckReads: InRegion & {
+        readonly readTs: Ts;
+        readonly commitTs: Ts;
+        readonly keys: readonly Uint8Array[];
+        /** The start and end of each range, in engine keys and in order. */
+        readonly bounds: readonly Uint8Array[];
+        /** The transactions whose locks are ignored. */
+        readonly passedLocks: readonly Ts[];
+    };
     /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
     KvResolveLock: InRegion & {
         readonly fates: readonly TxnFate$1[];
@@ -1627,6 +1637,10 @@ interface TxnResponses {
     KvBatchRollback: WithKeyErrors;
     KvScanLock: WithKeyErrors & {
         readonly locks: readonly LockInfo[];
+        readonly resume: Uint8Array | undefined;
+    };
+    /** `resume`: the engine key from which the ranges are still to be checked. */
+    KvCheckReads: WithKeyErrors & {
         readonly resume: Uint8Array | undefined;
     };
     KvResolveLock: WithKeyErrors;
@@ -1808,6 +1822,7 @@ interface SchemaKinds {
     TellSafeTs: 119;
     GetSafeTs: 121;
     KvWatch: 122;
+    KvCheckReads: 300;
     CheckRegion: 35;
     GetDigest: 36;
     SurveyReplicas: 37;
@@ -1933,6 +1948,7 @@ interface SchemaRequests {
     TellSafeTs: TellSafeTsRequest;
     GetSafeTs: GetSafeTsRequest;
     KvWatch: KvWatchRequest;
+    KvCheckReads: KvCheckReadsRequest;
     CheckRegion: CheckRegionRequest;
     GetDigest: GetDigestRequest;
     SurveyReplicas: SurveyReplicasRequest;
@@ -2058,6 +2074,7 @@ interface SchemaResponses {
     TellSafeTs: TellSafeTsResponse;
     GetSafeTs: GetSafeTsResponse;
     KvWatch: KvWatchResponse;
+    KvCheckReads: KvCheckReadsResponse;
     CheckRegion: CheckRegionResponse;
     GetDigest: GetDigestResponse;
     SurveyReplicas: SurveyReplicasResponse;
@@ -2378,6 +2395,7 @@ interface ControlLogBackupRequest {
     readonly wantedTs: bigint;
     readonly baseTs?: string | undefined;
     readonly isBasePending?: boolean | undefined;
+    readonly isWriteOnce?: boolean | undefined;
 }
 interface ControlLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -2859,7 +2877,7 @@ interface KvScanResponse {
 }
 interface KvPrewriteRequest {
     readonly context: RequestContext;
-    readonly mutations: readonly Mutation[];
+    readonly mutations: readonly Mutation$1[];
     readonly primary: Uint8Array;
     readonly startTs: bigint;
     readonly forUpdateTs: bigint;
@@ -2977,6 +2995,18 @@ interface KvScanLockResponse {
     readonly locks: readonly (LockInfo)[];
     readonly resume?: Uint8Array | undefined;
 }
+interface KvCheckReadsRequest {
+    readonly context: RequestContext;
+    readonly readTs: bigint;
+    readonly commitTs: bigint;
+    readonly keys: readonly Uint8Array[];
+    readonly bounds: readonly Uint8Array[];
+    readonly passedLocks: readonly Ts[];
+}
+interface KvCheckReadsResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly resume?: Uint8Array | undefined;
+}
 interface KvResolveLockRequest {
     readonly context: RequestContext;
     readonly fates: readonly (TxnFate$1)[];
@@ -2984,7 +3014,7 @@ interface KvResolveLockRequest {
 }
 interface KvFlushRequest {
     readonly context: RequestContext;
-    readonly mutations: readonly Mutation[];
+    readonly mutations: readonly Mutation$1[];
     readonly primary: Uint8Array;
     readonly startTs: bigint;
     readonly generation: bigint;
@@ -3319,7 +3349,7 @@ declare const EntryType: {
 };
 type EntryType = (typeof EntryType)[keyof typeof EntryType];
 /** `data` is opaque to raft. For ConfChange and ConfChangeV2 it is encodeConfChange / encodeConfChangeV2. */
-interface Entry$1 {
+interface Entry$2 {
     readonly term: Term;
     readonly index: LogIndex;
     readonly type: EntryType;
@@ -3385,7 +3415,7 @@ interface Message {
     /** Append: term of the entry before `entries`. Vote: last log term. AppendResponse with reject: hint's term. */
     readonly logTerm: Term;
     readonly index: LogIndex;
-    readonly entries: readonly Entry$1[];
+    readonly entries: readonly Entry$2[];
     readonly commit: LogIndex;
     readonly vote: NodeId;
     readonly reject: boolean;
@@ -3714,6 +3744,19 @@ interface ResourceControl {
 interface CheckpointSpan extends KeyRange {
     readonly ts: Ts;
 }
+/** A numbered checkpoint of a write-once log. PD fixes its contents until a store has written it. */
+interface LogPublication {
+    /** Counts from 1; 0 before the first. */
+    readonly number: number;
+    /** Random, so that a copy of the cluster has other ones. */
+    readonly id: string;
+    readonly previousId: string;
+    readonly checkpointTs: Ts;
+    /** These three are as in `LogTask`. Only a store that writes the checkpoint gets the lists. */
+    readonly heads: readonly string[];
+    readonly bases: readonly string[];
+    readonly registryTs?: Ts | undefined;
+}
 /** What PD knows of the cluster's log backup task. */
 interface LogTask {
     /** The etcd revision of the task's definition. */
@@ -3744,6 +3787,8 @@ interface LogTask {
     readonly registryTs?: Ts | undefined;
     /** For a store that writes the checkpoint: the changes up to `registryTs` that the storage may lack (meta/registry-journal.ts). */
     readonly registrySteps?: readonly string[] | undefined;
+    /** The newest numbered checkpoint. Absent unless the log is write-once. */
+    readonly publication?: LogPublication | undefined;
 }
 interface LogBackupRequests {
     /** A store reports its progress, and gets the task. */
@@ -3789,6 +3834,8 @@ interface LogBackupRequests {
         readonly baseTs?: string | undefined;
         /** That backup has no manifest yet. The command sends `baseTs` again when it has. */
         readonly isBasePending?: boolean | undefined;
+        /** For `start`: the command can read a write-once log. PD starts one if every node supports that. */
+        readonly isWriteOnce?: boolean | undefined;
     };
 }
 interface LogBackupResponses {
@@ -5124,6 +5171,8 @@ type KeyUse =
  | 'bulk'
 /** The bounds of a raw range, which never leaves the keyspace of its start. */
  | 'start' | 'end' | 'engineKey' | 'engineStart' | 'engineEnd'
+/** The starts and ends of sorted ranges. */
+ | 'engineBounds'
 /** The number of a keyspace. */
  | 'keyspace'
 /** Keys of PD's etcd store. */
@@ -5980,6 +6029,8 @@ interface Attempt {
     commitTs?: bigint;
     /** The wire keys of a commit that failed. */
     written?: readonly Uint8Array[];
+    /** The wire keys that a serializable commit has checked one by one. */
+    checked?: readonly Uint8Array[];
 }
 
 /**
@@ -6151,6 +6202,17 @@ interface OwnWrite {
     readonly key: Uint8Array;
     readonly value: Uint8Array | undefined;
 }
+/** Sorted by key, one write per key, and never changed: an open scan keeps the runs that it began with. */
+type Run = readonly OwnWrite[];
+interface OwnScan {
+    /** The bounds are wire keys. */
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly isReverse: boolean;
+    readonly keysOnly: boolean;
+    readonly limit: number;
+    readonly pageRows: number;
+}
 
 /** All keys are wire keys. */
 declare class PlainReads {
@@ -6167,6 +6229,87 @@ declare class PlainReads {
     /** The program has read the key again, under a lock. */
     onLockedRead(key: Uint8Array): void;
     onWrite(key: Uint8Array): void;
+}
+
+/**
+ * Remembers where a transaction's recent scans found their first row. A loop that scans for the first row and deletes it would
+ * otherwise read all the rows that it has deleted again in each iteration. Valid only while all reads use one snapshot.
+ */
+declare class ScanStarts {
+    #private;
+    /** The transaction now sees a row at this wire key. */
+    onRow(key: Uint8Array): void;
+    /** @returns the scan without the keys that are known to hold no row, and a callback for its first row */
+    narrow(scan: OwnScan): {
+        readonly scan: OwnScan;
+        readonly onFirstRow: (row: Row) => void;
+    };
+}
+
+type Mutation = Requests['KvPrewrite']['mutations'][number];
+/** A transaction's state for one key: its pending write, and what its lock returned. */
+interface Entry$1 {
+    readonly key: Uint8Array;
+    /** Undefined if the key only has a pessimistic lock. */
+    readonly op: Mutation['op'] | undefined;
+    /** True if the transaction reads `value` here (undefined for absent). Otherwise it reads the snapshot. */
+    readonly isKnown: boolean;
+    readonly value: Uint8Array | undefined;
+    /** Set if the key has a pessimistic lock. */
+    readonly forUpdateTs: Ts | undefined;
+    /** The key had a committed value when the pessimistic lock was taken. */
+    readonly existed: boolean;
+}
+/** A pessimistic lock that a store has granted. */
+interface TakenLock {
+    readonly key: Uint8Array;
+    readonly forUpdateTs: Ts;
+    readonly existed: boolean;
+    /** The value was requested with the lock. */
+    readonly isKnown: boolean;
+    readonly value: Uint8Array | undefined;
+}
+/** A transaction's buffered writes and locks, which reads see on top of the snapshot. */
+declare class WriteBuffer {
+    #private;
+    get scanStarts(): ScanStarts;
+    get(key: Uint8Array): Entry$1 | undefined;
+    /** All entries, in insertion order. */
+    all(): Entry$1[];
+    get isEmpty(): boolean;
+    get bytes(): number;
+    put(key: Uint8Array, value: Uint8Array): void;
+    /** @throws KeyExistsError if the key is already known to exist; otherwise the commit reports it */
+    insert(key: Uint8Array, value: Uint8Array): void;
+    delete(key: Uint8Array): void;
+    /** An optimistic lock: the commit fails if the key has changed. A pessimistic lock on the key stays. */
+    guard(key: Uint8Array): void;
+    /** Records a pessimistic lock and the value under it. An own write of the key takes precedence over that value. */
+    locked({ key, forUpdateTs, existed, isKnown, value }: TakenLock): void;
+    /** @throws LimitExceededError if recording these locks would exceed txnBytesMax */
+    checkCapacity(locks: readonly TakenLock[]): void;
+    /** What a scan shows instead of the snapshot, as of now. */
+    runs(): readonly Run[];
+}
+
+/** Wire keys and ranges of them. The ranges are sorted and disjoint, and hold none of the keys. */
+interface CheckedReads {
+    readonly keys: readonly Uint8Array[];
+    readonly ranges: readonly KeyRange[];
+}
+/** What a serializable transaction has read from its snapshot: wire keys, present or absent, and ranges of them. */
+declare class ReadSet {
+    #private;
+    constructor(bytesMax?: number);
+    addKey(key: Uint8Array): void;
+    addRange(start: Uint8Array, end: Uint8Array): void;
+    /** Records the range that each page covers. It ends at the page's last row, or at the limit's, until the scan is exhausted. */
+    scanning(pages: AsyncIterable<Row[]>, scan: OwnScan): AsyncGenerator<Row[], void, undefined>;
+    /**
+     * The reads that the commit must check. A prewrite checks its key from the snapshot on, unless the key was locked at a later timestamp.
+     * An insert that was deleted again leaves no lock, so it counts as a read of the key's absence.
+     */
+    unprotected(buffer: WriteBuffer, readTs: Ts): CheckedReads;
 }
 
 interface PageRange {
@@ -6190,6 +6333,8 @@ interface ReadAccess {
     readonly warnings: Warnings;
     /** Undefined except in a pessimistic transaction. */
     readonly plainReads: PlainReads | undefined;
+    /** Undefined except in a serializable transaction. A read through `reads` must add what it depends on. */
+    readonly readSet: ReadSet | undefined;
     readonly isPessimistic: boolean;
     reads(options: ReadOptions): Promise<SnapshotReads>;
     deadline(options: ReadOptions): Deadline;
@@ -6234,66 +6379,6 @@ declare class StaleTime {
     ago(agoMs: number, deadline: Deadline): Promise<Ts>;
 }
 
-/** What the transactions of one client share. */
-interface TxnContext {
-    readonly calls: TxnCalls;
-    readonly resolver: LockResolver;
-    readonly staleTime: StaleTime;
-    readonly warnings: Warnings;
-    readonly keyspace: number;
-    readonly timeoutMs: number;
-    readonly readFrom?: ReadFrom | undefined;
-    /** The client's location. */
-    readonly labels: Labels;
-    /** `client.close()` was called. Cleanup may still be running, but no new operation starts. */
-    readonly isClosed: () => boolean;
-}
-interface SnapshotOptions {
-    /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
-    readonly readFrom?: ReadFrom;
-    /**
-     * Read the data as it was this many milliseconds ago (a stale read). From 2 s on, followers serve such reads locally, and
-     * go on for up to that long without a leader or PD. The time then counts from the client's last timestamp, on a monotonic clock.
-     */
-    readonly agoMs?: number;
-}
-/**
- * A read-only view of the transactional keys at one timestamp. Its reads are consistent with each other and do not block writers. It
- * does not see the keys of `client.raw`.
- */
-declare class Snapshot {
-    #private;
-    /** @param ts  the snapshot's timestamp; if undefined, the first read chooses it */
-    constructor(context: TxnContext, ts: Ts | undefined, options?: SnapshotOptions);
-    static accessOf(snapshot: Snapshot): ReadAccess;
-    /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
-    get ts(): bigint | undefined;
-    /** @returns undefined if the key does not exist */
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
-    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
-    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
-    /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
-    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
-    scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
-    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
-    scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
-    scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
-    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
-    /** Like `scan`, in descending key order. The range is still [start, end). */
-    reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
-    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
-    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
-    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
-    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
-}
-
 /** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
 interface Fence {
     readonly name: string;
@@ -6323,6 +6408,11 @@ declare class WriteConflictError extends RetryableTxnError {
     readonly startTs: bigint;
     readonly conflictCommitTs: bigint;
     readonly name = "WriteConflictError";
+    /** Set if a serializable transaction has read the key as part of [start, end). An empty `end` is unbounded. */
+    readonly range?: {
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+    };
     /** @param conflictCommitTs  0 if the other transaction has not committed yet */
     constructor(key: Uint8Array, startTs: bigint, conflictCommitTs: bigint);
 }
@@ -6386,11 +6476,15 @@ declare class CommitUndeterminedError extends UndeterminedError$1 implements Txn
     constructor(startTs: bigint, primary: Uint8Array, reason: string, options?: ErrorOptions);
 }
 
+type Isolation = 'snapshot' | 'serializable' | 'committed';
 interface TxnOptions extends FenceOption {
     /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
     readonly pessimistic?: boolean;
-    /** `snapshot` (the default): all reads use one timestamp. `committed`: each read uses a new one (read committed). */
-    readonly isolation?: 'snapshot' | 'committed';
+    /**
+     * `snapshot`: all reads use one timestamp. `serializable`: in addition, the commit fails if anything that was read has changed.
+     * `committed`: each read uses a new timestamp (read committed). Default: the client's `isolation`.
+     */
+    readonly isolation?: Isolation;
     /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
     readonly readFrom?: ReadFrom;
     /** Use async commit where possible, which saves a round trip. Default true. */
@@ -6399,7 +6493,7 @@ interface TxnOptions extends FenceOption {
     readonly onePc?: boolean;
     /**
      * Require only causal consistency, which saves a round trip to PD. The commit may then be ordered before unrelated transactions that
-     * finished earlier. Default false.
+     * finished earlier. A serializable transaction refuses it. Default false.
      */
     readonly causal?: boolean;
     /** Default `normal`. The cleanup after a commit always runs at `normal`, because other transactions wait for it. */
@@ -6437,17 +6531,78 @@ interface TransactOptions extends TxnOptions {
 /** The options of `client.add`. */
 type AddOptions = ReadOptions & Pick<TxnOptions, 'fence'>;
 
+/** What the transactions of one client share. */
+interface TxnContext {
+    readonly calls: TxnCalls;
+    readonly resolver: LockResolver;
+    readonly staleTime: StaleTime;
+    readonly warnings: Warnings;
+    readonly keyspace: number;
+    readonly timeoutMs: number;
+    readonly readFrom?: ReadFrom | undefined;
+    readonly isolation?: Isolation | undefined;
+    /** The client's location. */
+    readonly labels: Labels;
+    /** `client.close()` was called. Cleanup may still be running, but no new operation starts. */
+    readonly isClosed: () => boolean;
+}
+interface SnapshotOptions {
+    /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
+    readonly readFrom?: ReadFrom;
+    /**
+     * Read the data as it was this many milliseconds ago (a stale read). From 2 s on, followers serve such reads locally, and
+     * go on for up to that long without a leader or PD. The time then counts from the client's last timestamp, on a monotonic clock.
+     */
+    readonly agoMs?: number;
+}
+/**
+ * A read-only view of the transactional keys at one timestamp. Its reads are consistent with each other and do not block writers. It
+ * does not see the keys of `client.raw`.
+ */
+declare class Snapshot {
+    #private;
+    /** @param ts  the snapshot's timestamp; if undefined, the first read chooses it */
+    constructor(context: TxnContext, ts: Ts | undefined, options?: SnapshotOptions);
+    static accessOf(snapshot: Snapshot): ReadAccess;
+    /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
+    get ts(): bigint | undefined;
+    /** @returns undefined if the key does not exist */
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
+    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
+    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    /** @returns the values in the order of `keys`, with undefined for each missing key */
+    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
+    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
+    scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
+    /** Like `scan`, in descending key order. The range is still [start, end). */
+    reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
+}
+
 interface TxnServices extends TxnContext {
     readonly keeper: Keeper;
     readonly slab: ByteSlab;
     readonly background: Background;
 }
 /**
- * A transaction with snapshot isolation. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
+ * A transaction. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
  * The first read takes the snapshot. Only reads may run concurrently. The commit waits for calls that were not awaited.
  *
- * Snapshot isolation allows write skew: two transactions each read what the other writes, and both commit. To prevent it, call
- * `getForUpdate` or `lock` on the keys that must not change.
+ * Snapshot isolation, the default, allows write skew: two transactions each read what the other writes, and both commit. To prevent it,
+ * use `isolation: 'serializable'`, or call `getForUpdate` or `lock` on the keys that must not change.
  */
 declare class Transaction {
     #private;
@@ -6466,7 +6621,7 @@ declare class Transaction {
     get startTs(): bigint | undefined;
     get isOpen(): boolean;
     /**
-     * Reads a key from the snapshot, or the value that this transaction wrote or locked. It does not protect the key from other writers.
+     * Reads a key from the snapshot, or the value that this transaction wrote or locked. Only a serializable commit checks it again.
      * @returns undefined if the key does not exist
      */
     get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
@@ -6529,7 +6684,8 @@ declare class Transaction {
      * The transaction ends in every case, unless `timeoutMs` or `signal` is invalid. One that only locked keys commits if none of them
      * has changed.
      *
-     * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either
+     * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either. A serializable
+     * transaction that holds locks gets a commit timestamp in any case
      */
     commit(options?: ReadOptions): Promise<bigint>;
     /** Releases the locks and discards the writes. Idempotent, and never rejects: a lock that cannot be released expires. */
@@ -7029,6 +7185,10 @@ type TxnFate = {
 } | {
     readonly isCommitted: false;
 };
+interface BeginLargeOptions extends LargeTxnOptions {
+    /** A large transaction cannot be serializable, so a client with that default must pass `snapshot`. */
+    readonly isolation?: Isolation;
+}
 
 interface ClientOptions {
     /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
@@ -7039,6 +7199,8 @@ interface ClientOptions {
     readonly timeoutMs?: number;
     /** The default replica for reads of transactions and snapshots. Default `leader`. */
     readonly readFrom?: ReadFrom;
+    /** The default isolation level of `begin` and `transact`. Default `snapshot`. */
+    readonly isolation?: Isolation;
     /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
     readonly labels?: Labels;
 }
@@ -7078,7 +7240,7 @@ declare class KarstClient {
     /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
     begin(options?: TxnOptions): Transaction;
     /** Starts a transaction whose writes need not fit into memory, for bulk loads and migrations. */
-    beginLarge(options?: LargeTxnOptions): LargeTransaction;
+    beginLarge(options?: BeginLargeOptions): LargeTransaction;
     /**
      * Runs `body` in a transaction and commits it. After a retryable error `body` runs again from the start, so it must be safe to
      * repeat. An exception from `body` rolls back. A commit with an unknown outcome (CommitUndeterminedError) is never retried.
@@ -7163,4 +7325,4 @@ declare class KarstClient {
 }
 
 export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
-export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$2 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };

@@ -25,13 +25,15 @@ import type { Router } from './routing/router.js'
 import type { StorePool } from './routing/store-pool.js'
 import type { Tracing } from './tracing.js'
 import type { CommitTsOption, Committed } from './txn/get-options.js'
-import type { LargeTransaction, LargeTxnOptions } from './txn/large-transaction.js'
+import type { LargeTransaction } from './txn/large-transaction.js'
 import type { TxnTicket, TxnTicketJson } from './txn/errors.js'
 import type { Snapshot, SnapshotOptions } from './txn/snapshot.js'
 import type { Transaction, TxnOptions } from './txn/transaction.js'
 import type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from './txn/watch.js'
 import { TxnClient } from './txn/txn-client.js'
-import type { AddOptions, TransactOptions, TxnFate } from './txn/txn-client.js'
+import type { AddOptions, BeginLargeOptions, TransactOptions, TxnFate } from './txn/txn-client.js'
+import { checkIsolation } from './txn/txn-options.js'
+import type { Isolation } from './txn/txn-options.js'
 import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
 import type { Erased, Plain, ValueKey } from './values/value-keys.js'
 import { optionNames, Warnings } from './warnings.js'
@@ -46,6 +48,8 @@ export interface ClientOptions {
   readonly timeoutMs?: number
   /** The default replica for reads of transactions and snapshots. Default `leader`. */
   readonly readFrom?: ReadFrom
+  /** The default isolation level of `begin` and `transact`. Default `snapshot`. */
+  readonly isolation?: Isolation
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
 }
@@ -55,6 +59,7 @@ export const clientFields: FieldsOf<ClientOptions> = {
   allowV1Keys: true,
   timeoutMs: true,
   readFrom: true,
+  isolation: true,
   labels: true,
 }
 const rangeNames = optionNames<KeyRange>('the range of destroyRange', { start: true, end: true })
@@ -106,7 +111,8 @@ export class KarstClient {
 
   constructor(parts: ClientParts, options: ClientOptions = {}) {
     const { env, pd, openChannel, openTunnel, prefersStoreTimestamps, tracing } = parts
-    const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom } = options
+    const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom, isolation } = options
+    checkIsolation(isolation)
     const labels = toLabels(options.labels ?? {})
     if (!Number.isInteger(keyspace) || keyspace < 0 || keyspace > keyspaceMax) {
       throw new InvalidArgumentError(
@@ -139,7 +145,7 @@ export class KarstClient {
     this.#pool = pool
     this.#router = router.until(isClosed)
     this.raw = new RawClient(this.#router, keyspace, wholeMs, warnings)
-    this.#txn = new TxnClient({ env, router, pd, aborts, prefersStoreTimestamps }, defaults)
+    this.#txn = new TxnClient({ env, router, pd, aborts, prefersStoreTimestamps }, { ...defaults, isolation })
   }
 
   /** @internal `destroyRange` with any bounds, for those that TiKV's clients send. */
@@ -153,7 +159,7 @@ export class KarstClient {
   }
 
   /** Starts a transaction whose writes need not fit into memory, for bulk loads and migrations. */
-  beginLarge(options?: LargeTxnOptions): LargeTransaction {
+  beginLarge(options?: BeginLargeOptions): LargeTransaction {
     return this.#txn.beginLarge(options)
   }
 

@@ -15,9 +15,9 @@ import type { SimClusterOptions } from './sim-cluster.js'
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it
  * was carried out, `broken`: before; `twice`: the network makes a copy that comes late; `older`: the store does not know `withOldValues`;
- * `denied`: the client's role does not allow it.
+ * `denied`: the client's role does not allow it; `unknown`: the store is too old for it.
  */
-export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'older' | 'denied'
+export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'older' | 'denied' | 'unknown'
 export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
@@ -77,6 +77,10 @@ class MeddlingChannel implements RpcChannel {
     else if (fate === 'denied')
       this.env.defer(() => {
         done({ answered: true, result: err({ kind: 'PermissionDenied', reason: 'meddled with' }) })
+      })
+    else if (fate === 'unknown')
+      this.env.defer(() => {
+        done({ answered: true, result: err({ kind: 'Unimplemented', what: name }) })
       })
     else if (fate === 'broken')
       this.env.defer(() => {

@@ -71,6 +71,7 @@ export type { LargeTransaction, LargeTxnOptions } from '../txn/large-transaction
 export type { TxnScan, TxnScanOptions } from '../txn/scan.js'
 export type { Snapshot, SnapshotOptions } from '../txn/snapshot.js'
 export type { LockOptions, Transaction, TxnOptions } from '../txn/transaction.js'
+export type { Isolation } from '../txn/txn-options.js'
 export type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from '../txn/watch.js'
 export type { WatchEvent, WatchTransactionsOptions } from '../txn/watch-transactions.js'
 export type { Change } from '../txn/watch-feed.js'

@@ -8,6 +8,7 @@ import { AbortedError, InvalidArgumentError, PdUnreachableError } from '../error
 import type { OpenTunnel } from '../routing/detour.js'
 import { findKeyspace } from '../keyspace-names.js'
 import { createPdClient } from '../pd-client.js'
+import type { Isolation } from '../txn/txn-options.js'
 import { optionNames } from '../warnings.js'
 import type { WarningSink } from '../warnings.js'
 import { apiLabel, standardApiLabel } from '../../meta/labels.js'
@@ -46,6 +47,7 @@ export interface ConnectionOptions {
   /** Receives the warnings about the program's mistakes. Default: they are process warnings. */
   readonly onWarning?: WarningSink
   readonly readFrom?: ReadFrom
+  readonly isolation?: Isolation
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
   /** Lets PD accept administrative requests from another machine. */
@@ -74,7 +76,7 @@ export interface Connection {
 
 /** @throws InvalidArgumentError */
 export function openConnection(options: ConnectionOptions): Connection {
-  const { keyspace, allowV1Keys, timeoutMs, readFrom, labels, pdAddresses, secret, forwardedFor } = options
+  const { keyspace, allowV1Keys, timeoutMs, readFrom, isolation, labels, pdAddresses, secret, forwardedFor } = options
   const { onWarning = processWarnings.warn } = options
   const node = openClientEnv({ name: options.name, log: options.log, tls: options.tls, redirect: options.redirect })
   const { env } = node
@@ -140,6 +142,7 @@ export function openConnection(options: ConnectionOptions): Connection {
           ...(allowV1Keys !== undefined && { allowV1Keys }),
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(readFrom !== undefined && { readFrom }),
+          ...(isolation !== undefined && { isolation }),
           ...(labels !== undefined && { labels }),
         },
       )
@@ -162,6 +165,8 @@ export interface ConnectOptions {
   readonly allowV1Keys?: boolean
   /** The default replica for reads of transactions and snapshots. Default `leader`. */
   readonly readFrom?: ReadFrom
+  /** The default isolation level of `begin` and `transact`. Default `snapshot`. */
+  readonly isolation?: Isolation
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
   /** The CA, the client certificate and its key, for a cluster with TLS. Default: plaintext. */
@@ -233,7 +238,7 @@ export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>)
   const options = (isAddresses ? { ...rest, pd: first } : first) as ConnectOptions
   processWarnings.checkOptions(connectNames, options)
   const pdAddresses = toPdAddresses(options.pd)
-  const { keyspace, allowV1Keys, readFrom, labels, signal, timeoutMs = defaultTimeoutMs } = options
+  const { keyspace, allowV1Keys, readFrom, isolation, labels, signal, timeoutMs = defaultTimeoutMs } = options
   checkSignal(signal)
   if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
   const tls = clientTls(options.tls)
@@ -250,6 +255,7 @@ export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>)
       ...(id !== undefined && typeof keyspace === 'string' && { keyspaceName: keyspace }),
       ...(allowV1Keys !== undefined && { allowV1Keys }),
       ...(readFrom !== undefined && { readFrom }),
+      ...(isolation !== undefined && { isolation }),
       ...(labels !== undefined && { labels }),
     })
   let connection = open(typeof keyspace === 'string' ? undefined : keyspace)

@@ -75,7 +75,7 @@ export class Batches {
     const { timeoutMs = 0 } = this.each
     // The default of `withinMs` would cut a longer timeout short.
     const within = timeoutMs > timeoutMsDefault && { withinMs: timeoutMs }
-    return this.client.transact(body, { ...this.each, ...within, lockTtlMs })
+    return this.client.transact(body, { ...this.each, ...within, lockTtlMs, isolation: 'snapshot' })
   }
 
   async report(phase: TableProgress['phase'], done: number): Promise<void> {

@@ -12,6 +12,7 @@ import { lockedRows } from './locked-rows.js'
 import { comparatorOf, GroupMerger, mergedWith, resultTypeOf, Sorter } from './merging.js'
 import { recordingReads } from './query-reads.js'
 import { rowsOf } from './result-chunks.js'
+import { serializableRows } from './serializable-rows.js'
 import { checkedChunk, Sources, wireKeyOf } from './sources.js'
 import type { Aggregation, Statement } from './statement.js'
 import { resultPlan } from './store-plan.js'
@@ -56,7 +57,7 @@ export async function* execute(
   const [access, left, { layout }] = [open(), new AbortController(), given]
   const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
   const each = { ...(timeoutMs !== undefined && { timeoutMs }), signal: either }
-  const { keyspace, warnings, plainReads } = access
+  const { keyspace, warnings, plainReads, readSet } = access
   warnings.checkOptions(queryNames, options)
   const own = access.ownWrites(
     wireKeyOf(keyspace, layout.rows.prefix),
@@ -79,9 +80,12 @@ export async function* execute(
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
     const { aggregation, locking } = statement
-    const search = (from: Sources): AsyncGenerator<Cell[][], void> => plainRows(from, bufferRows)
+    const rowsFrom = (from: Sources): AsyncGenerator<Cell[][], void> =>
+      aggregation === undefined ? plainRows(from, bufferRows) : aggregatedRows(from, aggregation, bufferRows)
+    const search = (from: Sources): AsyncGenerator<Cell[][], void> =>
+      readSet === undefined ? rowsFrom(from) : serializableRows(from, readSet, rowsFrom)
     let pages: AsyncIterable<Cell[][]>
-    if (aggregation !== undefined) pages = aggregatedRows(sources, aggregation, bufferRows)
+    if (aggregation !== undefined) pages = search(sources)
     else if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search })
     else pages = plainReads === undefined ? search(sources) : recordingReads(search(sources), sources, plainReads)
     for await (const page of access.pages(typedPages(statement, pages))) {

@@ -10,6 +10,8 @@ import type { Row } from '../../common/encoding/rows.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { LockTimeoutError } from '../txn/errors.js'
+import type { ReadAccess } from '../txn/snapshot-reads.js'
+import { notSerializable } from '../txn/txn-options.js'
 import { choosePath } from './access-path.js'
 import { HeldRows } from './held-rows.js'
 import { checkedChunk, Sources, wireKeyOf } from './sources.js'
@@ -120,12 +122,13 @@ async function evaluated({ run, statement }: Sources, rows: readonly Row[]): Pro
 }
 
 /** @throws InvalidArgumentError */
-export function checkLocking({ skipLocked, waitMs }: ForUpdateOptions, isPessimistic: boolean): void {
+export function checkLocking({ skipLocked, waitMs }: ForUpdateOptions, { isPessimistic, readSet }: ReadAccess): void {
   if (skipLocked !== undefined && typeof skipLocked !== 'boolean')
     throw new InvalidArgumentError('skipLocked must be true or false')
   if (skipLocked !== true) return
   if (waitMs !== undefined)
     throw new InvalidArgumentError('skipLocked never waits, so it cannot be combined with waitMs')
+  if (readSet !== undefined) throw notSerializable('a query with skipLocked')
   if (!isPessimistic)
     throw new InvalidArgumentError('skipLocked needs a transaction that takes locks: begin it with pessimistic: true')
 }

@@ -92,9 +92,9 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
     if (txn === undefined) throw new InvalidArgumentError('forUpdate needs a transaction: start with table.query(txn)')
     if (aggregation !== undefined) throw new InvalidArgumentError('forUpdate locks rows, so it cannot follow aggregate')
     checkOptions(options)
-    const { warnings, isPessimistic } = this.access()
-    warnings.checkOptions(forUpdateNames, options)
-    checkLocking(options, isPessimistic)
+    const access = this.access()
+    access.warnings.checkOptions(forUpdateNames, options)
+    checkLocking(options, access)
     const { skipLocked, waitMs } = options
     return new QueryRows({ ...this.statement, locking: { txn, skipLocked, waitMs } }, this.access)
   }

@@ -8,6 +8,7 @@ import { resultBytesMax } from '../../wire/query-messages.js'
 import type { QueryPlan, QueryResult, ResultChunk } from '../../wire/query-messages.js'
 import { InvalidArgumentError, RefusedError, UnsupportedError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
+import { RangeQueue } from '../routing/range-queue.js'
 import type { Place } from '../routing/route-finder.js'
 import type { Deadline } from '../txn/calls.js'
 import type { SnapshotReads } from '../txn/snapshot-reads.js'
@@ -23,63 +24,7 @@ export interface Run {
   readonly skipsCache: boolean
 }
 
-const requestRangesMax = 4_096
-const requestBoundBytesMax = 2 << 20
 const noRows = PackedRows.of([])
-
-/** Sorted, disjoint ranges, which are used up from one end. */
-export class RangeQueue {
-  /** The ranges to read, in scan order. */
-  readonly #ranges: KeyRange[]
-  #next = 0
-
-  constructor(
-    ranges: readonly KeyRange[],
-    readonly descending: boolean,
-  ) {
-    this.#ranges = descending ? [...ranges].reverse() : [...ranges]
-  }
-
-  get isEmpty(): boolean {
-    return this.#next === this.#ranges.length
-  }
-
-  get place(): Place {
-    const { start, end } = this.#ranges[this.#next]!
-    return { key: this.descending ? end : start, isBefore: this.descending }
-  }
-
-  /** The next ranges, cut to the region that holds `place`, and as many as fit into a request. They are in key order. */
-  within({ startKey, endKey }: Region): KeyRange[] {
-    const part: KeyRange[] = []
-    for (
-      let at = this.#next, bytes = 0;
-      at < this.#ranges.length && part.length < requestRangesMax && bytes < requestBoundBytesMax;
-      at++
-    ) {
-      let { start, end } = this.#ranges[at]!
-      if (compareBytes(start, startKey) < 0) start = startKey
-      if (endKey.length > 0 && compareBytes(end, endKey) > 0) end = endKey
-      if (compareBytes(start, end) >= 0) break
-      part.push({ start, end })
-      bytes += start.length + end.length
-    }
-    return this.descending ? part.reverse() : part
-  }
-
-  /** Removes the ranges that have been read: all of `part` (a result of `within`), or only what precedes `resume` in scan order. */
-  drop(part: readonly KeyRange[], resume?: Uint8Array): void {
-    const position = resume ?? (this.descending ? part[0]!.start : part.at(-1)!.end)
-    for (; !this.isEmpty; this.#next++) {
-      const { start, end } = this.#ranges[this.#next]!
-      if (this.descending ? compareBytes(start, position) >= 0 : compareBytes(end, position) <= 0) continue
-      if (compareBytes(start, position) < 0 && compareBytes(position, end) < 0) {
-        this.#ranges[this.#next] = this.descending ? { start, end: position } : { start: position, end }
-      }
-      return
-    }
-  }
-}
 
 /** Splits the ranges by the regions that hold them now, in scan order. It looks up a region only when asked for the next part. */
 export async function* regionParts(

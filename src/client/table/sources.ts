@@ -16,10 +16,11 @@ import { pagesOf, regionParts, resultOfRows } from './region-pages.js'
 import type { Run } from './region-pages.js'
 import { isWhole, readChunk } from './result-chunks.js'
 import type { Chunk } from './result-chunks.js'
+import type { Column } from './schema.js'
 import type { Statement } from './statement.js'
 import { lookUpPlan } from './store-plan.js'
 import { bytesOf } from './values.js'
-import type { ColumnType } from './values.js'
+import type { Cell, ColumnType } from './values.js'
 
 type Pages = AsyncGenerator<readonly ResultChunk[], void>
 
@@ -55,6 +56,9 @@ function without(ranges: readonly KeyRange[], keys: readonly KeyRange[]): readon
   return kept.filter(({ start, end }) => compareBytes(start, end) < 0)
 }
 
+/** Receives a page of index entries before their rows are read. Each function returns the cells of one entry. */
+export type OnLookUp = (entries: readonly ((column: Column) => Cell)[]) => void
+
 export class Sources {
   readonly #ownKeys: readonly KeyRange[]
 
@@ -64,6 +68,7 @@ export class Sources {
     readonly statement: Statement,
     readonly path: AccessPath,
     readonly own: readonly OwnWrite[],
+    readonly onLookUp?: OnLookUp,
   ) {
     this.#ownKeys = own.map(({ key }) => ({ start: engineKeyOf(key), end: engineKeyOf(nextKey(key)) }))
   }
@@ -115,23 +120,26 @@ export class Sources {
     const { run, statement, path } = this
     const { primaryKey, rows } = statement.layout
     const scanRowsMax = stopsEarly ? Math.min(lookUpRowsMax, Math.max(lookUpRowsMin, statement.limit)) : lookUpRowsMax
-    const indexPlan = { ...lookUpPlan(statement, path), scanRowsMax }
+    const wanted = this.onLookUp === undefined ? primaryKey : path.order.columns
+    const indexPlan = { ...lookUpPlan(statement, path, wanted), scanRowsMax }
     const indexPages = fanOut(
       regionParts(run, ranges, indexPlan.descending),
       part => pagesOf(run, indexPlan, part, lookUpRowsMax),
       { concurrency: 1, keepsOrder: true, startsSmall: false },
     )
     for await (const entries of indexPages) {
-      const keys = entries
+      const cells = entries
         .map(chunk =>
           checkedChunk(
             chunk,
-            primaryKey.map(({ type }) => type),
+            wanted.map(({ type }) => type),
           ),
         )
         .flatMap(({ rows: length, columns }) =>
-          Array.from({ length }, (_, row) => rows.keyOf(column => columns[primaryKey.indexOf(column)]![row]!)),
+          Array.from({ length }, (_, row) => (column: Column) => columns[wanted.indexOf(column)]![row]!),
         )
+      this.onLookUp?.(cells)
+      const keys = cells.map(cellOf => rows.keyOf(cellOf))
       const points = without(
         keys.sort().map(key => this.#engineRange({ start: key, end: `${key}\0` })),
         this.#ownKeys,

@@ -108,13 +108,17 @@ export function resultPlan(statement: Statement, path: AccessPath, isSorted: boo
   return plan.finish(!path.looksUpRows && path.direction === 'desc')
 }
 
-/** The plan that finds the primary keys of the rows to look up. */
-export function lookUpPlan({ layout, conditions }: Statement, { order, direction }: AccessPath): QueryPlan {
+/** The plan that finds the index entries of the rows to look up. @param columns  those to return */
+export function lookUpPlan(
+  { conditions }: Statement,
+  { order, direction }: AccessPath,
+  columns: readonly Column[],
+): QueryPlan {
   const plan = new PlanBuilder(order, order.columns)
   plan.add(
     'filter',
     conditions.filter(condition => columnsIn(condition).every(column => order.columns.includes(column))),
   )
-  plan.add('projection', layout.primaryKey.map(columnTerm))
+  plan.add('projection', columns.map(columnTerm))
   return plan.finish(direction === 'desc')
 }

@@ -66,7 +66,10 @@ export async function openTable<const Columns extends ColumnSpecs, const Key ext
   const { warnings, keyspace } = access
   const declared = checkDefinition(definition as unknown as TableDefinition, warnings)
   const known = warnings.knownOptions(names.open, options)
-  const registered = await client.transact(txn => register(txn, declared, warnings), known)
+  const registered = await client.transact(txn => register(txn, declared, warnings), {
+    isolation: 'snapshot',
+    ...known,
+  })
   return new Table(client, new TableVersions(registered, await access.reads(known), keyspace, client))
 }
 

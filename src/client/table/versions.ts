@@ -136,7 +136,7 @@ export class TableVersions {
       await keepId(txn, id)
       writeTable(txn, name, this.#stored)
     }
-    await this.#client.transact(check, { timeoutMs, ...(signal && { signal }) })
+    await this.#client.transact(check, { isolation: 'snapshot', timeoutMs, ...(signal && { signal }) })
   }
 
   /** Starts the check of `confirmWrite`, so that it overlaps the writer's own requests. */

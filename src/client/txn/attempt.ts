@@ -22,4 +22,6 @@ export interface Attempt {
   commitTs?: bigint
   /** The wire keys of a commit that failed. */
   written?: readonly Uint8Array[]
+  /** The wire keys that a serializable commit has checked one by one. */
+  checked?: readonly Uint8Array[]
 }

@@ -20,6 +20,8 @@ export abstract class RetryableTxnError extends KarstError {
 /** Another transaction changed a key after this transaction's snapshot, or is about to. */
 export class WriteConflictError extends RetryableTxnError {
   override readonly name = 'WriteConflictError'
+  /** Set if a serializable transaction has read the key as part of [start, end). An empty `end` is unbounded. */
+  declare readonly range?: { readonly start: Uint8Array; readonly end: Uint8Array }
   /** @param conflictCommitTs  0 if the other transaction has not committed yet */
   constructor(
     readonly key: Uint8Array,
@@ -29,6 +31,22 @@ export class WriteConflictError extends RetryableTxnError {
     const what =
       conflictCommitTs === 0n ? 'is being changed by another transaction' : `was changed at ${conflictCommitTs}`
     super('WriteConflict', `${keyText(key)} ${what}; this transaction began at ${startTs}: run it again`)
+  }
+}
+
+/** A key that a serializable transaction has read has changed. It is no public class: programs see a WriteConflictError. */
+export class StaleReadError extends WriteConflictError {
+  constructor(key: Uint8Array, startTs: bigint, conflictCommitTs: bigint, range: WriteConflictError['range']) {
+    super(key, startTs, conflictCommitTs)
+    if (range === undefined) {
+      this.message += '. It is serializable, and has read that key'
+      return
+    }
+    Object.assign(this, { range })
+    const end = range.end.length === 0 ? 'the end' : keyText(range.end)
+    this.message +=
+      `. It is serializable, and has read the range from ${keyText(range.start)} to ${end}. If that range keeps changing, ` +
+      'read less of it with a limit, or let its readers and writers all lock one guard key'
   }
 }
 

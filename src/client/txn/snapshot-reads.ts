@@ -24,6 +24,7 @@ import type { Extras, Found } from './get-options.js'
 import type { LockResolver, Passes } from './lock-resolver.js'
 import type { OwnWrite } from './own-writes.js'
 import type { PlainReads } from './plain-reads.js'
+import type { ReadSet } from './read-set.js'
 import { staleMsMin } from './stale-time.js'
 
 export interface PageRange {
@@ -49,6 +50,8 @@ export interface ReadAccess {
   readonly warnings: Warnings
   /** Undefined except in a pessimistic transaction. */
   readonly plainReads: PlainReads | undefined
+  /** Undefined except in a serializable transaction. A read through `reads` must add what it depends on. */
+  readonly readSet: ReadSet | undefined
   readonly isPessimistic: boolean
   reads(options: ReadOptions): Promise<SnapshotReads>
   deadline(options: ReadOptions): Deadline

@@ -25,6 +25,7 @@ import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
 import type { StaleTime } from './stale-time.js'
 import { txnNames } from './txn-options.js'
+import type { Isolation } from './txn-options.js'
 import { staleMsMin } from './stale-time.js'
 
 /** What the transactions of one client share. */
@@ -36,6 +37,7 @@ export interface TxnContext {
   readonly keyspace: number
   readonly timeoutMs: number
   readonly readFrom?: ReadFrom | undefined
+  readonly isolation?: Isolation | undefined
   /** The client's location. */
   readonly labels: Labels
   /** `client.close()` was called. Cleanup may still be running, but no new operation starts. */
@@ -112,6 +114,7 @@ export class Snapshot {
       keyspace: snapshot.#context.keyspace,
       warnings: snapshot.#context.warnings,
       plainReads: undefined,
+      readSet: undefined,
       isPessimistic: false,
       deadline,
       reads: options => snapshot.#at(deadline(options)),

@@ -1,11 +1,11 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, textKey } from '../../common/encoding/bytes.js'
 import { timeoutMsMax, toTimeoutMs } from '../arguments.js'
 import { ClosedError } from '../errors.js'
 import type { KarstError } from '../errors.js'
 import type { TransactionMessage } from '../tracing.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
-import { RetryableTxnError, TxnEndedError, TxnLostError, WriteConflictError } from './errors.js'
+import { RetryableTxnError, StaleReadError, TxnEndedError, TxnLostError, WriteConflictError } from './errors.js'
 import type { Committed } from './get-options.js'
 import { toTxnKey } from './keys.js'
 import { Transaction } from './transaction.js'
@@ -31,7 +31,9 @@ export async function transact<T>(
   const { withinMs = transactMsDefault, onRetry } = options
   const whole = calls.deadline(toTimeoutMs(withinMs, 'withinMs'), options.signal)
   const backoff = calls.backoff()
+  // The keys that the next attempt locks before it reads, so that faster transactions cannot starve it.
   let contended: readonly Uint8Array[] = []
+  let hotReads: readonly Uint8Array[] = []
   let hasShortLocks = true
   for (let count = 1; ; count++) {
     if (services.isClosed()) throw new ClosedError()
@@ -57,9 +59,14 @@ export async function transact<T>(
       error.attempts = count
       if (error instanceof TxnLostError) hasShortLocks = false
       if (error instanceof WriteConflictError && attempt.written !== undefined) {
-        contended = contendedKeys(attempt.written, toTxnKey(services.keyspace, error.key), contended.length === 0)
+        const conflict = toTxnKey(services.keyspace, error.key)
+        if (error instanceof StaleReadError) hotReads = hotReadsAfter(error, conflict, attempt.checked!, hotReads)
+        const isFirstOfMany = contended.length === 0 && attempt.written.length > contendedMax
+        contended = sortedKeys([...(isFirstOfMany ? [conflict] : attempt.written), ...hotReads])
       }
-      const pauseMs = contended.length > 0 ? backoff.atOnce('conflict') : backoff.nextMs('conflict')
+      // Locks keep no new key out of a range, so rivals for one spread their retries.
+      const isQueued = contended.length > 0 && !(error instanceof WriteConflictError && error.range !== undefined)
+      const pauseMs = isQueued ? backoff.atOnce('conflict') : backoff.nextMs('conflict')
       if (calls.nowMs + pauseMs >= whole.atMs) throw error
       onRetry?.(error, count)
       await calls.pause(pauseMs, whole, error.message)
@@ -97,11 +104,19 @@ function runBody<T>(
 const causeOf = (error: unknown, interruption: KarstError | undefined): unknown =>
   error instanceof TxnEndedError && interruption !== undefined ? interruption : error
 
-/** The keys that the next attempt locks before it reads, so that faster transactions cannot starve it. */
-function contendedKeys(
-  written: readonly Uint8Array[],
+/**
+ * The keys that a serializable transaction has read, and that its next attempts lock first: all of a few, and otherwise each that has
+ * changed. In a range those may be ever new keys, so only the latest are kept.
+ */
+function hotReadsAfter(
+  { range }: StaleReadError,
   conflict: Uint8Array,
-  isFirstConflict: boolean,
+  checked: readonly Uint8Array[],
+  earlier: readonly Uint8Array[],
 ): readonly Uint8Array[] {
-  return isFirstConflict && written.length > contendedMax ? [conflict] : [...written].sort(compareBytes)
+  if (range !== undefined) return [...earlier, conflict].slice(-Math.max(contendedMax, earlier.length))
+  return [...earlier, ...(checked.length > contendedMax ? [conflict] : checked)]
 }
+
+const sortedKeys = (keys: readonly Uint8Array[]): readonly Uint8Array[] =>
+  [...new Map(keys.map(key => [textKey(key), key])).values()].sort(compareBytes)

@@ -3,7 +3,7 @@ import { textKey } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/encoding/rows.js'
-import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { checkList, toBytes } from '../arguments.js'
 import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
@@ -20,18 +20,12 @@ import { Activity } from './activity.js'
 import type { Attempt } from './attempt.js'
 import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
+import { planCommit } from './commit-plan.js'
 import { Committer } from './committer.js'
 import { Counters } from './counters.js'
 import type { CounterParts } from './counters.js'
 import { checkPut } from './entry-size.js'
-import {
-  CommitUndeterminedError,
-  DeadlockError,
-  KeyExistsError,
-  TxnEndedError,
-  TxnLostError,
-  userKey,
-} from './errors.js'
+import { CommitUndeterminedError, DeadlockError, TxnEndedError, TxnLostError } from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { extrasOf, resultOf, valueOnly } from './get-options.js'
 import type { CommitTsOption, Found, Versioned } from './get-options.js'
@@ -43,6 +37,7 @@ import { PessimisticLocks } from './pessimistic-locks.js'
 import type { LockWait } from './pessimistic-locks.js'
 import { PlainReads } from './plain-reads.js'
 import { PrimaryLock } from './primary-lock.js'
+import { ReadSet } from './read-set.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
 import { withFirstRow } from './scan-starts.js'
@@ -53,7 +48,7 @@ import type { CommitCheck, ReadAccess } from './snapshot-reads.js'
 import { otherCallWaits, Timestamps } from './timestamps.js'
 import { txnNames, withTimeToWait } from './txn-options.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
-import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
+import { requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, TakenLock } from './write-buffer.js'
 
 export type { LockOptions, TxnOptions } from './txn-options.js'
@@ -73,11 +68,11 @@ const slabBytesMax = 8 << 10
 const contendedValuesMax = 16
 
 /**
- * A transaction with snapshot isolation. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
+ * A transaction. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
  * The first read takes the snapshot. Only reads may run concurrently. The commit waits for calls that were not awaited.
  *
- * Snapshot isolation allows write skew: two transactions each read what the other writes, and both commit. To prevent it, call
- * `getForUpdate` or `lock` on the keys that must not change.
+ * Snapshot isolation, the default, allows write skew: two transactions each read what the other writes, and both commit. To prevent it,
+ * use `isolation: 'serializable'`, or call `getForUpdate` or `lock` on the keys that must not change.
  */
 export class Transaction {
   readonly #services: TxnServices
@@ -89,6 +84,7 @@ export class Transaction {
   readonly #activity: Activity
   readonly #work: PendingWork
   readonly #plainReads: PlainReads | undefined
+  readonly #readSet: ReadSet | undefined
   readonly #attempt: Attempt
   /** The number of this attempt in `transact`, from 1. */
   readonly attempt: number
@@ -118,7 +114,8 @@ export class Transaction {
     this.#isPessimistic = options.pessimistic ?? false
     this.#activity = new Activity(services.calls)
     this.#work = new PendingWork(services.calls, services.isClosed)
-    if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
+    if (options.isolation === 'serializable') this.#readSet = new ReadSet()
+    else if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
       this.#plainReads = new PlainReads(services.warnings, key => this.#buffer.get(key) !== undefined)
     this.#startedAtMs = services.calls.nowMs
     this.#primary = new PrimaryLock(services.keeper, this.#startedAtMs, options, attempt.hasShortLocks)
@@ -135,6 +132,7 @@ export class Transaction {
       keyspace: txn.#services.keyspace,
       warnings: txn.#services.warnings,
       plainReads: txn.#plainReads,
+      readSet: txn.#readSet,
       isPessimistic: txn.#isPessimistic,
       reads: options => txn.#read(options, deadline => txn.#timestamps.reads(deadline)),
       deadline: options => txn.#deadline(options),
@@ -178,7 +176,7 @@ export class Transaction {
   // ---- reads ----
 
   /**
-   * Reads a key from the snapshot, or the value that this transaction wrote or locked. It does not protect the key from other writers.
+   * Reads a key from the snapshot, or the value that this transaction wrote or locked. Only a serializable commit checks it again.
    * @returns undefined if the key does not exist
    */
   get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
@@ -208,7 +206,10 @@ export class Transaction {
 
   async #get(key: Uint8Array, deadline: Deadline, extras = valueOnly): Promise<Found> {
     const own = this.#buffer.get(key)
-    if (!own?.isKnown) return await (await this.#timestamps.reader(deadline)).get(key, deadline, extras)
+    if (!own?.isKnown) {
+      this.#readSet?.addKey(key)
+      return await (await this.#timestamps.reader(deadline)).get(key, deadline, extras)
+    }
     // A lock returns the latest value without its commit timestamp.
     if (extras.withCommitTs && own.value !== undefined && (own.op ?? 'Lock') === 'Lock')
       return await (await this.#timestamps.latest(deadline)).get(key, deadline, extras)
@@ -228,6 +229,7 @@ export class Transaction {
       for (const key of wire) this.#recordRead(key)
       const own = wire.map(key => this.#buffer.get(key))
       const requested = wire.filter((_, at) => !own[at]?.isKnown)
+      if (this.#readSet !== undefined) for (const key of requested) this.#readSet.addKey(key)
       const values =
         requested.length === 0 ? [] : await (await this.#timestamps.reader(deadline)).batchGet(requested, deadline)
       let next = 0
@@ -267,9 +269,9 @@ export class Transaction {
           requested,
           pageDeadlines(first, () => this.#deadline(settings)),
         )
-        if (runs.length === 0) return this.#pages(pages)
-        const merged = overlaid(pages, runs, scan)
-        return this.#pages(this.#options.isolation === 'committed' ? merged : withFirstRow(merged, onFirstRow))
+        let merged = runs.length === 0 ? pages : overlaid(pages, runs, scan)
+        if (runs.length > 0 && this.#options.isolation !== 'committed') merged = withFirstRow(merged, onFirstRow)
+        return this.#pages(this.#readSet?.scanning(merged, whole) ?? merged)
       })
     const [plainReads, { keyspace, warnings }] = [this.#plainReads, this.#services]
     return new TxnScan(
@@ -514,7 +516,8 @@ export class Transaction {
    * The transaction ends in every case, unless `timeoutMs` or `signal` is invalid. One that only locked keys commits if none of them
    * has changed.
    *
-   * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either
+   * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either. A serializable
+   * transaction that holds locks gets a commit timestamp in any case
    */
   async commit(options?: ReadOptions): Promise<bigint> {
     try {
@@ -557,7 +560,9 @@ export class Transaction {
       if (this.#work.needsDrain) await this.#waitForWork(deadline)
       this.#checkInterrupted()
       const written = this.#buffer.all().filter(entry => entry.op !== undefined)
-      if (written.every(({ op }) => op === 'Lock')) {
+      // Values that came with locks may be newer than the snapshot. Committing the locks gives all reads one place in the serial order.
+      const needsCommit = this.#readSet !== undefined && this.#primary.key !== undefined
+      if (!needsCommit && written.every(({ op }) => op === 'Lock')) {
         await this.#confirmLocks(written, deadline)
         if (this.#options.fence !== undefined) await checkFenceAt(this.#services, this.#options.fence, deadline)
         this.#attempt.commitTs = this.#timestamps.startTs ?? tsZero
@@ -626,31 +631,22 @@ export class Transaction {
       })
   }
 
-  async #commit(startTs: Ts, isFresh: boolean, deadline: Deadline): Promise<Ts> {
-    const entries = this.#buffer.all()
-    const duplicate = entries.find(entry => entry.existed && requiresAbsence(entry))
-    if (duplicate !== undefined) throw new KeyExistsError(userKey(duplicate.key))
-    this.#isPrewriting = true
-    const mutations = entries.map(mutationOf)
-    const primary = this.#primary.key ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
-    const { asyncCommit = true, onePc = true, causal = false } = this.#options
-    // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
-    const isKnown = (isFresh || causal) && this.#options.isolation !== 'committed'
-    const minCommitTs = isKnown ? tsNext(laterTs(startTs, this.#timestamps.readTs ?? tsZero)) : undefined
-    const checks = this.#commitChecks
-    return await new Committer(this.#services, {
+  #commit(startTs: Ts, isFresh: boolean, deadline: Deadline): Promise<Ts> {
+    const plan = planCommit(this.#services, {
       startTs,
       startedAtMs: this.#startedAtMs,
-      ttlMs: this.#primary.prewriteTtlMs,
-      mutations,
-      primary,
-      asyncCommit,
-      onePc,
-      minCommitTs,
-      onPrimaryLocked: atMs => this.#primary.keepPrewritten(startTs, primary, atMs),
-      checkAt: checks && (ts => Promise.all(checks.map(check => check(this.#timestamps.readsAt(ts), deadline)))),
-      forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
-    }).run(deadline)
+      isFresh,
+      deadline,
+      options: this.#options,
+      attempt: this.#attempt,
+      buffer: this.#buffer,
+      timestamps: this.#timestamps,
+      primaryLock: this.#primary,
+      readSet: this.#readSet,
+      checks: this.#commitChecks,
+    })
+    this.#isPrewriting = true
+    return new Committer(this.#services, plan).run(deadline)
   }
 
   /** Releases the locks and discards the writes. Idempotent, and never rejects: a lock that cannot be released expires. */

@@ -30,8 +30,8 @@ import { StaleTime } from './stale-time.js'
 import { transact } from './transact.js'
 import { Transaction } from './transaction.js'
 import type { TxnServices } from './transaction.js'
-import { checkLifetime, toTxnOptions, txnNames } from './txn-options.js'
-import type { AddOptions, TransactOptions, TxnOptions } from './txn-options.js'
+import { checkLifetime, notSerializable, toTxnOptions, txnNames } from './txn-options.js'
+import type { AddOptions, Isolation, TransactOptions, TxnOptions } from './txn-options.js'
 import { WatchBarrier } from './watch-barrier.js'
 import { Watch, WatchFeeds, watchFields } from './watch.js'
 import type { WatchOptions } from './watch.js'
@@ -40,7 +40,13 @@ export type { AddOptions, TransactOptions } from './txn-options.js'
 
 export type TxnFate = { readonly isCommitted: true; readonly commitTs: bigint } | { readonly isCommitted: false }
 
-const largeNames = optionNames<LargeTxnOptions>('beginLarge', {
+export interface BeginLargeOptions extends LargeTxnOptions {
+  /** A large transaction cannot be serializable, so a client with that default must pass `snapshot`. */
+  readonly isolation?: Isolation
+}
+
+const largeNames = optionNames<BeginLargeOptions>('beginLarge', {
+  isolation: true,
   timeoutMs: true,
   signal: true,
   lockTtlMs: true,
@@ -66,7 +72,7 @@ export class TxnClient {
 
   constructor(
     parts: TxnParts,
-    defaults: Pick<TxnContext, 'keyspace' | 'timeoutMs' | 'readFrom' | 'labels' | 'warnings'>,
+    defaults: Pick<TxnContext, 'keyspace' | 'timeoutMs' | 'readFrom' | 'isolation' | 'labels' | 'warnings'>,
   ) {
     const calls = new TxnCalls(parts)
     const background = new Background()
@@ -88,7 +94,7 @@ export class TxnClient {
 
   begin(options: TxnOptions = {}): Transaction {
     this.#services.warnings.checkOptions(txnNames.begin, options)
-    const own = toTxnOptions(options, this.#services.labels)
+    const own = toTxnOptions(options, this.#services)
     return traceBegin(
       this.#services.calls.router.tracing,
       'begin',
@@ -96,10 +102,11 @@ export class TxnClient {
     )
   }
 
-  beginLarge(options: LargeTxnOptions = {}): LargeTransaction {
+  beginLarge(options: BeginLargeOptions = {}): LargeTransaction {
     this.#services.warnings.checkOptions(largeNames, options)
     checkLifetime(options)
-    const { flushBytes } = options
+    const { flushBytes, isolation = this.#services.isolation } = options
+    if (isolation === 'serializable') throw notSerializable('a large transaction')
     if (flushBytes !== undefined && (!Number.isInteger(flushBytes) || flushBytes < 1 || flushBytes > flushBytesMax)) {
       throw new InvalidArgumentError(`flushBytes must be a whole number from 1 to ${flushBytesMax}`)
     }
@@ -113,7 +120,7 @@ export class TxnClient {
 
   async transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions = {}): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.transact, options)
-    const own = toTxnOptions(options, this.#services.labels)
+    const own = toTxnOptions(options, this.#services)
     const withCommitTs = wantsCommitTs(options)
     const channel = this.#services.calls.router.tracing?.transactions
     const message: TransactionMessage | undefined =

@@ -12,11 +12,16 @@ import type { FieldsOf } from '../warnings.js'
 import type { RetryableTxnError } from './errors.js'
 import type { CommitTsOption } from './get-options.js'
 
+export type Isolation = 'snapshot' | 'serializable' | 'committed'
+
 export interface TxnOptions extends FenceOption {
   /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
   readonly pessimistic?: boolean
-  /** `snapshot` (the default): all reads use one timestamp. `committed`: each read uses a new one (read committed). */
-  readonly isolation?: 'snapshot' | 'committed'
+  /**
+   * `snapshot`: all reads use one timestamp. `serializable`: in addition, the commit fails if anything that was read has changed.
+   * `committed`: each read uses a new timestamp (read committed). Default: the client's `isolation`.
+   */
+  readonly isolation?: Isolation
   /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
   readonly readFrom?: ReadFrom
   /** Use async commit where possible, which saves a round trip. Default true. */
@@ -25,7 +30,7 @@ export interface TxnOptions extends FenceOption {
   readonly onePc?: boolean
   /**
    * Require only causal consistency, which saves a round trip to PD. The commit may then be ordered before unrelated transactions that
-   * finished earlier. Default false.
+   * finished earlier. A serializable transaction refuses it. Default false.
    */
   readonly causal?: boolean
   /** Default `normal`. The cleanup after a commit always runs at `normal`, because other transactions wait for it. */
@@ -123,17 +128,32 @@ export function checkLifetime(options: Pick<TxnOptions, 'idleMs' | 'lockTtlMs' |
   }
 }
 
-/** @returns a validated copy, so that the caller may reuse its object. @throws InvalidArgumentError */
-export function toTxnOptions<T extends TxnOptions>(options: T, clientLabels: Labels): T {
+/** @throws InvalidArgumentError */
+export function checkIsolation(isolation: unknown): void {
+  if (isolation !== undefined && isolation !== 'snapshot' && isolation !== 'serializable' && isolation !== 'committed')
+    throw new InvalidArgumentError('isolation must be snapshot, serializable or committed')
+}
+
+/** The error for a feature that would break the promise of a serializable transaction. */
+export const notSerializable = (what: string): InvalidArgumentError =>
+  new InvalidArgumentError(`${what} cannot be serializable: pass isolation: 'snapshot' for this transaction`)
+
+/** The options of a client that its transactions depend on. */
+export interface TxnDefaults {
+  readonly labels: Labels
+  readonly isolation?: Isolation | undefined
+}
+
+/** @returns a validated copy with the client's isolation, so that the caller may reuse its object. @throws InvalidArgumentError */
+export function toTxnOptions<T extends TxnOptions>(options: T, client: TxnDefaults): T {
   checkLifetime(options)
-  const { withinMs, isolation, readFrom, priority } = options
+  const { withinMs, isolation = client.isolation, readFrom, priority } = options
   checkPriority(priority)
-  toReadFrom(readFrom, clientLabels)
+  toReadFrom(readFrom, client.labels)
   if (withinMs !== undefined) toTimeoutMs(withinMs, 'withinMs')
-  if (isolation !== undefined && isolation !== 'snapshot' && (isolation as string) !== 'committed') {
-    throw new InvalidArgumentError('isolation must be snapshot or committed')
-  }
-  return withFences(options)
+  checkIsolation(isolation)
+  if (isolation === 'serializable' && options.causal) throw notSerializable('a causal transaction')
+  return withFences(isolation === options.isolation ? options : { ...options, isolation })
 }
 
 /** Adds a call's `waitMs` to its default timeout. */

@@ -298,6 +298,8 @@ export const programs: Arbitrary<Program> = fc.record({
     allowV1Keys: fc.constant(undefined),
     timeoutMs: pick(400),
     readFrom,
+    // `karst sim scenario serializable` has the model of the third level.
+    isolation: rarely(pick('snapshot'), 3),
     labels: fc.constant({ zone: 'z1' }),
   }),
   // About 64 steps. Several short lists vary less in total length than a long one, and shrink as well.

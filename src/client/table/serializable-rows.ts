@@ -1,0 +1,118 @@
+/**
+ * Records what a query of a serializable transaction depends on: its ranges of the table or of an index, and the rows that it looks up.
+ *
+ * If the rows come in the order of that key, the ranges count only up to the last row delivered. Otherwise `first()` would conflict with
+ * every append. A limit without an order may return any rows, so such a query gets the key's order.
+ */
+import type { ReadSet } from '../txn/read-set.js'
+import { catalogKey } from './keys.js'
+import { Sources, wireKeyOf } from './sources.js'
+import type { OnLookUp } from './sources.js'
+import type { Statement } from './statement.js'
+import { columnTerm } from './term.js'
+import type { Cell } from './values.js'
+
+type Pages = AsyncGenerator<Cell[][], void>
+
+/** @param read  runs a query. The rows may have further cells after those of the statement's fields */
+export function serializableRows(sources: Sources, readSet: ReadSet, read: (sources: Sources) => Pages): Pages {
+  const { statement, path, run } = sources
+  const { layout, aggregation, orderBy, limit } = statement
+  // Once an index is dropped, writers no longer maintain it, and its ranges would not show their changes.
+  if (layout.isAlterable && path.order.index !== undefined)
+    readSet.addKey(wireKeyOf(run.keyspace, catalogKey(layout.name)))
+  const direction = path.direction ?? (orderBy.length === 0 && limit < Infinity ? 'asc' : undefined)
+  if (aggregation === undefined && direction !== undefined) return orderedRows(sources, direction, readSet, read)
+  for (const { start, end } of path.ranges)
+    readSet.addRange(wireKeyOf(run.keyspace, start), wireKeyOf(run.keyspace, end))
+  const onLookUp: OnLookUp = entries => {
+    for (const cellOf of entries) readSet.addKey(wireKeyOf(run.keyspace, layout.rows.keyOf(cellOf)))
+  }
+  return read(new Sources(run, statement, path, sources.own, onLookUp))
+}
+
+async function* orderedRows(
+  { statement, path, run, own }: Sources,
+  direction: 'asc' | 'desc',
+  readSet: ReadSet,
+  read: (sources: Sources) => Pages,
+): Pages {
+  const { order } = path
+  const descending = direction === 'desc'
+  const covered = new Covered({ statement, path, run }, descending, readSet)
+  // The whole key breaks ties and is returned, so a page's last row tells how far the scan has come.
+  const fields = [...statement.fields.values(), ...order.columns.map(columnTerm)]
+  const keyed: Statement = {
+    ...statement,
+    fields: new Map(fields.map((term, at) => [String(at), term])),
+    orderBy: order.columns.map(column => ({ term: columnTerm(column), descending })),
+  }
+  let wanted = statement.limit
+  try {
+    for await (const rows of read(new Sources(run, keyed, { ...path, direction }, own, covered.onLookUp))) {
+      const taken = rows.slice(0, wanted)
+      // A locking query searches more rows than it needs, and takes them one by one.
+      for (const page of statement.locking === undefined ? [taken] : taken.map(row => [row])) {
+        const last = page.at(-1)
+        if (last === undefined) continue
+        covered.through(order.keyOf(column => last[statement.fields.size + order.columns.indexOf(column)]!))
+        yield page
+      }
+      if ((wanted -= taken.length) === 0) return
+    }
+  } catch (error) {
+    // An error, such as an overflow, can depend on any row.
+    covered.through(undefined)
+    throw error
+  }
+  covered.through(undefined)
+}
+
+/** Adds the part of a query that precedes a key in scan order to the read set. */
+class Covered {
+  /** The first range, in scan order, that is not recorded whole. */
+  #next = 0
+  /** The keys of the latest page of index entries, with those of their rows, as far as they are not recorded. */
+  #lookedUp: { readonly entry: string; readonly row: string }[] = []
+
+  constructor(
+    readonly sources: Pick<Sources, 'statement' | 'path' | 'run'>,
+    readonly descending: boolean,
+    readonly readSet: ReadSet,
+  ) {}
+
+  /** The next page is read only when the last one has not sufficed. */
+  readonly onLookUp: OnLookUp = entries => {
+    const { statement, path } = this.sources
+    this.#addRows(undefined)
+    this.#lookedUp = entries
+      .map(cellOf => ({ entry: path.order.keyOf(cellOf), row: statement.layout.rows.keyOf(cellOf) }))
+      .reverse()
+  }
+
+  /** @param key  undefined: all of the query */
+  through(key: string | undefined): void {
+    const { ranges } = this.sources.path
+    const { descending } = this
+    this.#addRows(key)
+    for (; this.#next < ranges.length; this.#next++) {
+      const { start, end } = ranges[descending ? ranges.length - 1 - this.#next : this.#next]!
+      if (key !== undefined && (descending ? key > start : key < end))
+        return descending ? this.#addRange(key, end) : this.#addRange(start, `${key}\0`)
+      this.#addRange(start, end)
+    }
+  }
+
+  #addRows(through: string | undefined): void {
+    for (let next = this.#lookedUp.at(-1); next !== undefined; next = this.#lookedUp.at(-1)) {
+      if (through !== undefined && (this.descending ? next.entry < through : next.entry > through)) return
+      this.readSet.addKey(wireKeyOf(this.sources.run.keyspace, next.row))
+      this.#lookedUp.pop()
+    }
+  }
+
+  #addRange(start: string, end: string): void {
+    const { keyspace } = this.sources.run
+    this.readSet.addRange(wireKeyOf(keyspace, start), wireKeyOf(keyspace, end))
+  }
+}

@@ -1,0 +1,68 @@
+/** Decides what a transaction's commit writes and checks. committer.ts carries it out. */
+import type { Ts } from '../../common/ids.js'
+import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
+import type { Attempt } from './attempt.js'
+import type { Deadline } from './calls.js'
+import type { CommitPlan } from './committer.js'
+import { KeyExistsError, userKey } from './errors.js'
+import type { PrimaryLock } from './primary-lock.js'
+import { readCheck } from './read-check.js'
+import type { ReadSet } from './read-set.js'
+import type { TxnContext } from './snapshot.js'
+import type { CommitCheck } from './snapshot-reads.js'
+import type { Timestamps } from './timestamps.js'
+import type { TxnOptions } from './txn-options.js'
+import { mutationOf, requiresAbsence } from './write-buffer.js'
+import type { WriteBuffer } from './write-buffer.js'
+
+export interface Committing {
+  readonly startTs: Ts
+  readonly startedAtMs: number
+  /** The start timestamp was fetched after `commit` was called. */
+  readonly isFresh: boolean
+  readonly deadline: Deadline
+  readonly options: TxnOptions
+  readonly attempt: Attempt
+  readonly buffer: WriteBuffer
+  readonly timestamps: Timestamps
+  readonly primaryLock: PrimaryLock
+  readonly readSet: ReadSet | undefined
+  readonly checks: readonly CommitCheck[] | undefined
+}
+
+/** @throws KeyExistsError */
+export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
+  const { startTs, startedAtMs, options, timestamps, primaryLock, deadline } = txn
+  const entries = txn.buffer.all()
+  const duplicate = entries.find(entry => entry.existed && requiresAbsence(entry))
+  if (duplicate !== undefined) throw new KeyExistsError(userKey(duplicate.key))
+  const mutations = entries.map(mutationOf)
+  const primary = primaryLock.key ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
+  const { asyncCommit = true, onePc = true, causal = false } = options
+  // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
+  const isKnown = (txn.isFresh || causal) && options.isolation !== 'committed'
+  const checks = txn.readSet === undefined ? txn.checks : withReadCheck(context, txn, txn.readSet)
+  return {
+    startTs,
+    startedAtMs,
+    ttlMs: primaryLock.prewriteTtlMs,
+    mutations,
+    primary,
+    asyncCommit,
+    onePc,
+    minCommitTs: isKnown ? tsNext(laterTs(startTs, timestamps.readTs ?? tsZero)) : undefined,
+    onPrimaryLocked: atMs => primaryLock.keepPrewritten(startTs, primary, atMs),
+    checkAt: checks && (ts => Promise.all(checks.map(check => check(timestamps.readsAt(ts), deadline)))),
+    forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
+  }
+}
+
+/** The checks of a serializable commit. It needs none for its reads if its prewrites cover them all. */
+function withReadCheck(context: TxnContext, txn: Committing, readSet: ReadSet): Committing['checks'] {
+  const { startTs, checks } = txn
+  const readTs = txn.timestamps.readTs ?? startTs
+  const reads = readSet.unprotected(txn.buffer, readTs)
+  txn.attempt.checked = reads.keys
+  if (reads.keys.length + reads.ranges.length === 0) return checks
+  return [...(checks ?? []), readCheck(context, { ...reads, startTs, readTs })]
+}

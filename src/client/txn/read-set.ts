@@ -1,0 +1,134 @@
+import { textKey } from '../../common/encoding/bytes.js'
+import type { Row } from '../../common/encoding/rows.js'
+import type { Ts } from '../../common/ids.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { wirePrefixBytes } from '../../rawkv/codec.js'
+import type { OwnScan } from './own-writes.js'
+import type { WriteBuffer } from './write-buffer.js'
+
+/** Beyond this size of keys and bounds, neighbours are joined into ranges. That can only add conflicts. */
+export const readSetBytesMax = 4 << 20
+
+/** Wire keys and ranges of them. The ranges are sorted and disjoint, and hold none of the keys. */
+export interface CheckedReads {
+  readonly keys: readonly Uint8Array[]
+  readonly ranges: readonly KeyRange[]
+}
+
+/** A range of wire keys, with one character for each byte. */
+interface Span {
+  start: string
+  end: string
+}
+
+function bytesOf(text: string): Uint8Array {
+  const bytes = new Uint8Array(text.length)
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
+  return bytes
+}
+
+/** What a serializable transaction has read from its snapshot: wire keys, present or absent, and ranges of them. */
+export class ReadSet {
+  readonly #bytesMax: number
+  readonly #keys = new Set<string>()
+  #spans: Span[] = []
+  #bytes = 0
+
+  constructor(bytesMax = readSetBytesMax) {
+    this.#bytesMax = bytesMax
+  }
+
+  addKey(key: Uint8Array): void {
+    const name = textKey(key)
+    if (this.#keys.has(name)) return
+    this.#keys.add(name)
+    this.#grow(name.length)
+  }
+
+  addRange(start: Uint8Array, end: Uint8Array): void {
+    this.#addSpan(textKey(start), textKey(end))
+  }
+
+  /** Records the range that each page covers. It ends at the page's last row, or at the limit's, until the scan is exhausted. */
+  async *scanning(pages: AsyncIterable<Row[]>, scan: OwnScan): AsyncGenerator<Row[], void, undefined> {
+    const [start, end] = [textKey(scan.start), textKey(scan.end)]
+    let left = scan.limit
+    for await (const rows of pages) {
+      const last = start.slice(0, wirePrefixBytes) + textKey(rows[Math.min(left, rows.length) - 1]!.key)
+      if (scan.isReverse) this.#addSpan(last, end)
+      else this.#addSpan(start, `${last}\0`)
+      yield rows
+      if ((left -= rows.length) <= 0) return
+    }
+    this.#addSpan(start, end)
+  }
+
+  /**
+   * The reads that the commit must check. A prewrite checks its key from the snapshot on, unless the key was locked at a later timestamp.
+   * An insert that was deleted again leaves no lock, so it counts as a read of the key's absence.
+   */
+  unprotected(buffer: WriteBuffer, readTs: Ts): CheckedReads {
+    const names = new Set(this.#keys)
+    for (const { key, op, forUpdateTs } of buffer.all()) {
+      if (forUpdateTs === undefined && op === 'CheckNotExists') names.add(textKey(key))
+      else if (forUpdateTs === undefined || forUpdateTs <= readTs) names.delete(textKey(key))
+    }
+    const spans = merged(this.#spans)
+    let at = 0
+    const isOutside = (name: string): boolean => {
+      while (at < spans.length && spans[at]!.end <= name) at++
+      return at === spans.length || name < spans[at]!.start
+    }
+    return {
+      keys: [...names].sort().filter(isOutside).map(bytesOf),
+      ranges: spans.map(({ start, end }) => ({ start: bytesOf(start), end: bytesOf(end) })),
+    }
+  }
+
+  #addSpan(start: string, end: string): void {
+    if (start >= end) return
+    this.#spans.push({ start, end })
+    this.#grow(start.length + end.length)
+  }
+
+  #grow(bytes: number): void {
+    if ((this.#bytes += bytes) <= this.#bytesMax) return
+    let spans = merged([...this.#spans, ...Array.from(this.#keys, key => ({ start: key, end: `${key}\0` }))])
+    while (spans.length > 1 && sizeOf(spans) > this.#bytesMax / 2) spans = halved(spans)
+    this.#keys.clear()
+    this.#spans = spans
+    this.#bytes = sizeOf(spans)
+  }
+}
+
+const sizeOf = (spans: readonly Span[]): number =>
+  spans.reduce((sum, { start, end }) => sum + start.length + end.length, 0)
+
+/** Sorts the spans, and unites those that overlap or touch. */
+function merged(spans: readonly Span[]): Span[] {
+  const result: Span[] = []
+  for (const { start, end } of [...spans].sort((left, right) => (left.start < right.start ? -1 : 1))) {
+    const last = result.at(-1)
+    if (last === undefined || last.end < start) result.push({ start, end })
+    else if (last.end < end) last.end = end
+  }
+  return result
+}
+
+/** Closes the narrower half of the gaps: those whose two sides share the longest prefix. */
+function halved(spans: readonly Span[]): Span[] {
+  const shared = spans.slice(1).map(({ start }, gap) => {
+    const { end } = spans[gap]!
+    let length = 0
+    while (length < end.length && end[length] === start[length]) length++
+    return length
+  })
+  const narrowest = [...shared.keys()].sort((left, right) => shared[right]! - shared[left]!)
+  const closed = new Set(narrowest.slice(0, Math.ceil(shared.length / 2)))
+  const result: Span[] = []
+  for (const [at, span] of spans.entries()) {
+    if (closed.has(at - 1)) result.at(-1)!.end = span.end
+    else result.push({ ...span })
+  }
+  return result
+}
