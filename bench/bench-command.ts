@@ -371,7 +371,8 @@ export function register(program: Command): void {
     .option(
       '--vs <system>',
       'compare with: tikv, etcd, postgres (coprocessor), ws (the ws package), tls (mutual TLS and ws), ' +
-        'keep (no MVCC garbage collection), one (one region), untimed (no latency histograms), or the folder of another checkout',
+        'keep (no MVCC garbage collection), one (one region), snapshot (karst runs serializable transactions), ' +
+        'untimed (no latency histograms), or the folder of another checkout',
       parse.vs,
     )
     .option('--profile', "sql: also report the transport's share in a CPU profile of the stores' event loops")

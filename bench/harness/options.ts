@@ -152,11 +152,11 @@ export const parse = {
     return value
   },
   vs: (text: string): string => {
-    if (['etcd', 'tikv', 'postgres', 'ws', 'tls', 'keep', 'one', 'untimed'].includes(text)) return text
+    if (['etcd', 'tikv', 'postgres', 'ws', 'tls', 'keep', 'one', 'snapshot', 'untimed'].includes(text)) return text
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
     throw new InvalidArgumentError(
-      'Expected tikv, etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout, ' +
+      'Expected tikv, etcd, postgres, ws, tls, keep, one, snapshot, untimed, or the folder of another checkout, ' +
         'built with npm run bootstrap',
     )
   },

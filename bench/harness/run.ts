@@ -28,7 +28,7 @@ const peerOf = (vs: string): string =>
 
 const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 
-type Variant = Pick<SystemOptions, 'flags' | 'pdFlags' | 'regions'>
+type Variant = Pick<SystemOptions, 'flags' | 'pdFlags' | 'regions' | 'isolation'>
 
 /** Under ten seconds of load a region would be cut, and the native client loads one. */
 export const unsplit = ['--set', 'split.qps-threshold=100000000']
@@ -36,6 +36,7 @@ export const unsplit = ['--set', 'split.qps-threshold=100000000']
 /** This karst beside itself with another setting. */
 const variants: Readonly<Record<string, { readonly own: Variant; readonly other: Variant }>> = {
   ws: { own: { flags: ['--set', 'server.sockets=uwebsockets'] }, other: { flags: ['--set', 'server.sockets=ws'] } },
+  snapshot: { own: { isolation: 'serializable' }, other: {} },
   one: { own: {}, other: { regions: 1 } },
   // Life times of seconds: in the time of a run as much is collected as is written.
   keep: {

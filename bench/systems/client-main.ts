@@ -9,7 +9,7 @@ import { runLoad } from '../workloads/load.js'
 import type { LoadTarget } from '../workloads/load.js'
 import { findWorkload } from '../workloads/workloads.js'
 
-const [system, address = '', keyspace = '0'] = process.argv.slice(2)
+const [system, address = '', keyspace = '0', isolation] = process.argv.slice(2)
 const { target, close } = system === 'etcd' ? etcd() : karst()
 let stop = new AbortController()
 
@@ -20,6 +20,7 @@ function karst(): { target: (makeValue: () => Uint8Array) => LoadTarget; close: 
     pdAddresses: address.split(','),
     keyspace: Number(keyspace),
     tls: commandTls(),
+    ...(isolation === 'serializable' && { isolation }),
   })
   return { target: makeValue => clientTarget(client, makeValue), close }
 }

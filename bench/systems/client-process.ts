@@ -1,5 +1,6 @@
 import { fork, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import type { Isolation } from '../../src/client/txn/txn-options.js'
 import { tlsEnvironment } from '../../src/security/command-tls.js'
 import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
@@ -44,9 +45,10 @@ export class ClientProcess {
     address: string,
     keyspace = 0,
     tls?: CertificateFiles,
+    isolation: Isolation = 'snapshot',
   ): Promise<ClientProcess> {
     const env = { ...process.env, ...(tls && tlsEnvironment(tls)) }
-    const child = fork(program, [system, address, String(keyspace)], {
+    const child = fork(program, [system, address, String(keyspace), isolation], {
       env,
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })

@@ -45,6 +45,10 @@ export function clientTarget(client: KarstClient, makeValue: () => Uint8Array): 
     if (does === 'read') return check(await client.snapshot().batchGet(keys))
     await client.transact(
       async txn => {
+        if (does === 'derive') {
+          check(await txn.batchGet(keys.slice(0, -1)))
+          return txn.put(keys.at(-1)!, makeValue())
+        }
         if (does === 'lock') await txn.lock(keys)
         if (does !== 'write') check(await txn.batchGet(keys))
         for (const key of keys) txn.put(key, makeValue())

@@ -92,7 +92,8 @@ export async function startGo(plan: GoPlan, leadIn: LeadIn, signal: AbortSignal)
   }
 }
 
-export const goRunsTxns = ({ work, rate }: Cell): boolean => isTxn(work) && work.name !== 'txn-row' && rate === 0
+export const goRunsTxns = ({ work, rate }: Cell): boolean =>
+  isTxn(work) && work.name !== 'txn-row' && work.name !== 'derive-3' && rate === 0
 
 export function drawOperations({ work }: Cell, settings: RunSettings): GoOperation[] {
   return Array.from({ length: operationsDrawn }, work.make(settings)).map(one => {

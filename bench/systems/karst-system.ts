@@ -34,6 +34,8 @@ function withGrpc(options: KarstOptions, pdServices: string): KarstOptions {
 
 export interface SystemOptions extends KarstOptions {
   readonly hasGrpc?: boolean
+  /** The default of the TypeScript client. */
+  readonly isolation?: 'serializable'
   /** The raw records are cut into so many, whose leaders are spread. Default 1. */
   readonly regions?: number
 }
@@ -80,7 +82,13 @@ export class KarstSystem implements System {
     const cluster = await KarstCluster.open(options)
     try {
       await cluster.replicated(keyOf(0))
-      const client = await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace, options.tls)
+      const client = await ClientProcess.start(
+        'karst',
+        cluster.pd.join(','),
+        options.keyspace,
+        options.tls,
+        given.isolation,
+      )
       return new KarstSystem(
         name,
         cluster,

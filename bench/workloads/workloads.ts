@@ -9,11 +9,11 @@ export type Operation =
 
 /**
  * One transaction over some keys. `update`: reads and writes all; `write`: without a look; `read`: one snapshot of all; `lock`: as
- * `update`, but who comes second waits.
+ * `update`, but who comes second waits; `derive`: reads all but the last, and writes that.
  */
 export interface TxnOperation {
   readonly kind: 'txn'
-  readonly does: 'update' | 'write' | 'read' | 'lock'
+  readonly does: 'update' | 'write' | 'read' | 'lock' | 'derive'
   readonly keys: readonly string[]
   /** What the stores are asked to grant. */
   readonly commit?: CommitOptions
@@ -189,6 +189,11 @@ const txnWorkloads: readonly Workload[] = [
     ...txns('update', neighbours(2), { isHot: true }),
   },
   { name: 'txn-row', about: 'all transactions lock, read and write one row', ...txns('lock', () => [keyOf(0)]) },
+  {
+    name: 'derive-3',
+    about: 'transactions that read 2 adjacent keys and write a third; see --vs snapshot',
+    ...txns('derive', neighbours(3)),
+  },
   { name: 'commit-1pc', about: 'txn-write-2 with one-phase commit', ...txns('write', neighbours(2)) },
   {
     name: 'commit-async',
@@ -308,7 +313,7 @@ export const workloads: readonly Workload[] = [
 ]
 
 /** These stand for all whose names begin so. */
-export const families: readonly string[] = ['txn', 'commit']
+export const families: readonly string[] = ['txn', 'commit', 'derive']
 export const isOf = (family: string, { name }: Workload): boolean => name.startsWith(`${family}-`)
 export const isTxn = (work: Workload): boolean => families.some(family => isOf(family, work))
 

@@ -44,7 +44,12 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/bytes from 8 to/, 'put', '--value-bytes', '4'],
     [/bytes from 8 to/, 'put', '--value-bytes', '1g'],
     [/above 0 and below 1/, 'ycsb-a', '--theta', '1'],
-    [/etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout/, 'put', '--vs', 'redis'],
+    [
+      /etcd, postgres, ws, tls, keep, one, snapshot, untimed, or the folder of another checkout/,
+      'put',
+      '--vs',
+      'redis',
+    ],
     [/host:port of a PD member/, 'put', '--pd', 'localhost'],
     [/typescript, native/, 'put', '--client', 'java'],
     [/failover cannot be combined with other workloads/, 'failover', 'put'],
