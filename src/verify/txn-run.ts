@@ -4,6 +4,7 @@ import { checkBank } from './isolation/bank.js'
 import { checkExactReads } from './isolation/exact-reads.js'
 import type { Finding } from './isolation/history.js'
 import { checkListAppend } from './isolation/list-append.js'
+import type { CheckedIsolation } from './isolation/list-append.js'
 import { countWriteSkews } from './isolation/write-skew.js'
 import type { FaultReport } from './nemesis.js'
 import { PastReads } from './past-reads.js'
@@ -26,6 +27,10 @@ import { WatchCheck } from './watch-check.js'
 
 export interface TxnRunOptions extends RunOptions {
   readonly workload: 'append' | 'bank' | 'skew'
+  /** The level at which the transactions run. Default `snapshot`. */
+  readonly isolation?: CheckedIsolation | undefined
+  /** The level that the history must satisfy. Default: `isolation`. */
+  readonly expect?: CheckedIsolation | undefined
 }
 
 export interface TxnRun extends Conclusion {
@@ -76,8 +81,10 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
     broken.push(error instanceof Error ? (error.stack ?? error.message) : String(error))
   }
   const sources = Array.from({ length: 2 }, () => openTxnClient(options.pdAddresses, operationMsMax, onBroken))
-  const library = librarySource(connection.client, lockTtlMs)
-  const source = (at: number): TxnSource => (at % 2 === 1 ? library : sources[(at / 2) % sources.length]!.client)
+  const library = librarySource(connection.client, lockTtlMs, options.isolation)
+  // The independent client has only snapshot isolation.
+  const source = (at: number): TxnSource =>
+    at % 2 === 1 || options.isolation === 'serializable' ? library : sources[(at / 2) % sources.length]!.client
   const workload = workloadOf(options, history)
   const state = { isOver: false }
   try {
@@ -170,7 +177,7 @@ function conclude(
   const findings: readonly Finding[] =
     options.workload === 'bank'
       ? checkBank(calls, { accounts: keysOf(options), balance })
-      : [...checkListAppend(calls).findings, ...checkExactReads(calls)]
+      : [...checkListAppend(calls, 'byTime', options.expect ?? options.isolation).findings, ...checkExactReads(calls)]
   const crashes = options.cluster?.crashes.map(crash => crash.text) ?? []
   const writeSkews = options.workload === 'skew' ? countWriteSkews(calls) : undefined
   const conclusion = assess({

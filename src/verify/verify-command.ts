@@ -23,6 +23,8 @@ import type { RunOptions } from './register-run.js'
 import { runTimestampsCheck } from './timestamps-run.js'
 import { settableClocks, tsoFaultKinds } from './tso-nemesis.js'
 import { runTsoCheck } from './tso-run.js'
+import { checkedIsolations } from './isolation/list-append.js'
+import type { CheckedIsolation } from './isolation/list-append.js'
 import { runTxnCheck } from './txn-run.js'
 import { exitCodeOf } from './verdict.js'
 import type { Conclusion } from './verdict.js'
@@ -45,6 +47,8 @@ interface RegisterFlags extends CommonFlags {
   readonly regions?: number
   readonly faults?: readonly FaultKind[]
   readonly transactions?: boolean
+  readonly isolation?: CheckedIsolation
+  readonly expect?: CheckedIsolation
   readonly hosts?: Hosts
 }
 
@@ -68,6 +72,8 @@ Examples:
   karst verify register --pd 127.0.0.1:2379                 an existing cluster, without faults
   karst verify register --history run.jsonl --json          save the history, and print JSON
   karst verify append --seconds 60 --faults all             list-append transactions under all faults
+  karst verify append --isolation serializable              no cycle, not even write skew
+  karst verify append --expect serializable                 the same check fails under snapshot isolation
   karst verify append --faults transfer --every 200         five leader transfers per second
   karst verify bank --faults none                           bank transfers without faults
   karst verify skew --faults all                            expect write skew, but no long forks
@@ -105,14 +111,7 @@ export function register(program: Command): void {
     .action(async (flags: RegisterFlags) => {
       process.exitCode = await registerCommand(flags)
     })
-  workload(
-    verify.command('append').description('check list-append transactions for strict snapshot isolation'),
-    defaultTxnFaults,
-    64,
-    512,
-  ).action(async (flags: RegisterFlags) => {
-    process.exitCode = await txnCommand('append', flags)
-  })
+  registerAppend(verify)
   workload(
     verify.command('bank').description('check that transfers between accounts preserve the total balance'),
     defaultTxnFaults,
@@ -193,6 +192,29 @@ export function register(program: Command): void {
   registerCheck(verify)
 }
 
+function registerAppend(verify: Command): void {
+  workload(
+    verify
+      .command('append')
+      .description('check list-append transactions for strict snapshot isolation or serializability'),
+    defaultTxnFaults,
+    64,
+    512,
+  )
+    .addOption(
+      new Option('--isolation <level>', 'the level of the transactions').choices(checkedIsolations).default('snapshot'),
+    )
+    .addOption(expectOption('that of --isolation'))
+    .action(async (flags: RegisterFlags) => {
+      process.exitCode = await txnCommand('append', flags)
+    })
+}
+
+const expectOption = (usual: string): Option =>
+  new Option('--expect <level>', `the isolation level that an append history must satisfy (default: ${usual})`).choices(
+    checkedIsolations,
+  )
+
 /** The only subcommand that runs no cluster. */
 function registerCheck(verify: Command): void {
   verify
@@ -205,8 +227,9 @@ function registerCheck(verify: Command): void {
       order,
       'byTime',
     )
+    .addOption(expectOption('snapshot'))
     .option('--json', 'print the result as one JSON object')
-    .action((flags: { history: string; order: 'byTime' | 'byIndex'; json?: boolean }) => {
+    .action((flags: Parameters<typeof checkCommand>[0]) => {
       process.exitCode = checkCommand(flags)
     })
 }
@@ -280,6 +303,8 @@ async function txnCommand(what: 'append' | 'bank' | 'skew', flags: RegisterFlags
     runTxnCheck({
       ...optionsOf(flags, cluster, defaultTxnFaults, seed),
       workload: what,
+      isolation: flags.isolation,
+      expect: flags.expect,
       keys: Math.max(2, flags.keys),
       okPerSecondMin: txnsPerSecondMin,
     }),
@@ -421,10 +446,15 @@ async function killsCommand(flags: KillFlags): Promise<number> {
   ])
 }
 
-function checkCommand(flags: { history: string; order: 'byTime' | 'byIndex'; json?: boolean }): number {
+function checkCommand(flags: {
+  history: string
+  order: 'byTime' | 'byIndex'
+  expect?: CheckedIsolation
+  json?: boolean
+}): number {
   try {
     const lines = parseRegisterHistory(readFileSync(flags.history, 'utf8'))
-    const findings = checkTransactions(lines, flags.order)
+    const findings = checkTransactions(lines, flags.order, flags.expect)
     if (findings !== undefined) return concludeTransactions(findings, flags)
     const check = checkRegister(lines, { order: flags.order })
     if (flags.json === true) printJson({ ...check, history: flags.history })

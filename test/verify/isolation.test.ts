@@ -57,6 +57,16 @@ t.test('list-append: what strict snapshot isolation allows', async t => {
   t.equal(kinds([1, 2, 'x: x+1 x:1 x+2 x:1,2'], [3, 4, 'x:1,2']), '', 'own appends')
 })
 
+t.test('list-append: serializability also forbids write skew', async t => {
+  const found = (...txns: Parameters<typeof story>): string =>
+    checkListAppend(story(...txns), 'byTime', 'serializable')
+      .findings.map(({ kind }) => kind)
+      .join()
+  t.equal(found([1, 9, 'x: y: x+1'], [1, 9, 'x: y: y+2'], [10, 11, 'x:1 y:2']), 'write-skew')
+  t.equal(found([1, 9, 'y: x!1 x+2', 'pessimistic'], [2, 3, 'x: x+1 y+3'], [10, 11, 'x:1,2 y:3']), 'G-single')
+  t.equal(found([1, 9, 'x: y: x+1'], [1, 9, 'x:1 y: y+2'], [10, 11, 'x:1 y:2']), '')
+})
+
 t.test('list-append: what it forbids has a name', async t => {
   const is = (name: string, ...txns: Parameters<typeof story>): void => {
     t.equal(kinds(...txns), name)

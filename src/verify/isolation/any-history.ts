@@ -4,11 +4,17 @@ import { checkBank } from './bank.js'
 import { checkExactReads } from './exact-reads.js'
 import type { Finding, TxnLine } from './history.js'
 import { checkListAppend } from './list-append.js'
+import type { CheckedIsolation } from './list-append.js'
 import { checkTimestamps } from './timestamps.js'
 
 /** @returns undefined if the history has no transactions @throws HistoryError */
-export function checkTransactions(lines: readonly TxnLine[], order: HistoryOrder): readonly Finding[] | undefined {
-  if (lines.some(({ f }) => f === 'txn')) return [...checkListAppend(lines, order).findings, ...checkExactReads(lines)]
+export function checkTransactions(
+  lines: readonly TxnLine[],
+  order: HistoryOrder,
+  isolation?: CheckedIsolation,
+): readonly Finding[] | undefined {
+  if (lines.some(({ f }) => f === 'txn'))
+    return [...checkListAppend(lines, order, isolation).findings, ...checkExactReads(lines)]
   if (lines.some(({ f }) => f === 'tso')) return checkTimestamps(lines, order)
   return lines.some(({ f }) => f === 'transfer') ? checkBank(lines, rulesOf(lines), order) : undefined
 }

@@ -14,6 +14,9 @@ export interface IsolationVerdict {
   readonly keys: number
 }
 
+export const checkedIsolations = ['snapshot', 'serializable'] as const
+export type CheckedIsolation = (typeof checkedIsolations)[number]
+
 type Micro = readonly [string, string, unknown]
 const findingsMax = 20
 
@@ -28,9 +31,15 @@ const findingsMax = 20
  * The order exists if and only if the constraints have no cycle. Write skew forms none, so it is allowed. A pessimistic
  * transaction locks the latest version, so its locking reads and its writes count as happening at its commit.
  *
+ * For strict serializability, each transaction is one point. Write skew then forms a cycle.
+ *
  * @throws HistoryError
  */
-export function checkListAppend(lines: readonly TxnLine[], order: HistoryOrder = 'byTime'): IsolationVerdict {
+export function checkListAppend(
+  lines: readonly TxnLine[],
+  order: HistoryOrder = 'byTime',
+  isolation: CheckedIsolation = 'snapshot',
+): IsolationVerdict {
   const calls = callsOf(lines, order).filter(({ f }) => f === 'txn')
   const findings: Finding[] = []
   const find = (finding: Finding): void => {
@@ -49,15 +58,16 @@ export function checkListAppend(lines: readonly TxnLine[], order: HistoryOrder =
   const isIn = calls.map(({ type }, txn) => type === 'ok' || (type === 'info' && seen.has(txn)))
   const graph = new OrderGraph()
   for (const _call of calls) graph.add(graph.point(), graph.point(), 'txn')
+  const constraints: Constraints = isolation === 'snapshot' ? graph : atOnePoint(graph, calls.length)
   for (const [key, list] of uses)
     relate(
-      graph,
+      constraints,
       key,
       list.filter(({ txn }) => isIn[txn]),
       versions.get(key)!,
       calls,
     )
-  addTime(graph, calls, isIn)
+  addTime(constraints, calls, isIn)
   if (findings.length === 0) for (const finding of circles(graph, calls)) find(finding)
   return { findings, committed: isIn.filter(Boolean).length, keys: uses.size }
 }
@@ -94,8 +104,16 @@ function usesOf(call: Call, txn: number, find: (finding: Finding) => void): Read
 const start = (txn: number): number => txn * 2
 const end = (txn: number): number => txn * 2 + 1
 
+type Constraints = Pick<OrderGraph, 'add' | 'point'>
+
+/** Moves each transaction's commit to its start. */
+function atOnePoint(graph: OrderGraph, txns: number): Constraints {
+  const moved = (point: number): number => (point < start(txns) ? point - (point % 2) : point)
+  return { point: () => graph.point(), add: (from, to, reason, key) => graph.add(moved(from), moved(to), reason, key) }
+}
+
 function relate(
-  graph: OrderGraph,
+  graph: Constraints,
   key: string,
   uses: readonly ListUse[],
   { writers, unseen }: ListVersions,
@@ -117,7 +135,7 @@ function relate(
 }
 
 /** Adds real-time order through a chain of completion points, which needs a linear number of edges instead of one per pair. */
-function addTime(graph: OrderGraph, calls: readonly Call[], isIn: readonly boolean[]): void {
+function addTime(graph: Constraints, calls: readonly Call[], isIn: readonly boolean[]): void {
   const events = calls.flatMap(({ begin, end: ended }, txn) =>
     !isIn[txn]
       ? []
@@ -160,9 +178,13 @@ function nameOf(cycle: Cycle): string {
   const isTimed = count('time') > 0
   const isOfWrites = count('ww') === 1 && count('wr') === 0 && keys.size === 1 && !isTimed
   const unseen = count('rw')
+  // Two transactions in a row that did not see the next one. Only the check for serializability has such cycles.
+  const isSkew = cycle.some(({ reason }, at) => reason === 'rw' && cycle.at(at - 1)!.reason === 'rw')
   const base =
     unseen > 1
-      ? 'G-nonadjacent'
+      ? isSkew
+        ? 'write-skew'
+        : 'G-nonadjacent'
       : unseen === 0
         ? count('wr') > 0
           ? 'G1c'

@@ -1,6 +1,7 @@
 import type { KarstClient } from '../../client/client.js'
 import { KarstError } from '../../client/errors.js'
 import type { Transaction } from '../../client/txn/transaction.js'
+import type { Isolation } from '../../client/txn/txn-options.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
@@ -8,7 +9,11 @@ import type { CheckedTxn, Fate, TxnSource } from './api.js'
 import { certain } from './txn-tools.js'
 
 /** Runs transactions through the client library. They share histories and keys with TxnClient, so each meets the other's locks. */
-export const librarySource = (client: KarstClient, lockTtlMs: number): TxnSource => ({
+export const librarySource = (
+  client: KarstClient,
+  lockTtlMs: number,
+  isolation: Isolation = 'snapshot',
+): TxnSource => ({
   begin: ({ isPessimistic, mode }) =>
     Promise.resolve(
       new LibraryTxn(
@@ -17,6 +22,7 @@ export const librarySource = (client: KarstClient, lockTtlMs: number): TxnSource
           asyncCommit: mode !== '2pc',
           onePc: mode === '1pc',
           lockTtlMs,
+          isolation,
         }),
       ),
     ),
