@@ -2,6 +2,7 @@ import { assert } from '../common/assert.js'
 import { copyBytes } from '../common/encoding/bytes.js'
 import type { Connection, ConnectionHandler, Listener, Network } from '../common/env.js'
 import { knobValue } from '../common/knobs.js'
+import type { Identity } from '../common/roles.js'
 import { senderKnobs } from '../transport/limits.js'
 import { packetBytes, sendBufferBytesMin } from './geography.js'
 import type { Pipe, Sender } from './geography.js'
@@ -41,6 +42,8 @@ export interface NetworkCounts {
  */
 export class SimNetwork {
   readonly counts: NetworkCounts = { dials: 0, opened: 0, messages: 0, resets: 0 }
+  /** The certificate of a machine, as a server with TLS would see it. By default none has one. */
+  identityOf: (name: string) => Identity | undefined = () => undefined
   readonly #listeners = new Map<string, Listening>()
   readonly #streams = new Set<Stream>()
   readonly #names = new Map<string, SimNode>()
@@ -189,6 +192,7 @@ class End implements Connection, Sender {
   isPumping = false
   /** Every simulated client counts as local, so that it may send administrative requests. */
   readonly isLocal = true
+  identity: Identity | undefined
   readonly pieceBytes: number
 
   constructor(
@@ -269,6 +273,7 @@ class Stream {
     if (this.isBroken) return
     const { name } = this.left.env.node
     const right = new End(this, env, `${name}:40000`, this.network.links.geography?.pipeBetween(this.host, name))
+    right.identity = this.network.identityOf(name)
     this.right = right
     env.node.enter(env, () => {
       if (!right.isClosed) right.handler = accept(right)

@@ -158,7 +158,8 @@ export class ClusterAdmin {
     )
     const equal = pairs.filter(({ source, target }) => homesOf(source) === homesOf(target))
     const pair = random.pick(equal.length > 0 && random.chance(0.9) ? equal : pairs)
-    if (pair === undefined) return this.#split()
+    // The keys of a scenario are unknown here. Its regions are split by program/region-cuts.ts.
+    if (pair === undefined) return this.world.keys.length === 0 ? undefined : this.#split()
     const {
       source: { regionId, epoch },
       target,

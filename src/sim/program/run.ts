@@ -1,6 +1,7 @@
 import type { KarstClient } from '../../client/client.js'
 import { InvalidArgumentError, LimitExceededError } from '../../client/errors.js'
 import { simulatedQueries } from '../cluster/queries.js'
+import type { ClusterPlan } from '../cluster/plan.js'
 import { checkTiling } from '../cluster/checks/region-audit.js'
 import { describeState, form } from '../cluster/run.js'
 import { Warnings } from '../../client/warnings.js'
@@ -64,14 +65,20 @@ export class ProgramRun<S> {
     readonly scenario: Scenario<S>,
     readonly settings: Settings,
     readonly seed: number,
+    adjust: (drawn: ClusterPlan, random: SimRandom) => ClusterPlan = drawn => drawn,
   ) {
     const random = new SimRandom(seed, 'program')
     this.#story = new Story(settings.print)
-    this.#world = new ClusterWorld(drawProgramPlan(random.fork('plan'), settings), random, this.#story)
+    const plan = adjust(drawProgramPlan(random.fork('plan'), settings), random.fork('adjustments'))
+    this.#world = new ClusterWorld(plan, random, this.#story)
     const twins = settings.globals === 'reported' ? {} : twinsOf(this.#guest('globals'))
     this.#shield = new Shield(twins, settings.stuckMs, error => {
       this.#fail('a promise that nobody handles', error)
     })
+  }
+
+  get world(): ClusterWorld {
+    return this.#world
   }
 
   /** Moves the wall clocks of all PD members, and so the timestamps that follow them. */

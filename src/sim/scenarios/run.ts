@@ -17,7 +17,7 @@ export async function runScenario(
   seed: number,
   print?: (line: string) => void,
 ): Promise<ScenarioOutcome> {
-  const { options, create } = scenarios[name]!
+  const { options, plan, create } = scenarios[name]!
   const counts: Record<string, number> = {}
   const count = (what: string, times = 1): void => {
     counts[what] = (counts[what] ?? 0) + times
@@ -27,7 +27,12 @@ export async function runScenario(
     run.jumpPdClocks(byMs)
   }
   const settings = toSettings({ ...options, ...(print && { print }) }, seed)
-  const run: ProgramRun<unknown> = new ProgramRun(create({ count, jumpClocks }), settings, seed)
+  const run: ProgramRun<unknown> = new ProgramRun(
+    create({ count, jumpClocks, world: () => run.world }),
+    settings,
+    seed,
+    plan,
+  )
   const { breach, faults, hash, simulatedMs } = await run.play()
   for (const times of Object.values(faults)) count('faults', times)
   const cause = breach?.cause

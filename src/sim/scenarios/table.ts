@@ -1,6 +1,7 @@
 import type { BuiltInScenario } from './api.js'
 import { indexes } from './indexes.js'
 import { locks } from './locks.js'
+import { serializable } from './serializable.js'
 
 /** Hides the type of a scenario's state. */
 export const row = <S>(scenario: BuiltInScenario<S>): BuiltInScenario<unknown> => scenario as BuiltInScenario<unknown>
@@ -10,4 +11,5 @@ export const scenarios: Readonly<Record<string, BuiltInScenario<unknown>>> = {
   // One row for each scenario.
   indexes: row(indexes),
   locks: row(locks),
+  serializable: row(serializable),
 }
