@@ -12,11 +12,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 export interface Reply {
   readonly status: number
   readonly body: string | Buffer
+  readonly headers?: Readonly<Record<string, string>>
 }
 export interface Seen {
-  readonly action: 'put' | 'get' | 'list' | 'delete' | 'headBucket' | 'objectLock'
+  readonly action: 'put' | 'get' | 'list' | 'delete' | 'deleteMany' | 'headBucket' | 'objectLock'
   readonly key: string
   readonly request: IncomingMessage
+  readonly body: Buffer
 }
 /** May replace the usual reply. If it returns undefined, it has to handle `response` itself, or leaves the client waiting. */
 export type Fault = (seen: Seen, usual: Reply, response: ServerResponse) => Reply | void
@@ -27,12 +29,14 @@ const permissionOf: Readonly<Record<Seen['action'], string>> = {
   get: 's3:GetObject',
   list: 's3:ListBucket',
   delete: 's3:DeleteObject',
+  deleteMany: 's3:DeleteObject',
   headBucket: 's3:ListBucket',
   objectLock: 's3:GetBucketObjectLockConfiguration',
 }
 
 function actionOf(method: string, key: string, query: URLSearchParams): Seen['action'] {
   if (key !== '') return method === 'PUT' ? 'put' : method === 'DELETE' ? 'delete' : 'get'
+  if (method === 'POST') return 'deleteMany'
   return method === 'HEAD' ? 'headBucket' : query.has('object-lock') ? 'objectLock' : 'list'
 }
 
@@ -53,6 +57,11 @@ const escaped = (text: string): string =>
     char =>
       ({ '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' })[char] ?? `&#x${char.codePointAt(0)!.toString(16)};`,
   )
+const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
+const unescaped = (text: string): string =>
+  text.replace(/&(#x)?(\w+);/g, (_all, isHex: string | undefined, name: string) =>
+    isHex ? String.fromCodePoint(Number.parseInt(name, 16)) : entities[name]!,
+  )
 const element = (tag: string, text: string | number | boolean): string => `<${tag}>${escaped(String(text))}</${tag}>`
 const declaration = '<?xml version="1.0" encoding="UTF-8"?>\n'
 
@@ -64,6 +73,12 @@ export const errorReply = (status: number, code: string, message = 'The request 
 export class S3Server {
   readonly objects = new Map<string, Buffer>()
   readonly seen: Seen[] = []
+  /** How often each key was written: its versions, in a bucket that keeps them. */
+  readonly versions = new Map<string, number>()
+  /** Whether the bucket refuses to replace or delete an object. */
+  isLocked: (key: string) => boolean = () => false
+  /** Whether an object is in a storage class that cannot be read at once. */
+  isArchived: (key: string) => boolean = () => false
   pageKeys = 1_000
   fault: Fault | undefined
   /** The IAM actions of each access key. Default: everything is allowed. */
@@ -100,6 +115,11 @@ export class S3Server {
     }
   }
 
+  store(key: string, body: Buffer): void {
+    this.objects.set(key, body)
+    this.versions.set(key, (this.versions.get(key) ?? 0) + 1)
+  }
+
   close(): void {
     this.#server.close().closeAllConnections()
   }
@@ -117,7 +137,7 @@ export class S3Server {
     const { pathname, searchParams: query } = new URL(request.url!, this.endpoint)
     const [, name, ...path] = pathname.split('/').map(decodeURIComponent)
     const action = actionOf(request.method!, path.join('/'), query)
-    const seen: Seen = { action, key: action === 'list' ? (query.get('prefix') ?? '') : path.join('/'), request }
+    const seen: Seen = { action, key: action === 'list' ? (query.get('prefix') ?? '') : path.join('/'), request, body }
     this.seen.push(seen)
     const usual =
       name === bucket
@@ -125,10 +145,16 @@ export class S3Server {
         : errorReply(404, 'NoSuchBucket', 'The specified bucket does not exist')
     const reply = this.fault === undefined ? usual : this.fault(seen, usual, response)
     if (reply === undefined) return
-    if (action === 'put' && reply.status === 200) this.objects.set(seen.key, body)
+    if (action === 'put' && reply.status === 200) this.store(seen.key, body)
+    if (action === 'deleteMany' && reply.status === 200)
+      for (const [, key] of String(reply.body).matchAll(/<Deleted><Key>(.*?)</g)) this.objects.delete(unescaped(key!))
     if (action === 'delete' && reply.status === 204) this.objects.delete(seen.key)
     const bytes = Buffer.from(reply.body)
-    response.writeHead(reply.status, { 'content-length': bytes.length, 'x-amz-bucket-region': 'eu-test-1' })
+    response.writeHead(reply.status, {
+      'content-length': bytes.length,
+      'x-amz-bucket-region': 'eu-test-1',
+      ...reply.headers,
+    })
     let at = 0
     for (
       ;
@@ -151,14 +177,33 @@ export class S3Server {
     if (action === 'list') return this.#list(query)
     if (action === 'get') return this.#get(key, request.headers.range)
     if (action === 'objectLock') return errorReply(404, 'ObjectLockConfigurationNotFoundError')
-    if (action === 'put' && request.headers['content-md5'] !== createHash('md5').update(body).digest('base64'))
+    if (
+      ['put', 'deleteMany'].includes(action) &&
+      request.headers['content-md5'] !== createHash('md5').update(body).digest('base64')
+    )
       return errorReply(400, 'BadDigest')
+    if (action === 'deleteMany') return this.#deleteMany(String(body))
+    if (this.objects.has(key) && this.isLocked(key)) return errorReply(403, 'AccessDenied', 'Access Denied')
+    if (this.objects.has(key) && request.headers['if-none-match'] === '*') return errorReply(412, 'PreconditionFailed')
     return { status: action === 'delete' ? 204 : 200, body: '' }
+  }
+
+  #deleteMany(request: string): Reply {
+    const keys = [...request.matchAll(/<Key>(.*?)<\/Key>/g)].map(([, key]) => unescaped(key!))
+    if (keys.length > 1_000) return errorReply(400, 'MalformedXML')
+    const results = keys.map(key =>
+      this.isLocked(key)
+        ? `<Error>${element('Key', key)}${element('Code', 'AccessDenied')}</Error>`
+        : `<Deleted>${element('Key', key)}</Deleted>`,
+    )
+    return { status: 200, body: `${declaration}<DeleteResult>${results.join('')}</DeleteResult>` }
   }
 
   #get(key: string, range = ''): Reply {
     const body = this.objects.get(key)
     if (body === undefined) return errorReply(404, 'NoSuchKey', 'The specified key does not exist.')
+    if (this.isArchived(key))
+      return errorReply(403, 'InvalidObjectState', "The operation is not valid for the object's storage class")
     const [, start, end] = /^bytes=(\d+)-(\d+)$/.exec(range) ?? []
     if (start === undefined) return { status: 200, body }
     return Number(start) < body.length

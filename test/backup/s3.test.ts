@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { newestBackup } from '../../src/backup/catalog.js'
 import type { BackupStorage } from '../../src/backup/storage/api.js'
+import { EncryptedStorage } from '../../src/backup/storage/encrypted.js'
 import { openStorage } from '../../src/backup/storage/open.js'
 import { S3Storage } from '../../src/backup/storage/s3.js'
 import { karst } from '../cli/kit.js'
@@ -18,7 +19,7 @@ t.teardown(() => {
 })
 t.beforeEach(() => {
   server.objects.clear()
-  Object.assign(server, { fault: undefined, pageKeys: 1_000 }).seen.length = 0
+  Object.assign(server, { fault: undefined, pageKeys: 1_000, isLocked: () => false }).seen.length = 0
 })
 const { environment } = server
 const open = (location = 's3://backups/karst', retryMs = 60_000): Promise<BackupStorage> =>
@@ -174,20 +175,87 @@ await t.test("a refusal is reported at once, with the server's reason", async t 
     [404, 'NoSuchBucket'],
   ] as const) {
     server.fault = () => errorReply(status, code, 'a < b & c.')
+    const advice = status === 301 ? 'The bucket is in the region eu-test-1' : 'Check the bucket'
     for (const request of Object.values(requests)) {
       await t.rejects(request(storage), {
         code: 'StorageRefused',
-        message: `HTTP ${status} ${code} a < b & c. Check the bucket`,
+        message: `HTTP ${status} ${code} a < b & c. ${advice}`,
       })
     }
   }
-  t.equal(server.seen.length, 12)
+  t.equal(server.seen.length, 12 + 2, 'and a write that is forbidden reads the object')
   server.fault = () => ({ status: 404, body: '<html>Not Found</html>' })
   await t.rejects(
     storage.read('a/file'),
     { code: 'StorageRefused', message: /HTTP 404/ },
     'only NoSuchKey means that a file is absent',
   )
+})
+
+await t.test('a retry waits for the time of Retry-After, within the time limit', async t => {
+  const slowDown =
+    (seconds: number): Fault =>
+    () => ({ ...errorReply(503, 'SlowDown'), headers: { 'retry-after': `${seconds}` } })
+  server.fault = once(slowDown(1))
+  const startMs = performance.now()
+  await storage.folders()
+  t.ok(performance.now() - startMs >= 900)
+  server.fault = slowDown(3_600)
+  await t.rejects((await open('s3://backups/hasty', 300)).folders(), { code: 'StorageUnavailable' })
+  t.ok(server.seen.filter(({ key }) => key === 'hasty/').length <= 1)
+})
+
+await t.test('a bucket that refuses to replace an object takes a write whose first response was lost', async t => {
+  server.isLocked = () => true
+  for (const [name, on] of Object.entries({
+    plain: storage,
+    encrypted: new EncryptedStorage(storage, randomBytes(32)),
+  })) {
+    server.fault = once((seen, _usual, response) => {
+      server.store(seen.key, seen.body)
+      response.destroy()
+    })
+    await on.write(name, bytes)
+    await t.resolves(on.write(name, bytes), 'and one of a resumed command')
+    for (const other of [bytes.subarray(1), bytes.subarray(0, -1), Buffer.concat([bytes, bytes])])
+      await t.rejects(on.write(name, other), { code: 'StorageRefused', message: /AccessDenied/ })
+    t.same([bytes.equals((await on.read(name))!), server.versions.get(`karst/${name}`)], [true, 1])
+  }
+})
+
+await t.test('a new object replaces no other, and is written without the condition if the server lacks it', async t => {
+  const s3 = (await open()) as S3Storage
+  const create = (path: string, text: string): Promise<void> => s3.write(path, Buffer.from(text), undefined, true)
+  for (const text of ['one', 'one']) await create('new', text)
+  await t.rejects(create('new', 'two'), /HTTP 412/)
+  t.same([String(await s3.read('new')), server.versions.get('karst/new')], ['one', 1])
+  for (const status of [400, 501]) {
+    server.fault = ({ request }, usual) =>
+      request.headers['if-none-match'] ? errorReply(status, 'NotImplemented') : usual
+    await create(`${status}`, 'one')
+    t.equal(String(await s3.read(`${status}`)), 'one')
+  }
+})
+
+await t.test('objects are deleted 1,000 at a time, or singly if the server cannot, and locked ones stay', async t => {
+  const deleteAll = async (count: number): Promise<unknown[]> => {
+    const paths = Array.from({ length: count }, (_, at) => `a&b/${at}`)
+    for (const path of paths) server.objects.set(`karst/${path}`, bytes)
+    const [refused, before] = [[] as string[], server.seen.length]
+    await (await open()).delete(paths, ({ message }) => refused.push(message))
+    const requests = server.seen.slice(before).filter(({ action }) => action.startsWith('delete'))
+    return [[...server.objects.keys()], refused.length, requests.length]
+  }
+  server.isLocked = key => key.endsWith('/7')
+  t.same(await deleteAll(1_002), [['karst/a&b/7'], 1, 2])
+  await t.rejects(storage.delete(['a&b/6', 'a&b/7']), { code: 'StorageRefused', message: /a&b\/7: AccessDenied/ })
+  server.fault = once((_seen, { body }) => ({
+    status: 200,
+    body: String(body).replace(/<Deleted>(.*?)<\/Deleted>/, '<Error>$1<Code>InternalError</Code></Error>'),
+  }))
+  t.same(await deleteAll(10), [['karst/a&b/7'], 1, 2])
+  server.fault = once(() => errorReply(501, 'NotImplemented'))
+  t.same(await deleteAll(10), [['karst/a&b/7'], 1, 11])
 })
 
 await t.test('the time limit covers a request with all its attempts', async t => {

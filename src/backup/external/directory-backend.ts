@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { constants, mkdir, open, readlink, realpath, rename, rm } from 'node:fs/promises'
+import { constants, link, mkdir, open, readlink, realpath, rename, rm } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
@@ -82,6 +82,7 @@ export class DirectoryBackend implements Backend {
     bytes: Uint8Array,
     signal: AbortSignal,
     confirm?: (here: Backend) => Promise<void>,
+    isNew = false,
   ): Promise<void> {
     const shown = this.describe(name)
     const parts = name.split('/')
@@ -99,13 +100,14 @@ export class DirectoryBackend implements Backend {
       }
       const target = join(pathOf(folders.at(-1)!), last)
       await this.#check(join(await realpath(pathOf(folders.at(-1)!)), last), shown)
-      await replaceFile(target, bytes, signal, async () => {
+      const isPlaced = await placeFile(target, bytes, signal, isNew, async () => {
         await confirm?.(new DirectoryBackend(this.#root, this.#check, pathOf(folders[0]!))).catch((error: unknown) => {
           refusal = error
           throw error
         })
       })
       for (const folder of folders) await folder.sync()
+      if (!isPlaced) throw new ExternalStorageError('exists', `cannot write ${shown}: it exists, with other contents`)
     } catch (error) {
       throw error === refusal ? error : failure('write', shown, error)
     } finally {
@@ -147,13 +149,29 @@ export class DirectoryBackend implements Backend {
   }
 }
 
-/** @param confirm  runs while the temporary file exists. If the folder is rolled back after it, that file is gone and the rename fails. */
-async function replaceFile(
+/** Like `rename`, but it replaces no file where the file system has hard links. @returns false if the target exists */
+async function renameToNew(from: string, to: string): Promise<boolean> {
+  try {
+    await link(from, to)
+  } catch (error) {
+    if (isCode(error, 'EEXIST')) return false
+    if (!['EPERM', 'ENOTSUP', 'ENOSYS'].some(code => isCode(error, code))) throw error
+    await rename(from, to)
+  }
+  return true
+}
+
+/**
+ * @param confirm  runs while the temporary file exists. If the folder is rolled back after it, that file is gone and the rename fails.
+ * @returns false if the file was to be new, and exists
+ */
+async function placeFile(
   target: string,
   bytes: Uint8Array,
   signal: AbortSignal,
+  isNew: boolean,
   confirm: () => Promise<void>,
-): Promise<void> {
+): Promise<boolean> {
   const temporary = join(target, '..', `${randomUUID()}.tmp`)
   const file = await open(temporary, 'wx', 0o600)
   try {
@@ -162,14 +180,14 @@ async function replaceFile(
     await confirm()
     // A sync can hang for long, and the caller may have written a newer file of this name since it gave up.
     signal.throwIfAborted()
+    if (isNew) return await renameToNew(temporary, target)
     await rename(temporary, target)
-  } catch (error) {
-    await rm(temporary, { force: true }).catch((second: unknown) => {
-      ignore(second, 'the first error is reported')
-    })
-    throw error
+    return true
   } finally {
     await file.close()
+    await rm(temporary, { force: true }).catch((error: unknown) => {
+      ignore(error, 'readers pass over a temporary file')
+    })
   }
 }
 

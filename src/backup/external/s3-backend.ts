@@ -45,6 +45,7 @@ function codeOf({ code, cause }: BackupError): ExternalStorageErrorCode {
   if (code === 'StorageUnavailable') return 'unavailable'
   const status = (cause as { readonly $metadata?: { readonly httpStatusCode?: number } } | undefined)?.$metadata
     ?.httpStatusCode
+  if (status === 412) return 'exists'
   return code === 'InvalidLocation' || status === 401 || status === 403
     ? 'denied'
     : status === 404
@@ -107,8 +108,8 @@ export class S3Backend implements Backend {
     return this.#storage.describe(name)
   }
 
-  write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
-    return translated(this.#storage.write(name, bytes, signal))
+  write(name: string, bytes: Uint8Array, signal: AbortSignal, _confirm?: unknown, isNew?: boolean): Promise<void> {
+    return translated(this.#storage.write(name, bytes, signal, isNew))
   }
 
   async stream(name: string, consume: Consumer, signal: AbortSignal, range?: ByteRange): Promise<void> {
@@ -129,6 +130,6 @@ const translated = <T>(request: Promise<T>): Promise<T> =>
       : new ExternalStorageError(
           codeOf(error),
           error.message,
-          (error.cause as Error | undefined)?.name === 'AccessDenied',
+          error.code === 'FileArchived' || (error.cause as Error | undefined)?.name === 'AccessDenied',
         )
   })

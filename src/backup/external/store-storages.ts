@@ -22,7 +22,7 @@ import { S3Backend } from './s3-backend.js'
 const nameBytesMax = 512
 const suffixes = /\.(sst|token)$/
 /** Other programs use these suffixes too, so such a file must also be where a log backup puts it. */
-const logFiles = /^(v1\/.+\.(log|meta|ts)|log-[\d-]+\/\w+\/(\d+-\d+\/)?[\w-]+\.(log|meta|json))$/
+const logFiles = /^(v1\/.+\.(log|meta|ts)|log-[\d-]+\/\w+\/(\d+(-\d+)?\/)?[\w-]+\.(log|meta|json))$/
 /** A store reads these, and never writes them, to recognize the location of a log backup. */
 const locationFiles = ['backupmeta', 'location.json', 'v1_stream_trancate_safepoint.txt', 'v1/migrations/BASE']
 const defaultRetryMs = 300_000
@@ -145,12 +145,13 @@ class CheckedStorage implements ExternalStorage {
     return this.#backend.describe(name)
   }
 
-  async write(name: string, bytes: Uint8Array, signal: AbortSignal, confirm?: Confirm): Promise<void> {
+  async write(name: string, bytes: Uint8Array, signal: AbortSignal, confirm?: Confirm, isNew?: boolean): Promise<void> {
     await this.#backend.write(
       checked(name),
       bytes,
       signal,
       confirm && (here => confirm(new CheckedStorage(here, this.#keys))),
+      isNew,
     )
   }
 

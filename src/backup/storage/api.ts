@@ -1,5 +1,6 @@
 import type { LogCodec } from '../../logbackup/format/codec.js'
 import type { ExportTarget } from '../../wire/bulk-messages.js'
+import type { BackupError } from '../errors.js'
 
 export type SharedLocation = Pick<ExportTarget, 'directory' | 's3'>
 
@@ -22,7 +23,7 @@ export interface BackupStorage {
   describe(path: string): string
   /** How a store reaches this place, with credentials. Call it after another request. undefined: that is not known. */
   location?(): Promise<SharedLocation | undefined>
-  /** Atomic and durable: a reader sees the whole file or none. */
+  /** Atomic and durable: a reader sees the whole file or none. A bucket that refuses to replace equal contents is no error. */
   write(path: string, bytes: Uint8Array): Promise<void>
   /** Reads a whole file. @returns undefined if there is no such file */
   read(path: string): Promise<Buffer | undefined>
@@ -30,10 +31,16 @@ export interface BackupStorage {
   folders(): Promise<string[]>
   /** The sizes of the files in a folder, by name. */
   sizes(folder: string): Promise<Map<string, number>>
-  /** The paths of all files below a folder, relative to it and in any order. It does not hold the listing in memory. */
-  files(folder: string): AsyncIterable<string>
-  /** Deletes files, durably and in any order. A file that does not exist is no error. */
-  delete(paths: readonly string[]): Promise<void>
+  /**
+   * The paths of all files below a folder, relative to it and in any order. It does not hold the listing in memory.
+   * @param isShallow  it may yield `NAME/` in place of the files of a subfolder
+   */
+  files(folder: string, isShallow?: boolean): AsyncIterable<string>
+  /**
+   * Deletes files, durably and in any order. A file that does not exist is no error.
+   * @param onRefused  gets the error of each file that is locked or forbidden, and the others are still deleted
+   */
+  delete(paths: readonly string[], onRefused?: (error: BackupError) => void): Promise<void>
   /** Removes a folder whose files have been deleted, in a storage that has empty folders. */
   removeFolder?(folder: string): Promise<void>
 }

@@ -60,10 +60,11 @@ export class DirectoryStorage implements BackupStorage {
     return sizes
   }
 
-  async *files(folder: string): AsyncGenerator<string, void> {
+  async *files(folder: string, isShallow = false): AsyncGenerator<string, void> {
     try {
       for await (const entry of await opendir(this.describe(folder), { bufferSize: 1_024 })) {
         if (!entry.isDirectory()) yield entry.name
+        else if (isShallow) yield `${entry.name}/`
         else for await (const path of this.files(`${folder}/${entry.name}`)) yield `${entry.name}/${path}`
       }
     } catch (error) {
@@ -72,8 +73,13 @@ export class DirectoryStorage implements BackupStorage {
     }
   }
 
-  async delete(paths: readonly string[]): Promise<void> {
-    for (const path of paths) await this.#remove(path, {})
+  async delete(paths: readonly string[], onRefused?: (error: BackupError) => void): Promise<void> {
+    for (const path of paths)
+      await this.#remove(path, {}).catch((error: BackupError) => {
+        const { code = '' } = error.cause as NodeJS.ErrnoException
+        if (onRefused === undefined || !['EPERM', 'EACCES', 'EROFS'].includes(code)) throw error
+        onRefused(error)
+      })
     for (const folder of new Set(paths.map(path => dirname(path))))
       await this.#ifPresent(folder, async target => syncAndClose(await open(target)))
   }

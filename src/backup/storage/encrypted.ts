@@ -107,7 +107,11 @@ export class EncryptedStorage implements BackupStorage {
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
     const sealed = await this.#sealerOf(path).seal(path, bytes)
-    await this.#inner.write(path, path === identityPath ? asDocument(sealed) : sealed)
+    await this.#inner.write(path, path === identityPath ? asDocument(sealed) : sealed).catch(async (error: unknown) => {
+      // An interrupted command may have written the same contents, with another ciphertext.
+      const isRefused = error instanceof BackupError && error.code === 'StorageRefused'
+      if (!isRefused || (await this.read(path).catch(() => undefined))?.equals(bytes) !== true) throw error
+    })
   }
 
   async read(path: string): Promise<Buffer | undefined> {
@@ -145,12 +149,12 @@ export class EncryptedStorage implements BackupStorage {
     return new Map([...sizes].map(([name, bytes]) => [name, Math.max(0, bytes - headerBytes - tagBytes)]))
   }
 
-  files(folder: string): AsyncIterable<string> {
-    return this.#inner.files(folder)
+  files(folder: string, isShallow?: boolean): AsyncIterable<string> {
+    return this.#inner.files(folder, isShallow)
   }
 
-  delete(paths: readonly string[]): Promise<void> {
-    return this.#inner.delete(paths)
+  delete(paths: readonly string[], onRefused?: (error: BackupError) => void): Promise<void> {
+    return this.#inner.delete(paths, onRefused)
   }
 
   async removeFolder(folder: string): Promise<void> {

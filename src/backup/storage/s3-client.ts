@@ -2,7 +2,7 @@
 import { S3Client } from '@aws-sdk/client-s3'
 import type { S3ClientConfig, S3ServiceException } from '@aws-sdk/client-s3'
 import { s3Agent } from './s3-agents.js'
-import { isTransient } from './s3-errors.js'
+import { isTransient, notImplementedStatus, statusOf } from './s3-errors.js'
 
 export interface ClientOptions {
   /** The URL of a server other than AWS. */
@@ -39,22 +39,25 @@ const chainMsMin = 60_000
 type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
 type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
 
-const retryToken = (count: number): RetryToken => ({
+const retryToken = (count: number, leastMs = 0): RetryToken => ({
   getRetryCount: () => count,
-  getRetryDelay: () => (Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random())) / 2,
+  getRetryDelay: () => Math.max(leastMs, (Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random())) / 2),
 })
 
 /**
- * The client's own strategies count attempts. This one retries transient errors until the request is aborted.
+ * The client's own strategies count attempts. This one retries transient errors until the request is aborted, and not before the time
+ * of a `Retry-After` header. A pause of `retryMs` outlasts the request.
  */
-const untilAborted: RetryStrategy = {
+const untilAborted = (retryMs: number): RetryStrategy => ({
   acquireInitialRetryToken: () => Promise.resolve(retryToken(0)),
-  refreshRetryTokenForRetry: (token, { errorType, error }) =>
-    errorType === 'CLIENT_ERROR' && !isTransient(error)
-      ? Promise.reject(new Error('not temporary'))
-      : Promise.resolve(retryToken(token.getRetryCount() + 1)),
+  refreshRetryTokenForRetry: (token, { errorType, error, retryAfterHint }) => {
+    if ((errorType === 'CLIENT_ERROR' && !isTransient(error)) || statusOf(error) === notImplementedStatus)
+      return Promise.reject(new Error('not temporary'))
+    const askedMs = Math.min((retryAfterHint?.getTime() ?? 0) - Date.now(), retryMs, 2 ** 30)
+    return Promise.resolve(retryToken(token.getRetryCount() + 1, askedMs))
+  },
   recordSuccess: () => {},
-}
+})
 
 export function openClient(options: ClientOptions): S3Client {
   const { endpoint, region, credentials, retryMs, isPathStyle = endpoint !== undefined, isOnBehalf = false } = options
@@ -73,7 +76,7 @@ export function openClient(options: ClientOptions): S3Client {
     ...(credentials ? { credentials } : { ignoreCache: true }),
     forcePathStyle: isPathStyle,
     region: isOnlySigned ? defaultRegion : (region ?? (credentials === undefined ? findRegion : defaultRegion)),
-    retryStrategy: untilAborted,
+    retryStrategy: untilAborted(retryMs),
     requestHandler: {
       // The agents watch for silence.
       socketTimeout: 0,

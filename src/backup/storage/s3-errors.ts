@@ -18,6 +18,24 @@ const transientCodes: ReadonlySet<string> = new Set([
   'KMS.ThrottlingException',
 ])
 const requestTimeoutStatus = 408
+/** The server lacks a feature. Unlike other server errors, this one does not pass. */
+export const notImplementedStatus = 501
+
+interface SdkError {
+  readonly $metadata?: { readonly httpStatusCode?: number }
+  readonly $response?: { readonly headers?: Readonly<Record<string, string>> }
+}
+
+export const statusOf = (error: unknown): number | undefined =>
+  (error as SdkError | undefined)?.$metadata?.httpStatusCode
+
+/** The bucket's region, if the request has failed because it went to another one or was signed for it. */
+export function rightRegionOf(error: unknown): string | undefined {
+  const { name, $response, Region: inBody } = error as Error & SdkError & { readonly Region?: string }
+  if (statusOf(error) !== 301 && !['AuthorizationHeaderMalformed', 'IllegalLocationConstraintException'].includes(name))
+    return undefined
+  return /^[\w.:-]{1,64}$/.exec($response?.headers?.['x-amz-bucket-region'] ?? inBody ?? '')?.[0]
+}
 
 export const isTransient = (error: { name: string; $metadata?: { httpStatusCode?: number } } | undefined): boolean =>
   error !== undefined && (transientCodes.has(error.name) || error.$metadata?.httpStatusCode === requestTimeoutStatus)
@@ -37,9 +55,10 @@ const refusalStatuses: ReadonlyMap<string, number> = new Map([
 export async function exposeError(response: { statusCode: number; body: Readable }): Promise<void> {
   if (response.statusCode >= 300) return
   const document = await buffer(response.body)
-  // Names in a listing are escaped, so they cannot have this tag.
+  // Names in a listing are escaped, so they cannot have this tag. The result of a deletion has it for each object that stays.
   const [start, end] = [document.indexOf('<Error>'), document.lastIndexOf('</Error>')]
-  const error = start >= 0 && end > start ? document.subarray(start, end + '</Error>'.length) : undefined
+  const isFailure = start >= 0 && end > start && !document.includes('</DeleteResult>')
+  const error = isFailure ? document.subarray(start, end + '</Error>'.length) : undefined
   response.body = Readable.from([error ?? document])
   if (error !== undefined)
     response.statusCode = refusalStatuses.get(/<Code>(\w+)</.exec(error.toString())?.[1] ?? '') ?? 503

@@ -5,6 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import {
   DeleteObjectCommand,
+  DeleteObjectsCommand,
   GetObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
@@ -16,7 +17,7 @@ import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from './api.js'
 import { openClient } from './s3-client.js'
 import type { ClientOptions } from './s3-client.js'
-import { exposeError } from './s3-errors.js'
+import { exposeError, notImplementedStatus, rightRegionOf, statusOf } from './s3-errors.js'
 import { TransferLimit } from './transfer-limit.js'
 
 export interface S3Options extends ClientOptions {
@@ -29,7 +30,10 @@ export interface S3Options extends ClientOptions {
   readonly advice?: typeof commandAdvice
 }
 
-const deletesAtOnce = 32
+/** The limit of one DeleteObjects request, and the number of single requests at a time. */
+const deletes = { batch: 1_000, lanes: 32 } as const
+/** The statuses with which servers refuse to replace or delete an object. */
+const protectedStatuses = [400, 403, 405, 409, 412]
 
 const commandAdvice = {
   unavailable: 'Run the command again later, or raise --timeout',
@@ -100,8 +104,7 @@ function* uploading(bytes: Uint8Array, moved: (position: number) => void): Itera
 }
 
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
-const statusOf = (error: unknown): number | undefined =>
-  (error as Partial<S3ServiceException>).$metadata?.httpStatusCode
+const statusBehind = (error: unknown): number => statusOf((error as Error).cause) ?? 0
 
 function reasonOf(error: unknown): string {
   const { name, message, code } = error as NodeJS.ErrnoException
@@ -153,6 +156,8 @@ export class S3Storage implements BackupStorage {
   readonly #client: S3Client
   /** The host of the last request. */
   #host = ''
+  /** False once the server has refused such a request as a whole. */
+  readonly #supports = { conditions: true, batches: true }
 
   constructor(options: S3Options) {
     this.#options = options
@@ -196,7 +201,32 @@ export class S3Storage implements BackupStorage {
     }
   }
 
-  async write(path: string, body: Uint8Array, signal?: AbortSignal): Promise<void> {
+  /** @param isNew  the server must not replace an object, if it supports that condition */
+  async write(path: string, body: Uint8Array, signal?: AbortSignal, isNew = false): Promise<void> {
+    const isConditional = isNew && this.#supports.conditions
+    try {
+      await this.#put(path, body, signal, isConditional)
+    } catch (error) {
+      const status = statusBehind(error)
+      if (isConditional && status === notImplementedStatus) this.#supports.conditions = false
+      if (isConditional && [400, notImplementedStatus].includes(status)) return await this.write(path, body, signal)
+      // The response to an earlier attempt may have been lost.
+      if (!protectedStatuses.includes(status) || !(await this.#holds(path, body, signal))) throw error
+    }
+  }
+
+  async #holds(path: string, bytes: Uint8Array, signal: AbortSignal | undefined): Promise<boolean> {
+    let isEqual = false
+    const compare: Consume = async (body, limit) => {
+      let at = 0
+      for await (const chunk of downloading(body, limit))
+        if (!chunk.equals(bytes.subarray(at, (at += chunk.length)))) return
+      isEqual = at === bytes.length
+    }
+    return (await this.#get(path, compare, signal).catch(() => false)) && isEqual
+  }
+
+  async #put(path: string, body: Uint8Array, signal: AbortSignal | undefined, isConditional: boolean): Promise<void> {
     const { storageClass, sse, sseKmsKeyId, acl } = this.#options.upload ?? {}
     const given = Object.entries({
       StorageClass: storageClass,
@@ -210,6 +240,7 @@ export class S3Storage implements BackupStorage {
       ...this.#object(path),
       Body: body,
       ContentMD5: md5,
+      ...(isConditional && { IfNoneMatch: '*' }),
     })
     // Without this header, the client would hash the body on the event loop.
     command.middlewareStack.add(
@@ -290,25 +321,68 @@ export class S3Storage implements BackupStorage {
     return sizes
   }
 
-  async *files(folder: string): AsyncGenerator<string, void> {
+  async *files(folder: string, isShallow = false): AsyncGenerator<string, void> {
     const prefixLength = `${this.#options.prefix}${folder}/`.length
-    for await (const page of this.#list(`${folder}/`)) {
+    for await (const page of this.#list(`${folder}/`, isShallow ? '/' : undefined)) {
+      for (const { Prefix: prefix } of page.CommonPrefixes ?? []) yield Buffer.from(`${lastName(prefix)}/`).toString()
       // Copy each name, because a substring would keep its whole page in memory.
       for (const { Key: key = '' } of page.Contents ?? []) yield Buffer.from(key.slice(prefixLength)).toString()
     }
   }
 
-  async delete(paths: readonly string[]): Promise<void> {
-    for (let at = 0; at < paths.length; at += deletesAtOnce) {
-      const deletes = paths.slice(at, at + deletesAtOnce).map(path => {
-        const command = new DeleteObjectCommand(this.#object(path))
-        return this.#request('delete', path, attempts => {
-          command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
-          return this.#client.send(command, attempts)
-        })
-      })
-      await Promise.all(deletes)
+  async delete(paths: readonly string[], onRefused?: (error: BackupError) => void): Promise<void> {
+    const refuse = (error: BackupError): void => {
+      if (onRefused === undefined) throw error
+      onRefused(error)
     }
+    for (let at = 0; at < paths.length; at += deletes.batch) {
+      const left = await this.#deleteBatch(paths.slice(at, at + deletes.batch), refuse)
+      while (left.length > 0)
+        await Promise.all(left.splice(0, deletes.lanes).map(path => this.#deleteOne(path, refuse)))
+    }
+  }
+
+  /** @returns the paths that the server has neither deleted nor refused */
+  async #deleteBatch(paths: string[], refuse: (error: BackupError) => void): Promise<string[]> {
+    if (paths.length === 1 || !this.#supports.batches) return paths
+    const left = new Map(paths.map(path => [this.#object(path).Key, path]))
+    const objects = [...left.keys()].map(key => ({ Key: key }))
+    const command = new DeleteObjectsCommand({ Bucket: this.#options.bucket, Delete: { Objects: objects } })
+    // The SDK sends only a CRC32, which older servers do not take.
+    command.middlewareStack.add(
+      next => async args => {
+        headersOf(args)['content-md5'] = await md5Of(Buffer.from((args.request as { body: string }).body))
+        return await next(args)
+      },
+      { step: 'build' },
+    )
+    const result = await this.#request('delete', paths[0]!, attempts => {
+      command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
+      return this.#client.send(command, attempts)
+    }).catch((error: BackupError) => {
+      if (error.code !== 'StorageRefused') throw error
+      this.#supports.batches = false
+      return undefined
+    })
+    for (const { Key: key = '' } of result?.Deleted ?? []) left.delete(key)
+    for (const { Key: key = '', Code: code } of result?.Errors ?? []) {
+      const path = left.get(key)
+      if (path === undefined || code !== 'AccessDenied') continue
+      left.delete(key)
+      refuse(new BackupError('StorageRefused', `cannot delete ${this.describe(path)}: ${code}`))
+    }
+    return [...left.values()]
+  }
+
+  async #deleteOne(path: string, refuse: (error: BackupError) => void): Promise<void> {
+    const command = new DeleteObjectCommand(this.#object(path))
+    await this.#request('delete', path, attempts => {
+      command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
+      return this.#client.send(command, attempts)
+    }).catch((error: BackupError) => {
+      if (!protectedStatuses.includes(statusBehind(error))) throw error
+      refuse(error)
+    })
   }
 
   #object(path: string): { readonly Bucket: string; readonly Key: string } {
@@ -409,10 +483,14 @@ export class S3Storage implements BackupStorage {
         { cause },
       )
     }
-    return new BackupError(
-      'StorageRefused',
-      `${failed}: ${reasonFor(cause)}. Check the bucket, the region and the credentials`,
-      { cause },
-    )
+    if ((cause as Error).name === 'InvalidObjectState') {
+      const reason = 'it is archived (InvalidObjectState). Restore it in S3 first, or use another backup'
+      return new BackupError('FileArchived', `${failed}: ${reason}`, { cause })
+    }
+    const region = rightRegionOf(cause)
+    const remedy = region
+      ? `The bucket is in the region ${region}: give that one`
+      : 'Check the bucket, the region and the credentials'
+    return new BackupError('StorageRefused', `${failed}: ${reasonFor(cause)}. ${remedy}`, { cause })
   }
 }

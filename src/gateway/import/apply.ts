@@ -181,6 +181,7 @@ function checkPart({ meta: { cf, length, rangeOffset, rangeLength }, rule }: Par
 
 const storageStatus = {
   denied: Status.PERMISSION_DENIED,
+  exists: Status.ALREADY_EXISTS,
   invalid: Status.INVALID_ARGUMENT,
   missing: Status.NOT_FOUND,
   unavailable: Status.UNAVAILABLE,

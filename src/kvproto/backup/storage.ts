@@ -31,8 +31,9 @@ export interface ExternalStorage {
    * Atomic and durable: a reader sees the whole file or none.
    * @param confirm  only for a directory. The file gets its name in the directory that this has read or in none, even if another one
    *   is mounted meanwhile. Its error is passed on unchanged.
+   * @param isNew  it fails with `exists` and does not replace a file, if the storage supports that. The file that is there is durable.
    */
-  write(name: string, bytes: Uint8Array, signal: AbortSignal, confirm?: Confirm): Promise<void>
+  write(name: string, bytes: Uint8Array, signal: AbortSignal, confirm?: Confirm, isNew?: boolean): Promise<void>
   /**
    * Copies a file to `toPath`, which is created or truncated, is not synced, and is removed on failure. It may be
    * encrypted there, so only the addon can read it.

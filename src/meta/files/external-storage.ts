@@ -31,11 +31,12 @@ export type StorageLocation =
 
 /**
  * - `denied`: an access rule, the file system or S3 forbids it.
+ * - `exists`: the file was to be new, and is not.
  * - `invalid`: the location or the name is malformed or not supported.
  * - `missing`: the directory or the file does not exist.
  * - `unavailable`: S3 did not respond, so a retry may succeed.
  */
-export type ExternalStorageErrorCode = 'denied' | 'invalid' | 'missing' | 'unavailable' | 'failed'
+export type ExternalStorageErrorCode = 'denied' | 'exists' | 'invalid' | 'missing' | 'unavailable' | 'failed'
 
 /** A failure of external storage. Neither its message nor its cause contains credentials. */
 export class ExternalStorageError extends Error {
@@ -43,7 +44,7 @@ export class ExternalStorageError extends Error {
   constructor(
     readonly code: ExternalStorageErrorCode,
     message: string,
-    /** S3 has denied access to an object, as it also does for a missing one if the client may not list the bucket. */
+    /** S3 has denied access to an object, as it also does for a missing one if the client may not list the bucket. Or it is archived. */
     readonly mayBeMissing = false,
   ) {
     super(message)
