@@ -1,4 +1,4 @@
-/** The etcd keys of a task. All but `progressKey` are BR's. */
+/** The etcd keys of a task. All but `progressKey` and `writeOnceKey` are BR's. */
 import { utf8 } from '../common/encoding/bytes.js'
 
 const root = '/tidb/br-stream/'
@@ -10,6 +10,8 @@ export const continuousTaskName = 'karst-backup'
 export const taskPrefix = `${root}info/`
 /** PD's own record of the checkpoint. */
 export const progressKey = `${root}karst-progress`
+/** Exists if the last task of `karst backup` was started with a write-once log. The definition cannot say so: older commands rewrite it. */
+export const writeOnceKey = `${root}karst-write-once`
 
 /** The keys of one task, with one character for each byte. Those that end in `/` are prefixes. */
 export const keysOfTask = (name: string) =>

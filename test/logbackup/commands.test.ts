@@ -16,9 +16,10 @@ import type { LogBackupService, SubscribeFlushEventResponse } from '../../src/kv
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { announceRecovery } from '../../src/logbackup/announce-recovery.js'
-import { decodeCheckpoint, encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { decodeCheckpoint, encodeCheckpoint, numberedPath } from '../../src/logbackup/format/continuous.js'
 import { PdRefusedError } from '../../src/pd/api.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { isCheckpointPath } from '../../src/sim/log-backup/bucket.js'
 import { replay } from '../../src/sim/log-backup/replay.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { onCluster } from '../backup/kit.js'
@@ -134,7 +135,7 @@ await t.test('create --continuous, status and stop', async t => {
     path.includes('.'),
   )
   const files = new Map(paths.map(path => [path, readFileSync(join(location, again.log, path))]))
-  const checkpoint = decodeCheckpoint(files.get(paths.find(path => path.endsWith('.json'))!)!, logCodec)
+  const checkpoint = decodeCheckpoint(files.get(paths.filter(isCheckpointPath).sort().at(-1)!)!, logCodec)
   const rows = await replay(
     { files, checkpoint, codec: logCodec },
     new Map(),
@@ -207,13 +208,11 @@ await t.test('status advises a declaration of the rewind when the location is ah
   const { log } = JSON.parse((await karst(command('create', location, '--continuous', '--json'))).out) as {
     log: string
   }
-  const checkpoints = join(location, log, 'checkpoints')
-  const path = join(checkpoints, readdirSync(checkpoints).find(name => name.endsWith('.json'))!)
-  const stored = decodeCheckpoint(readFileSync(path), logCodec)
-  const ahead = encodeCheckpoint({ ...stored, checkpointTs: (stored.checkpointTs * 2n) as Ts }, logCodec)
+  const pathOf = (number: number): string => join(location, log, numberedPath(number))
+  const number = (await client.pd.controlLogBackup({})).task!.publication!.number + 2
+  const stored = decodeCheckpoint(readFileSync(pathOf(1)), logCodec)
+  writeFileSync(pathOf(number), encodeCheckpoint({ ...stored, number, id: 'of another' }, logCodec))
   await waitFor('the end of the log', patienceMs, async () => {
-    // A write of the store that has passed its check may replace the file.
-    writeFileSync(path, ahead)
     return (await client.pd.controlLogBackup({ wantedTs: await client.pd.tso(1) })).task!.endReason
   })
   t.match(await karst(command('status')), { code: 1, out: /another writer[^]*karst ctl declare-rewind --yes/ })

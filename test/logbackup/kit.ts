@@ -5,7 +5,7 @@ import type { LogCheckpoint } from '../../src/logbackup/format/continuous.js'
 import type { LogBackupHost } from '../../src/logbackup/store/api.js'
 import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import { userKey } from '../../src/mvcc/keys.js'
-import { Bucket, plainCodec } from '../../src/sim/log-backup/bucket.js'
+import { Bucket, isCheckpointPath, plainCodec } from '../../src/sim/log-backup/bucket.js'
 import { replay } from '../../src/sim/log-backup/replay.js'
 import type { SimEnv } from '../../src/sim/sim-env.js'
 import type { Cluster } from '../pd/cluster-kit.js'
@@ -20,6 +20,8 @@ export class SimLog {
     continuousFlushIntervalMs: 2_000,
     fileBytes: 32 << 20,
   }
+  /** False: the log is started as by release 0.7.0. */
+  isWriteOnce = true
   #bucket: Bucket | undefined
 
   readonly host = (env: SimEnv, cluster: Cluster): LogBackupHost =>
@@ -36,7 +38,7 @@ export class SimLog {
 
   get checkpoint(): LogCheckpoint | undefined {
     return [...this.files]
-      .filter(([path]) => path.startsWith('checkpoints/'))
+      .filter(([path]) => isCheckpointPath(path))
       .map(([, bytes]) => decodeCheckpoint(bytes, plainCodec))
       .sort((left, right) => Number(right.checkpointTs - left.checkpointTs))[0]
   }
@@ -45,7 +47,12 @@ export class SimLog {
   async start(c: Cluster, storage: Parameters<typeof encodeContinuousTask>[0] = { noop: {} }): Promise<void> {
     await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
     const startTs = await c.pd.tso(1)
-    await c.pd.controlLogBackup({ action: 'start', info: encodeContinuousTask(storage, startTs, folder), startTs })
+    await c.pd.controlLogBackup({
+      action: 'start',
+      info: encodeContinuousTask(storage, startTs, folder),
+      startTs,
+      isWriteOnce: this.isWriteOnce,
+    })
     await c.until('the first checkpoint', () => this.checkpoint !== undefined)
   }
 

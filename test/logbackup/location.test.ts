@@ -303,6 +303,17 @@ t.test('the checkpoint waits while a store sees another directory, and the log i
   }),
 )
 
+t.test('a log that replaces its checkpoints goes on after its marker has expired', t =>
+  withMounts(t, oneStore, async (c, { log }) => {
+    await log.start(c)
+    await log.catchUp(c)
+    log.bucket.files.delete(`${folder}/started.token`)
+    await put(c, 'k')
+    await log.catchUp(c)
+    t.same([await log.rows(), log.files.has('started.token')], [{ k: 'v' }, true])
+  }),
+)
+
 t.test('a log that release 0.5.0 began is continued', t =>
   withMounts(t, oneStore, async (c, { log }) => {
     await log.start(c, directory)

@@ -65,12 +65,15 @@ export class Mounts {
   }
 }
 
+/** @param isWriteOnce  the layout of a log that the script starts */
 export function withMounts(
   t: Test,
   shape: Partial<Shape>,
   script: (c: Cluster, mounts: Mounts) => Promise<void>,
+  isWriteOnce = false,
 ): Promise<void> {
   const mounts = new Mounts()
+  mounts.log.isWriteOnce = isWriteOnce
   return play(t, { members: 1, stores: 3, logBackup: mounts.host, ...shape }, c => {
     mounts.log.bucket.files.set('location.json', utf8('{}'))
     return script(c, mounts)

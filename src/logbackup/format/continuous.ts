@@ -8,6 +8,7 @@
 import { assert } from '../../common/assert.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
+import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { RegistryStep } from '../../meta/registry-journal.js'
@@ -20,10 +21,30 @@ type Hasher = Pick<LogCodec, 'sha256'>
 export const identityPath = 'location.json'
 
 /** The folders inside a log's folder. */
-export const logFolders = { checkpoints: 'checkpoints', meta: 'meta', data: 'data', registry: 'registry' } as const
+export const logFolders = {
+  /** The checkpoints of a write-once log. */
+  numbered: 'checkpoints_v2',
+  /** Those of any other log, which each store replaces. Releases up to 0.7.0 read every file in it. */
+  checkpoints: 'checkpoints',
+  meta: 'meta',
+  data: 'data',
+  registry: 'registry',
+} as const
 
-/** The first store that takes up a task writes this file to the log's folder. Release 0.5.0 does not. */
+/** The first store that takes up a task writes this file to the log's folder. Release 0.5.0 does not, nor does a write-once log. */
 export const startedPath = 'started.token'
+
+/** The number of checkpoints in one folder of a write-once log. */
+export const numberedGroupSize = 1_000
+
+/** The path of a checkpoint of a write-once log. Paths sort by their number. */
+export function numberedPath(number: number): string {
+  const group = String(Math.floor(number / numberedGroupSize)).padStart(8, '0')
+  return `${logFolders.numbered}/${group}/${String(number).padStart(11, '0')}.json`
+}
+
+/** The only checkpoint file of a write-once log that releases up to 0.7.0 find. Its version makes them ask for a newer karst. */
+export const noticeName = 'newer-format.json'
 
 /** The number of sequence numbers in a group. */
 export const groupSize = 100
@@ -145,6 +166,22 @@ export interface LogCheckpoint {
   readonly bases?: readonly string[] | undefined
   /** The last change of keyspaces or grants, or 0. Release 0.6.0 does not log those. */
   readonly registryTs?: Ts | undefined
+  /** In a write-once log: as in `LogPublication`. */
+  readonly number?: number
+  readonly id?: string
+}
+
+/** An idle cluster writes its checkpoint this often. */
+const idleCheckpointMs = 8_000
+
+/** Whether a checkpoint is worth writing after the one at `storedTs`. */
+export function isCheckpointDue(
+  { checkpointTs, heads, registryTs = tsZero }: Pick<LogCheckpoint, 'checkpointTs' | 'heads' | 'registryTs'>,
+  storedTs: Ts,
+): boolean {
+  if (registryTs > storedTs) return true
+  const hasNewChanges = heads.flatMap(name => parseMetaName(name) ?? []).some(file => reachOf(file) > storedTs)
+  return hasNewChanges || physicalOf(checkpointTs) - physicalOf(storedTs) >= idleCheckpointMs
 }
 
 /** False if the list shows that the backup is not of the cluster that wrote it. */
@@ -153,8 +190,8 @@ export const mayBeBase = (bases: LogCheckpoint['bases'], ts: Ts): boolean =>
 
 const documentVersion = 1
 
-function encodeDocument(content: object, codec: Hasher): Uint8Array {
-  const checked = { version: documentVersion, content }
+function encodeDocument(content: object, codec: Hasher, version = documentVersion): Uint8Array {
+  const checked = { version, content }
   return utf8(JSON.stringify({ ...checked, sha256: toHex(codec.sha256(utf8(JSON.stringify(checked)))) }))
 }
 
@@ -187,13 +224,16 @@ export function decodeStep(name: string, bytes: Uint8Array, codec: Hasher): Regi
   return step
 }
 
+export const encodeNotice = (codec: Hasher): Uint8Array =>
+  encodeDocument({ checkpoints: logFolders.numbered }, codec, documentVersion + 1)
+
 export function encodeCheckpoint(checkpoint: LogCheckpoint, codec: Hasher): Uint8Array {
-  const { clusterId, fromTs, checkpointTs, heads, bases, registryTs } = checkpoint
+  const { clusterId, fromTs, checkpointTs, heads, bases, registryTs, number, id } = checkpoint
   const content = { clusterId, fromTs: String(fromTs), checkpointTs: String(checkpointTs), heads, bases }
-  return encodeDocument({ ...content, registryTs: registryTs?.toString() }, codec)
+  return encodeDocument({ ...content, registryTs: registryTs?.toString(), number, id }, codec)
 }
 
-type CheckpointJson = Pick<LogCheckpoint, 'clusterId' | 'heads' | 'bases'> & {
+type CheckpointJson = Pick<LogCheckpoint, 'clusterId' | 'heads' | 'bases' | 'number' | 'id'> & {
   readonly fromTs: string
   readonly checkpointTs: string
   readonly registryTs?: string
@@ -201,13 +241,11 @@ type CheckpointJson = Pick<LogCheckpoint, 'clusterId' | 'heads' | 'bases'> & {
 
 /** @throws LogFormatError */
 export function decodeCheckpoint(bytes: Uint8Array, codec: Hasher): LogCheckpoint {
-  const { clusterId, fromTs, checkpointTs, heads, bases, registryTs } = decodeDocument(bytes, codec) as CheckpointJson
+  const { fromTs, checkpointTs, registryTs, ...plain } = decodeDocument(bytes, codec) as CheckpointJson
   return {
-    clusterId,
+    ...plain,
     fromTs: BigInt(fromTs) as Ts,
     checkpointTs: BigInt(checkpointTs) as Ts,
-    heads,
-    ...(bases && { bases }),
     ...(registryTs !== undefined && { registryTs: BigInt(registryTs) as Ts }),
   }
 }
@@ -292,6 +330,17 @@ export function filesToReplay(checkpoint: LogCheckpoint, names: Iterable<string>
 }
 
 /**
+ * The first sequence number of a chain that `prune` keeps. A store may still be writing those after its head.
+ * @param listed  of the store's listed files with a change after the base, the first
+ */
+export function firstToKeep(head: MetaFile, listed: MetaFile | undefined, baseTs: Ts): number {
+  const first =
+    listed !== undefined && listed.sequence < head.sequence ? listed : reachOf(head) > baseTs ? head : listed
+  if (first === undefined || first.sequence > head.sequence) return head.sequence + 1
+  return first.earlierMaxTs <= baseTs ? first.sequence : 0
+}
+
+/**
  * The paths, inside the log's folder, that no restore from a base at or after `baseTs` reads. They may be deleted in any order.
  *
  * A file is prunable only if a later file's name, or the head's, proves that it has no change after the base. That the listing has no
@@ -306,18 +355,11 @@ export function prunableFiles(
 ): string[] {
   const heads = headsOf(checkpoint)
   const firstNeeded = new Map<number, MetaFile>()
-  for (const file of [...heads, ...metaNames.flatMap(name => parseMetaName(name) ?? [])]) {
+  for (const file of metaNames.flatMap(name => parseMetaName(name) ?? [])) {
     if (reachOf(file) > baseTs && file.sequence < (firstNeeded.get(file.storeId)?.sequence ?? Infinity))
       firstNeeded.set(file.storeId, file)
   }
-  /** For each store, the first sequence number to keep. A store may still be writing those after its head. */
-  const kept = new Map(
-    heads.map(({ storeId, sequence }) => {
-      const first = firstNeeded.get(storeId)
-      if (first === undefined || first.sequence > sequence) return [storeId, sequence + 1]
-      return [storeId, first.earlierMaxTs <= baseTs ? first.sequence : 0]
-    }),
-  )
+  const kept = new Map(heads.map(head => [head.storeId, firstToKeep(head, firstNeeded.get(head.storeId), baseTs)]))
   const isPrunable = (name: string): boolean => {
     const place = placeOf(name)
     return place !== undefined && place.sequence < (kept.get(place.storeId) ?? 0)

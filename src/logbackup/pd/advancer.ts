@@ -14,6 +14,7 @@ import { mayBeBase } from '../format/continuous.js'
 import { packSpans } from '../packed-spans.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
+import { nextPublication, noPublication, withoutLists } from './publication.js'
 import { ReportBuffer } from './report-buffer.js'
 import { SpanSweep } from './span-sweep.js'
 import type { EndCause, TaskRecord } from './task-record.js'
@@ -116,9 +117,8 @@ export class Advancer {
     const report = this.#reports.get(storeId)
     const task = this.describe(!isCurrent)
     const writesCheckpoint = this.#writers().includes(storeId)
-    const registry = writesCheckpoint ? this.#registry : undefined
     return {
-      task: registry === undefined ? task : { ...task, registrySteps: stepsAfter(registry, this.storedRegistryTs!) },
+      task: writesCheckpoint ? this.#forWriter(task) : task,
       flush: report?.incarnation === request.incarnation ? report.flush : 0,
       head: report?.head || (this.task.progress.heads[storeId] ?? ''),
       wantedTs: this.#wantedTs,
@@ -127,6 +127,12 @@ export class Advancer {
       defersSpans: this.#defersSpans(storeId) || undefined,
       takesPackedSpans: true,
     }
+  }
+
+  #forWriter(task: LogTask): LogTask {
+    const registry = this.#registry
+    const steps = registry && { registrySteps: stepsAfter(registry, this.storedRegistryTs!) }
+    return { ...task, ...steps, publication: this.task.progress.publication ?? task.publication }
   }
 
   /** With many regions each store sends one report for each checkpoint, unless a caller is waiting for the checkpoint. */
@@ -245,27 +251,35 @@ export class Advancer {
     const { env, gc } = this.#ports
     while (this.#mayWrite() && this.#mayPublish()) {
       const reached = this.#nextCheckpoint()
-      const { checkpointTs, fromTs, heads, bases, baseTs } = this.task.progress
+      const { checkpointTs, fromTs, heads } = this.task.progress
       if (reached === undefined || reached.ts <= laterTs(checkpointTs, this.#startTs) || reached.ts === tsMax) break
       if (checkpointTs !== tsZero && this.#ageMs(checkpointTs) > this.#lagMsMax)
         this.#resumedAtMs = env.clock.monotonicMs()
       await this.task
         .saveProgress({
+          ...this.task.progress,
           checkpointTs: reached.ts,
           fromTs: fromTs === tsZero ? gc.status().now : fromTs,
           heads: { ...heads, ...reached.heads },
-          bases,
-          baseTs,
         })
         .catch((error: unknown) => {
           ignore(error, 'the next report repeats it')
         })
     }
+    if (this.task.isWriteOnce && this.#mayWrite()) await this.#publish()
     const heldTs = laterTs(this.task.progress.checkpointTs, this.#startTs)
     // A barrier that has expired is not set again without progress.
     if (heldTs === this.#heldTs || !this.#mayWrite()) return
     this.#heldTs = heldTs
     await holdGc(gc, this.task.name, heldTs, this.#startTs)
+  }
+
+  async #publish(): Promise<void> {
+    const publication = nextPublication(this.describe(false), this.#wantedTs, this.#ports.env.random)
+    if (publication === undefined) return
+    await this.task.saveProgress({ ...this.task.progress, publication }).catch((error: unknown) => {
+      ignore(error, 'the next report repeats it')
+    })
   }
 
   /** @returns undefined if no report is new, or while the spans of a large cluster are merged in the background */
@@ -369,6 +383,7 @@ export class Advancer {
       baseTs: this.hasRegistryHole ? tsZero : progress.baseTs,
       endCause: progress.endCause,
       registryTs: registry && lastStepTs(registry),
+      publication: this.task.isWriteOnce ? withoutLists(progress.publication ?? noPublication) : undefined,
     }
   }
 }

@@ -251,7 +251,12 @@ export class LogCoordinator {
     // A change that does not apply has no effect. The caller sees that in the task of the response, so it may repeat a request.
     if (action === 'start') {
       if (!this.#isEnabled) return err({ kind: 'Unimplemented', what: 'log backup, until every node is upgraded' })
-      if (await TaskRecord.create(this.#node.etcd, info))
+      const isWriteOnce = task === undefined && request.isWriteOnce === true && !leadership.obstacleTo('writeOnceLog')
+      const refusal =
+        isWriteOnce &&
+        (await new Promise<ServerError | undefined>(resolve => leadership.demand('writeOnceLog', resolve)))
+      if (refusal) return err(refusal)
+      if (await TaskRecord.create(this.#node.etcd, info, isWriteOnce))
         await holdGc(leadership.gc, continuousTaskName, startTs, tsZero)
     } else if (action === 'resume') {
       if (task?.revision === revision && task.isContinuous && !task.hasEnded) await task.resume(info)

@@ -7,7 +7,8 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 import { readU64, tsZero, writeU64 } from '../../common/keys/ts-codec.js'
 import { compareOf, CompareTarget, deleteOp, putOp, spanOf } from '../../pd/api.js'
 import type { Compare, EtcdMember, KeyValue, RequestOp } from '../../pd/api.js'
-import { continuousTaskName, keyBytes, keysOfTask, progressKey, taskPrefix } from '../etcd-keys.js'
+import type { LogPublication } from '../../wire/log-backup-messages.js'
+import { continuousTaskName, keyBytes, keysOfTask, progressKey, taskPrefix, writeOnceKey } from '../etcd-keys.js'
 
 /** An unsafe recovery, or the writes of a copy of the cluster, or of its original. */
 export type EndCause = 'recovery' | 'copy'
@@ -25,11 +26,29 @@ export interface Progress {
   readonly bases: readonly string[]
   /** The newest of them whose manifest is written, or 0. Release 0.6.0 drops it, and the last of `bases` then stands for it. */
   readonly baseTs: Ts
+  /** The newest numbered checkpoint of a write-once log. The location has all earlier ones. */
+  readonly publication?: LogPublication | undefined
 }
 
 const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {}, bases: ['0'], baseTs: tsZero }
 
 export const isTsText = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
+
+const isTextList = (list: unknown): list is string[] =>
+  Array.isArray(list) && list.every(one => typeof one === 'string')
+
+function publicationOf(stored: unknown): LogPublication | undefined {
+  const { number, id, previousId, checkpointTs, heads, bases, registryTs }: Record<string, unknown> = isObject(stored)
+    ? stored
+    : {}
+  if (!Number.isSafeInteger(number) || typeof id !== 'string' || typeof previousId !== 'string') return undefined
+  if (!isTsText(checkpointTs) || !isTextList(heads) || !isTextList(bases)) return undefined
+  const times = {
+    checkpointTs: BigInt(checkpointTs) as Ts,
+    ...(isTsText(registryTs) && { registryTs: BigInt(registryTs) as Ts }),
+  }
+  return { number: number as number, id, previousId, heads, bases, ...times }
+}
 
 function rangeOf(name: string): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } {
   const key = keyBytes(name)
@@ -73,13 +92,14 @@ export class TaskRecord {
   }
 
   /** Creates the task of `karst backup`. @returns false if the cluster has a task */
-  static async create(etcd: EtcdMember, info: Uint8Array): Promise<boolean> {
+  static async create(etcd: EtcdMember, info: Uint8Array, isWriteOnce: boolean): Promise<boolean> {
     const keys = keysOfTask(continuousTaskName)
+    const layout = isWriteOnce ? putOp({ key: keyBytes(writeOnceKey) }) : deleteOp(rangeOf(writeOnceKey))
     // TiDB's advancer follows every task, and needs TiDB's ranges for that.
     const ranges = ['mn', 'tu'].map(pair => putOp({ key: keyBytes(keys.ranges + pair[0]!), value: utf8(pair[1]!) }))
     const { succeeded } = await etcd.txn({
       compare: [compareOf(rangeOf(taskPrefix))],
-      success: [putOp({ key: keyBytes(keys.info), value: info }), deleteOp(rangeOf(keys.pause)), ...ranges],
+      success: [putOp({ key: keyBytes(keys.info), value: info }), deleteOp(rangeOf(keys.pause)), layout, ...ranges],
       failure: [],
     })
     return succeeded
@@ -93,6 +113,9 @@ export class TaskRecord {
   }
   get isContinuous(): boolean {
     return this.name === continuousTaskName
+  }
+  get isWriteOnce(): boolean {
+    return this.isContinuous && read(this.#etcd, writeOnceKey)[0]?.modRevision === this.#definition.createRevision
   }
   get isCurrent(): boolean {
     return TaskRecord.current(this.#etcd)?.revision === this.revision
@@ -128,8 +151,17 @@ export class TaskRecord {
 
   #parse(stored: KeyValue | undefined): Progress {
     const parsed = stored && parseJson(fromUtf8(stored.value))
-    const { logId, checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs }: Record<string, unknown> =
-      parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
+    const {
+      logId,
+      checkpointTs,
+      fromTs,
+      heads,
+      endReason,
+      endCause,
+      bases,
+      baseTs,
+      publication,
+    }: Record<string, unknown> = parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
     if (logId !== this.#logId || !isTsText(checkpointTs) || !isTsText(fromTs) || !isObject(heads)) return noProgress
     const listed = Array.isArray(bases) && bases.length > 0 && bases.every(isTsText) ? bases : [checkpointTs]
     return {
@@ -138,6 +170,7 @@ export class TaskRecord {
       heads: heads as Progress['heads'],
       bases: listed,
       baseTs: BigInt(isTsText(baseTs) ? baseTs : listed.at(-1)!) as Ts,
+      publication: publicationOf(publication),
       ...(typeof endCause === 'string' && { endCause }),
       ...(typeof endReason === 'string' && { endReason }),
     }
@@ -148,7 +181,7 @@ export class TaskRecord {
    * @returns false if the task or the progress has changed since this call
    */
   saveProgress(
-    { checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs }: Progress,
+    { checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs, publication }: Progress,
     more: readonly RequestOp[] = [],
   ): Promise<boolean> {
     const text = JSON.stringify({
@@ -160,6 +193,11 @@ export class TaskRecord {
       endCause,
       bases,
       baseTs: String(baseTs),
+      publication: publication && {
+        ...publication,
+        checkpointTs: String(publication.checkpointTs),
+        registryTs: publication.registryTs?.toString(),
+      },
     })
     const globalKey = `${this.#keys.checkpoints}central_global`
     const shown = read(this.#etcd, globalKey)[0]?.value
@@ -208,7 +246,7 @@ export class TaskRecord {
   }
 
   remove(): Promise<boolean> {
-    return this.#write([...Object.values(this.#keys), progressKey].map(name => deleteOp(rangeOf(name))))
+    return this.#write([...Object.values(this.#keys), progressKey, writeOnceKey].map(name => deleteOp(rangeOf(name))))
   }
 
   /** @returns false if the task has changed */

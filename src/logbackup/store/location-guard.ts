@@ -1,58 +1,27 @@
 /**
- * Checks, before each write of a store, that the storage is the task's location and that no other cluster writes to it.
- *
- * A copy of all data folders has the same ids, the same task and the same credentials as the original, so nothing inside a cluster can
- * tell that it is a copy. Only the location can. Its checkpoint files are copies of PD's checkpoint, which never goes back, so:
+ * The guard of a log in which each store replaces its own checkpoint file: that of `br log`, and one of `karst backup` that is not
+ * write-once. Those files are copies of PD's checkpoint, which never goes back, so:
  *
  * - a file that is ahead of PD comes from another cluster;
  * - so does this store's own file, if it is ahead of where this run began and the run has not written it.
  *
- * Neither can follow from a restart, a new PD leader or a write that arrives late, which only leave older checkpoints. A store reports
- * nothing before its first check, so the PD of a copy cannot catch up with the files unnoticed.
- *
- * A directory can also become another one under the same path, at any moment: when a mount is missing or exchanged, or an older copy
- * is put back. One rule covers that. A file that vouches for others, a `.meta` file or a checkpoint, gets its name only in a directory
- * that has those others, and the check reads the very directory that the write goes to. So no write makes an older copy look current.
- * Such a failure passes once the location is back.
+ * Neither can follow from a restart, a new PD leader or a write that arrives late, which only leave older checkpoints.
  */
 import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import { identityPath, parseMetaName, reachOf } from '../format/continuous.js'
-import type { LogFile, LogLayout, LogReader, StoredCheckpoint } from './log-layouts.js'
-
-/** The log must never be continued by this cluster. */
-export class OtherWriterError extends Error {
-  override readonly name = 'OtherWriterError'
-}
-
-export interface GuardPorts {
-  readonly storeId: number
-  readonly layout: LogLayout
-  /** The path, if the location is a directory. */
-  readonly directory: string | undefined
-  /** PD's latest description of the task. */
-  readonly task: () => LogTask
-  /** PD's checkpoint, or before the first the task's start. */
-  readonly checkpointTs: () => Ts
-  /** Updates both. @returns false if PD did not respond */
-  readonly sync: () => Promise<boolean>
-  readonly storeIds: () => Promise<readonly number[]>
-  readonly reader: LogReader
-  /** @param confirm  for a directory: reads the one that the file goes to, and rejects if the write must not take effect */
-  readonly write: (file: LogFile, confirm?: (here: LogReader) => Promise<void>) => Promise<void>
-}
+import { Guard, otherWriter } from './guard.js'
+import type { GuardPorts, NeededFiles, OtherWriterError } from './guard.js'
+import type { LogFile, LogReader, StoredCheckpoint } from './log-layouts.js'
 
 type Found = StoredCheckpoint & LogFile & { readonly storeId: number }
 
 /** What a directory must hold. */
-interface Expected {
+interface Expected extends NeededFiles {
   /** A checkpoint file that has reached this timestamp. */
   readonly storedTs: Ts
-  /** These `.meta` files, unless it covers them. */
-  readonly heads: readonly string[]
-  readonly paths: readonly string[]
 }
 
 /** A checkpoint file that this run has tried to write. */
@@ -66,11 +35,6 @@ interface Attempt extends LogFile, StoredCheckpoint {
 const attemptsMax = 16
 /** After a failure, this many checkpoints also go to a spare file. Each failure moves on to the next of these files. */
 const spares = { writes: 64, files: 4 } as const
-
-/** The number of the registry's files that are written at a time. */
-const stepLanes = 8
-/** The number of files that a check looks for at a time. */
-const peekLanes = 64
 
 const sparePath = (path: string, spare: number): string => path.replace(/(?=\.\w+$)/, `-${spare}`)
 
@@ -95,39 +59,22 @@ function filesBehind(last: Attempt, found: readonly Found[]): Expected | undefin
   return { storedTs: tsZero, heads, paths: hasRegistry ? [] : stepPaths }
 }
 
-const otherWriter = ({ path, checkpointTs }: Found): OtherWriterError =>
-  new OtherWriterError(
-    `the location is ahead of this cluster, or has another writer: ${path} has the ` +
-      `checkpoint ${checkpointTs}, which this cluster did not write. One of two clusters was started from a copy of ` +
-      "the other's data folders. The log stays restorable. Run `karst backup stop` here, and start a new log: in another " +
-      'location, unless the other cluster is gone for good',
-  )
-
-export class LocationGuard {
-  readonly #ports: GuardPorts
+export class LocationGuard extends Guard {
   readonly #storeIds = new Set<number>()
   /** The store whose checkpoint file was the newest. Undefined until a check has passed. */
   #newestId: number | undefined
   /** This cluster may have written this store's checkpoint file with any timestamp up to here. */
   #ownUpToTs: Ts
   readonly #attempts: Attempt[] = []
-  #head: string
   #hasSeenMarker = false
   #spare = 0
   #sparesLeft: number
   /** It stays while checks fail, so that a file system which caches for a long time can catch up with it. */
   #neededTs: Ts | undefined
-  /** The newest checkpoint that was in the location at the first check, or that this run has written. */
-  storedTs = tsZero
-  /** The `registryTs` of the last checkpoint that this run has written. */
-  storedRegistryTs: Ts | undefined
-  /** The files of the registry that a failed attempt has written. Without them, a long backlog would need one attempt without a failure. */
-  readonly #writtenSteps = new Set<string>()
 
   constructor(ports: GuardPorts) {
-    this.#ports = ports
+    super(ports)
     this.#ownUpToTs = ports.checkpointTs()
-    this.#head = ports.layout.head
     // A write of this store's previous process may still be on its way.
     this.#sparesLeft = ports.task().checkpointTs === tsZero ? 0 : spares.writes
   }
@@ -136,26 +83,18 @@ export class LocationGuard {
     return this.#newestId !== undefined
   }
 
-  /** Writes the files of a flush, or only checks if there are none. @throws OtherWriterError, or an error that may pass */
-  async writeFlush(files: readonly LogFile[]): Promise<void> {
-    const { layout, write } = this.#ports
-    await this.#check({})
-    const meta = files.at(-1)
-    if (meta === undefined) return
-    const data = files.slice(0, -1)
-    for (const file of data) await write(file)
-    await this.#publish(meta, { paths: data.map(({ path }) => path) })
-    this.#head = layout.head
+  isDue(task: LogTask, wantedTs: Ts): boolean {
+    const { storedTs } = this
+    return task.checkpointTs > storedTs && (wantedTs > storedTs || this.ports.layout.isCheckpointDue(task, storedTs))
   }
 
-  /** Copies PD's checkpoint to the location. @throws OtherWriterError, or an error that may pass */
   async writeCheckpoint(task: LogTask): Promise<void> {
-    const { layout } = this.#ports
+    const { layout } = this.ports
     const { fromTs, checkpointTs, heads, bases, registryTs } = task
     const file = layout.checkpointFile(task)
     const steps = layout.registryFiles?.(task) ?? []
-    await this.#check({})
-    await this.#writeSteps(steps)
+    await this.check({})
+    await this.writeSteps(steps)
     const paths = steps.map(({ path }) => path)
     const previous = this.#attempts.at(-1)
     const stepPaths = paths.length === 0 && previous?.registryTs === registryTs ? (previous?.stepPaths ?? []) : paths
@@ -164,22 +103,7 @@ export class LocationGuard {
     await this.#writeWithSpare(file, { heads, paths })
     this.storedTs = checkpointTs
     this.storedRegistryTs = registryTs
-    this.#writtenSteps.clear()
-  }
-
-  /** Writes a file that vouches for the expected ones. The caller has checked before, so that a mount point stays empty. */
-  #publish(file: LogFile, expected: Partial<Expected>): Promise<void> {
-    const { directory, write } = this.#ports
-    return directory === undefined ? write(file) : write(file, here => this.#check(expected, here))
-  }
-
-  async #writeSteps(files: readonly LogFile[]): Promise<void> {
-    const left = files.filter(({ path }) => !this.#writtenSteps.has(path))
-    for (let at = 0; at < left.length; at += stepLanes) {
-      const batch = left.slice(at, at + stepLanes)
-      await Promise.all(batch.map(file => this.#ports.write(file)))
-      for (const { path } of batch) this.#writtenSteps.add(path)
-    }
+    this.writtenSteps.clear()
   }
 
   /**
@@ -188,8 +112,8 @@ export class LocationGuard {
    */
   async #writeWithSpare(file: LogFile, expected: Partial<Expected>): Promise<void> {
     try {
-      if (this.#sparesLeft > 0) await this.#publish({ ...file, path: sparePath(file.path, this.#spare) }, expected)
-      await this.#publish(file, expected)
+      if (this.#sparesLeft > 0) await this.publish({ ...file, path: sparePath(file.path, this.#spare) }, expected)
+      await this.publish(file, expected)
       this.#sparesLeft = Math.max(0, this.#sparesLeft - 1)
     } catch (error) {
       this.#spare = (this.#spare + 1) % spares.files
@@ -198,10 +122,10 @@ export class LocationGuard {
     }
   }
 
-  async #check({ heads = [], paths = [] }: Partial<Expected>, reader = this.#ports.reader): Promise<void> {
-    const { storeId, task, storeIds } = this.#ports
+  protected async check({ heads = [], paths = [] }: Partial<NeededFiles>, reader = this.ports.reader): Promise<void> {
+    const { storeId, task, storeIds } = this.ports
     this.#neededTs ??= laterTs(task().storedTs, this.storedTs)
-    const expected = { storedTs: this.#neededTs, heads: [this.#head, ...heads], paths }
+    const expected = { storedTs: this.#neededTs, heads: [this.head, ...heads], paths }
     // Two checkpoint files are usually enough, however many stores there are.
     if (
       this.#newestId === undefined ||
@@ -211,8 +135,8 @@ export class LocationGuard {
       const lack = await this.#lackOf([storeId, ...this.#storeIds], expected, reader)
       if (lack !== undefined) {
         // They may have gone to another directory.
-        this.#writtenSteps.clear()
-        throw this.#notLocation(lack)
+        this.writtenSteps.clear()
+        throw this.notLocation(lack)
       }
     }
     this.#neededTs = undefined
@@ -220,7 +144,7 @@ export class LocationGuard {
 
   /** @returns what shows that the storage is not the location; undefined if it is */
   async #lackOf(storeIds: readonly number[], expected: Expected, reader: LogReader): Promise<string | undefined> {
-    const { storeId, layout } = this.#ports
+    const { storeId, layout } = this.ports
     const { marker } = layout
     const [markerStart, found] = await Promise.all([reader.peek(marker.path), this.#readCheckpoints(storeIds, reader)])
     if (markerStart !== undefined && !marker.isOwn(markerStart)) return `its ${marker.path} is that of another cluster`
@@ -235,13 +159,13 @@ export class LocationGuard {
     if (markerStart === undefined && marker.bytes !== undefined) await this.#writeMarker(marker.bytes)
     this.#hasSeenMarker ||= markerStart !== undefined
     const newestTs = newestTsOf(found)
-    if (!this.hasPassed && newestTs <= this.#ports.task().checkpointTs) this.storedTs = newestTs
+    if (!this.hasPassed && newestTs <= this.ports.task().checkpointTs) this.storedTs = newestTs
     this.#newestId = found.find(({ checkpointTs }) => checkpointTs === newestTs)?.storeId ?? storeId
     return undefined
   }
 
   async #readCheckpoints(storeIds: readonly number[], { read }: LogReader, spare?: number): Promise<Found[]> {
-    const { layout } = this.#ports
+    const { layout } = this.ports
     const reads = [...new Set(storeIds)].map(async storeId => {
       const mainPath = layout.checkpointPath(storeId)
       const path = spare === undefined ? mainPath : sparePath(mainPath, spare)
@@ -252,35 +176,28 @@ export class LocationGuard {
     return (await Promise.all(reads)).flat()
   }
 
-  /** A log of `karst backup` has no marker when it begins, or if release 0.5.0 has written it so far. */
+  /** A log of `karst backup` has no marker when it begins, if release 0.5.0 has written it so far, or once the marker has expired. */
   async #mayLackMarker(found: readonly Found[], { peek }: LogReader): Promise<boolean> {
-    const { layout, directory, task } = this.#ports
+    const { layout, directory, task } = this.ports
     // BR's marker matters only for a directory, and stores need not be allowed to read BR's bucket.
     if (layout.marker.bytes === undefined) return directory === undefined
-    if (this.#hasSeenMarker || (found.length === 0 && task().checkpointTs !== tsZero)) return false
+    if (found.length === 0 && (this.#hasSeenMarker || task().checkpointTs !== tsZero)) return false
     return directory === undefined || (await peek(identityPath)) !== undefined
   }
 
   /** A marker in the folder below a missing mount would make that folder pass for the location of a new log. */
   #writeMarker(bytes: Uint8Array): Promise<void> {
-    const { layout, directory, write } = this.#ports
+    const { layout, directory, write } = this.ports
     const file = { path: layout.marker.path, bytes }
     if (directory === undefined) return write(file)
     return write(file, async ({ peek }) => {
-      if ((await peek(identityPath)) === undefined) throw this.#notLocation(`it has no ${identityPath}`)
+      if ((await peek(identityPath)) === undefined) throw this.notLocation(`it has no ${identityPath}`)
     })
-  }
-
-  #notLocation(lack: string): Error {
-    return new Error(
-      `${this.#ports.directory ?? 'the storage'} is not the location of the task: ${lack}. Mount the location or put ` +
-        'its files back. If it is lost, stop the task and start a new one',
-    )
   }
 
   /** @throws OtherWriterError */
   async #checkWriters(found: readonly Found[]): Promise<void> {
-    const { storeId, checkpointTs, sync } = this.#ports
+    const { storeId, checkpointTs, sync } = this.ports
     const own = found.find(one => one.storeId === storeId && one.checkpointTs > this.#ownUpToTs)
     let foreign = own && !this.#attempts.some(({ bytes }) => equalBytes(bytes, own.bytes)) ? own : undefined
     const last = this.#attempts.at(-1)
@@ -297,7 +214,7 @@ export class LocationGuard {
 
   /** Writes a checkpoint again. Rejects with `refusal` if the directory lacks its files, as the other cluster's own copy does. */
   async #putBack(last: Attempt, refusal: OtherWriterError): Promise<void> {
-    const { storeId, directory, write } = this.#ports
+    const { storeId, directory, write } = this.ports
     if (directory === undefined) return await write(last)
     await write(last, async here => {
       const found = await this.#readCheckpoints([storeId, ...this.#storeIds], here)
@@ -307,23 +224,9 @@ export class LocationGuard {
     })
   }
 
-  async #missingOf(
-    found: readonly Found[],
-    { storedTs, heads, paths }: Expected,
-    reader: LogReader,
-  ): Promise<string | undefined> {
-    const { layout, directory } = this.#ports
-    if (directory === undefined) return undefined
-    if (newestTsOf(found) < storedTs) return `its checkpoint is ${newestTsOf(found)}, and ${storedTs} was written`
-    const searches = [
-      ...[...new Set(heads)].map(head => () => layout.missingHead(head, found, reader)),
-      ...paths.map(path => async () => ((await reader.peek(path)) === undefined ? path : undefined)),
-    ]
-    for (let at = 0; at < searches.length; at += peekLanes) {
-      const results = await Promise.all(searches.slice(at, at + peekLanes).map(search => search()))
-      const missing = results.find(path => path !== undefined)
-      if (missing !== undefined) return `it has no ${missing}`
-    }
-    return undefined
+  #missingOf(found: readonly Found[], expected: Expected, reader: LogReader): Promise<string | undefined> {
+    const isOlder = this.ports.directory !== undefined && newestTsOf(found) < expected.storedTs
+    if (isOlder) return Promise.resolve(`its checkpoint is ${newestTsOf(found)}, and ${expected.storedTs} was written`)
+    return this.missingFile(found, expected, reader)
   }
 }

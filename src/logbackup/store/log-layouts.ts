@@ -7,19 +7,22 @@ import type { Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { EncryptPart } from '../../kvproto/backup/log-keys.js'
 import type { RegistryStep } from '../../meta/registry-journal.js'
-import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
+import type { CheckpointSpan, LogPublication, LogTask } from '../../wire/log-backup-messages.js'
 import { LogFormatError } from '../format/codec.js'
 import type { LogCodec } from '../format/codec.js'
 import {
   dataPathOf,
   decodeCheckpoint,
   encodeCheckpoint,
+  encodeNotice,
   encodeStep,
+  isCheckpointDue,
   logFolders,
   metaPathsOf,
   nextMetaFile,
+  noticeName,
+  numberedPath,
   parseMetaName,
-  reachOf,
   startedPath,
   stepNameOf,
 } from '../format/continuous.js'
@@ -55,7 +58,7 @@ export interface LogFile {
   readonly bytes: Uint8Array
 }
 
-export type StoredCheckpoint = Pick<LogCheckpoint, 'checkpointTs' | 'heads' | 'bases' | 'registryTs'>
+export type StoredCheckpoint = Pick<LogCheckpoint, 'checkpointTs' | 'heads' | 'bases' | 'registryTs' | 'id'>
 
 export interface LogReader {
   /** @returns undefined if the file is missing or cannot be decrypted */
@@ -203,9 +206,6 @@ export function brLayout(
   }
 }
 
-/** An idle cluster writes its checkpoint this often. */
-const idleCheckpointMs = 8_000
-
 export class ContinuousLayout implements LogLayout {
   readonly #ports: LayoutPorts
   readonly folder: string
@@ -293,9 +293,19 @@ export class ContinuousLayout implements LogLayout {
     }
   }
 
-  isCheckpointDue({ checkpointTs, heads, registryTs = tsZero }: LogTask, storedTs: Ts): boolean {
-    if (registryTs > storedTs) return true
-    const hasNewChanges = heads.flatMap(name => parseMetaName(name) ?? []).some(file => reachOf(file) > storedTs)
-    return hasNewChanges || physicalOf(checkpointTs) - physicalOf(storedTs) >= idleCheckpointMs
+  readonly isCheckpointDue = isCheckpointDue
+
+  numberedPath(number: number): string {
+    return `${this.folder}/${numberedPath(number)}`
+  }
+
+  numberedFile(fromTs: Ts, publication: LogPublication): LogFile {
+    const { clusterId, codec } = this.#ports
+    const bytes = encodeCheckpoint({ ...publication, clusterId: String(clusterId), fromTs }, codec)
+    return { path: this.numberedPath(publication.number), bytes }
+  }
+
+  get noticeFile(): LogFile {
+    return { path: `${this.folder}/${logFolders.checkpoints}/${noticeName}`, bytes: encodeNotice(this.#ports.codec) }
   }
 }

@@ -1,7 +1,7 @@
 import { assert, AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
-import { emptyBytes } from '../../common/encoding/bytes.js'
+import { emptyBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import { composeTs, physicalOf } from '../../common/ids.js'
@@ -20,12 +20,15 @@ import { decodeTask, encodeFailure } from '../task-info.js'
 import type { TaskDefinition } from '../task-info.js'
 import { sleep } from './api.js'
 import type { LogBackupHost, LogStorage } from './api.js'
-import { LocationGuard, OtherWriterError } from './location-guard.js'
+import { OtherWriterError } from './guard.js'
+import type { Guard, GuardPorts } from './guard.js'
+import { LocationGuard } from './location-guard.js'
 import { Batch, brLayout, ContinuousLayout } from './log-layouts.js'
 import type { LogFile, LogLayout, LogReader } from './log-layouts.js'
 import { RegionFeeds } from './region-feeds.js'
 import { brKeys, continuousKeys } from './task-keys.js'
 import type { TaskKeys } from './task-keys.js'
+import { WriteOnceGuard } from './write-once-guard.js'
 
 export interface Counters {
   changes: number
@@ -81,7 +84,7 @@ export class TaskRun {
   readonly #isContinuous: boolean
   /** Undefined if the task cannot run. */
   readonly #parts: (TaskDefinition & { readonly layout: LogLayout; readonly feeds: RegionFeeds }) | undefined
-  readonly #guard: LocationGuard | undefined
+  readonly #guard: Guard | undefined
   readonly #problems = { flush: '', checkpoint: '' }
   #task: LogTask
   #hasStopped = false
@@ -128,7 +131,7 @@ export class TaskRun {
     }
     // A location or a key that this store refuses shows at once, and not at the first flush.
     const { keys, layout, location } = this.#parts
-    const guard = (this.#guard = new LocationGuard({
+    const guardPorts: GuardPorts = {
       storeId,
       layout,
       directory: location.kind === 'directory' ? location.path : undefined,
@@ -138,7 +141,9 @@ export class TaskRun {
       storeIds: ports.storeIds,
       reader: this.#readerOf(undefined),
       write: (file, confirm) => this.#write(file, confirm && (here => confirm(this.#readerOf(here)))),
-    }))
+    }
+    const isWriteOnce = task.publication !== undefined && layout instanceof ContinuousLayout
+    const guard = (this.#guard = isWriteOnce ? new WriteOnceGuard(guardPorts, layout) : new LocationGuard(guardPorts))
     void this.#retrying('checkpoint', async () => {
       await this.#openStorage()
       if (keys !== undefined) await this.#openEncrypter(keys)
@@ -224,10 +229,9 @@ export class TaskRun {
     this.#task = task
     if (writesCheckpoint) this.#taskToWrite = task
     this.want(wantedTs)
-    const [layout, guard] = [this.#parts?.layout, this.#guard]
-    if (!writesCheckpoint || layout === undefined || guard?.hasPassed !== true) return
-    if (this.#isWritingCheckpoint || task.checkpointTs <= this.storedTs) return
-    if (this.#wantedTs <= this.storedTs && !layout.isCheckpointDue(task, this.storedTs)) return
+    const guard = this.#guard
+    if (!writesCheckpoint || guard?.hasPassed !== true) return
+    if (this.#isWritingCheckpoint || !guard.isDue(task, this.#wantedTs)) return
     this.#isWritingCheckpoint = true
     void this.#retrying('checkpoint', async () => {
       await guard.writeCheckpoint(this.#taskToWrite!)
@@ -349,13 +353,27 @@ export class TaskRun {
   async #write({ path, bytes }: LogFile, confirm: Confirm | undefined): Promise<void> {
     const { logKey } = this.#parts!
     const stored = logKey === undefined ? bytes : await this.#ports.host.ciphers().sealFile(logKey, path, bytes)
-    await this.#request((storage, signal) => storage.write(path, stored, signal, confirm))
+    const isNew = this.#task.publication !== undefined
+    try {
+      await this.#request((storage, signal) => storage.write(path, stored, signal, confirm, isNew))
+    } catch (error) {
+      // An earlier attempt or the other writer of the checkpoint may have written it, with another ciphertext.
+      const isRefused = error instanceof ExternalStorageError && ['exists', 'denied'].includes(error.code)
+      const found =
+        isRefused &&
+        this.#isContinuous &&
+        (await this.#readerOf(undefined, stored.length)
+          .read(path)
+          .catch(() => undefined))
+      if (!found || !equalBytes(found, bytes)) throw error
+      return
+    }
     this.#ports.counters.files++
     this.#ports.counters.bytes += bytes.length
   }
 
   /** @param here  the directory of a write; undefined for whatever is at the location's path */
-  #readerOf(here: Pick<LogStorage, 'read'> | undefined): LogReader {
+  #readerOf(here: Pick<LogStorage, 'read'> | undefined, fileBytesMax = checkpointBytesMax): LogReader {
     const readStored = (path: string, bytesMax: number, offset?: number): Promise<Uint8Array | undefined> =>
       this.#request((storage, signal) =>
         (here ?? storage).read(path, bytesMax, signal, offset).catch((error: unknown) => {
@@ -368,7 +386,7 @@ export class TaskRun {
       peek: path => readStored(path, peekBytes, 0),
       read: async path => {
         const { logKey } = this.#parts!
-        const stored = await readStored(path, checkpointBytesMax)
+        const stored = await readStored(path, fileBytesMax)
         if (stored === undefined || logKey === undefined) return stored
         return await this.#ports.host.ciphers().openFile(logKey, path, stored)
       },

@@ -75,6 +75,7 @@ export class Backup {
   ) {
     this.#random = world.random.fork('backup')
     this.bucket = new Bucket(world, this.#random.fork('bucket'))
+    this.bucket.hasConditions = this.#random.fork('conditions').chance(0.75)
     this.bucket.files.set(identityPath, utf8('{}'))
     this.#storage = storageOf(this.bucket)
     const settings = { isEnabled: true, maxFlushIntervalMs: 0, continuousFlushIntervalMs, fileBytes: 1 << 20 }
@@ -95,7 +96,8 @@ export class Backup {
       startTs ??= await pd.tso(1)
       this.#folder = `log-${nameOf(startTs)}`
       const info = encodeContinuousTask(backend, startTs, this.#folder)
-      await pd.controlLogBackup({ action: 'start', info, startTs }).catch((error: unknown) => {
+      const isWriteOnce = this.#random.fork('layout').chance(0.75)
+      await pd.controlLogBackup({ action: 'start', info, startTs, isWriteOnce }).catch((error: unknown) => {
         // A rebuilt PD refuses until its features are on. The operator then runs the command again, which takes a new timestamp.
         if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') startTs = undefined
         throw error

@@ -16,6 +16,9 @@ export const plainCodec: LogCodec = {
   decompress: stored => Promise.resolve(stored),
 }
 
+/** @param path  inside a log's folder */
+export const isCheckpointPath = (path: string): boolean => /^checkpoints.*\d\.json$/.test(path)
+
 /** An object store. A write may take effect although it fails, or after its process has died. */
 export class Bucket {
   readonly files = new Map<string, Uint8Array>()
@@ -26,6 +29,8 @@ export class Bucket {
   failureChance = 0
   failureCode: ExternalStorageError['code'] = 'unavailable'
   meanDelayMs = 5
+  /** False: it replaces a file that was to be new, as some S3 servers do. */
+  hasConditions = true
 
   constructor(
     readonly world: Pick<Scene, 'scheduler'>,
@@ -35,10 +40,10 @@ export class Bucket {
   hostOf(env: SimEnv, settings: LogBackupSettings, isV1 = false): LogBackupHost {
     const read = (path: string): Promise<Uint8Array> => this.#read(env, path)
     const storage = {
-      write: (path: string, bytes: Uint8Array, _signal?: AbortSignal, confirm?: Confirm) =>
+      write: (path: string, bytes: Uint8Array, _signal?: AbortSignal, confirm?: Confirm, isNew = false) =>
         confirm === undefined
-          ? this.#write(env, path, bytes)
-          : confirm({ read }).then(() => this.#write(env, path, bytes)),
+          ? this.#write(env, path, bytes, isNew)
+          : confirm({ read }).then(() => this.#write(env, path, bytes, isNew)),
       read,
       close: () => {},
     }
@@ -72,13 +77,16 @@ export class Bucket {
     })
   }
 
-  #write(env: SimEnv, path: string, bytes: Uint8Array): Promise<void> {
+  #write(env: SimEnv, path: string, bytes: Uint8Array, isNew: boolean): Promise<void> {
     const { random, world } = this
+    let exists = false
     const isDown = world.scheduler.now < this.downUntilMs
     const fails = isDown || random.chance(this.failureChance)
     const delayMs = random.exponential(this.meanDelayMs)
     if (!env.isDead && !isDown && (!fails || random.chance(0.5))) {
       world.scheduler.after(fails ? random.between(0, 5_000) : delayMs, () => {
+        exists = isNew && this.hasConditions && this.files.has(path)
+        if (exists) return
         this.files.set(path, bytes)
         this.writes.push({ path, bytes })
       })
@@ -86,6 +94,7 @@ export class Bucket {
     return new Promise((resolve, reject) => {
       const respond = (): void => {
         if (fails) reject(new ExternalStorageError(this.failureCode, 'the simulated storage has failed'))
+        else if (exists) reject(new ExternalStorageError('exists', `there is a ${path}`))
         else resolve()
       }
       world.scheduler.after(delayMs + 1, () => env.post(0, respond))

@@ -2,7 +2,7 @@
 import { emptyBytes, equalBytes, fromUtf8, startsWith, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { readTs } from '../../common/keys/ts-codec.js'
-import { decodeCheckpoint, logFolders } from '../../logbackup/format/continuous.js'
+import { decodeCheckpoint } from '../../logbackup/format/continuous.js'
 import { engineKeyOfVersion, userKey, versionKey } from '../../mvcc/keys.js'
 import { decodeWrite, isData, WriteType } from '../../mvcc/write.js'
 import { textOfKey } from '../../verify/transactions/txn-keys.js'
@@ -17,7 +17,7 @@ import type { Outcome } from '../outcome.js'
 import type { RunOptions } from '../raft-level/run.js'
 import { SimRandom } from '../random.js'
 import { Trace } from '../trace.js'
-import { Bucket, plainCodec } from './bucket.js'
+import { Bucket, isCheckpointPath, plainCodec } from './bucket.js'
 import { replay } from './replay.js'
 import type { ReplayedLog, Versions } from './replay.js'
 import { bulkPrefix, engineKeyOf, logFolder, LogWorkload } from './workload.js'
@@ -96,7 +96,7 @@ class Drill {
   #logs(): (() => ReplayedLog)[] {
     const writes = this.#bucket.writes.map(({ path, bytes }) => [path.slice(logFolder.length + 1), bytes] as const)
     return writes.flatMap(([path, bytes], at) =>
-      path.startsWith(logFolders.checkpoints)
+      isCheckpointPath(path)
         ? () => ({
             files: new Map(writes.slice(0, at)),
             checkpoint: decodeCheckpoint(bytes, plainCodec),

@@ -79,7 +79,8 @@ export class LogWorkload {
     await this.#persist(async () => {
       const startTs = await this.#client.pd.tso(1)
       const info = encodeContinuousTask({ noop: {} }, startTs, logFolder)
-      return await this.#client.pd.controlLogBackup({ action: 'start', info, startTs })
+      const isWriteOnce = this.random.fork('layout').chance(0.75)
+      return await this.#client.pd.controlLogBackup({ action: 'start', info, startTs, isWriteOnce })
     })
   }
 
