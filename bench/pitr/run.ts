@@ -36,6 +36,8 @@ const sampleMs = 50
 const loggedSeconds = 40
 
 class Trial {
+  #checkpointMs = 0
+
   readonly #folder: string
   readonly location: string
   readonly close: () => void
@@ -91,10 +93,21 @@ class Trial {
 
   /** The age of the newest point that the location can restore. All processes share this machine's clock. */
   get ageMs(): number {
-    const points = this.read(logFolders.checkpoints, '.json').map(
-      bytes => decodeCheckpoint(bytes, logCodec).checkpointTs,
+    const lastIn = (folder: string): string =>
+      join(
+        folder,
+        readdirSync(folder)
+          .filter(name => /^\d+(\.json)?$/.test(name))
+          .sort()
+          .at(-1) ?? '',
+      )
+    const newest = lastIn(
+      lastIn(join(this.location, readdirSync(this.location).find(isLogFolder)!, logFolders.numbered)),
     )
-    return Date.now() - Math.max(...points.map(physicalOf))
+    // A new group's folder is empty for a moment.
+    if (newest.endsWith('.json'))
+      this.#checkpointMs = physicalOf(decodeCheckpoint(readFileSync(newest), logCodec).checkpointTs)
+    return Date.now() - this.#checkpointMs
   }
 }
 

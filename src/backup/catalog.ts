@@ -1,7 +1,7 @@
 /** Finds, lists and verifies the backups of a location. */
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { BackupError, isDamage } from './errors.js'
+import { BackupError, isArchived, isDamage } from './errors.js'
 import { BackupFolder, missing } from './format.js'
 import type { Manifest } from './format.js'
 import { checkFiles, checkQuickly, piecesOf, selectFiles, totalOf } from './pieces.js'
@@ -21,6 +21,8 @@ export interface Summary {
   readonly name: string
   readonly status: 'complete' | 'incomplete' | 'damaged'
   readonly problem?: string
+  /** It counts as `damaged`, because S3 has archived its manifest or its list of files. */
+  readonly isArchived?: true
   readonly ts?: string
   readonly clusterId?: string
   readonly base?: string | undefined
@@ -70,9 +72,12 @@ export function summaryOf({ folder, manifest }: Backup): Summary {
 /**
  * Lists the backups, oldest first. It checks manifests, but reads no data.
  * @param checksFiles  also lists the files of each backup, and checks their sizes. `quickly` does not open the pieces of a large
- *   backup, so it checks their own sizes, and not those of the files that they list.
+ *   backup, so it checks their own sizes, and not those of the files that they list. A function chooses backups by name.
  */
-export async function listBackups(storage: BackupStorage, checksFiles: boolean | 'quickly' = true): Promise<Summary[]> {
+export async function listBackups(
+  storage: BackupStorage,
+  checksFiles: boolean | 'quickly' | ((name: string) => boolean) = true,
+): Promise<Summary[]> {
   const found = new Map<string, Summary>()
   for (const folder of (await backupFolders(storage)).reverse()) {
     const { name } = folder
@@ -85,7 +90,8 @@ export async function listBackups(storage: BackupStorage, checksFiles: boolean |
       const { base, pieces = [] } = manifest
       const backup = { folder, manifest }
       const isQuick = checksFiles === 'quickly'
-      const damage = isQuick ? await checkQuickly(backup) : checksFiles ? await checkFiles(piecesOf(backup)) : undefined
+      const isChecked = typeof checksFiles === 'function' ? checksFiles(name) : checksFiles
+      const damage = isQuick ? await checkQuickly(backup) : isChecked ? await checkFiles(piecesOf(backup)) : undefined
       const baseStatus = base === undefined ? 'complete' : (found.get(base.name)?.status ?? 'missing')
       const problem =
         damage?.message ?? (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
@@ -93,10 +99,16 @@ export async function listBackups(storage: BackupStorage, checksFiles: boolean |
         ...summaryOf(backup),
         ...(isQuick && pieces.length > 0 && { uncheckedFiles: totalOf(pieces, 'files') }),
         ...(problem !== undefined && { status: 'damaged', problem }),
+        ...(isArchived(damage) && { isArchived: true }),
       })
     } catch (error) {
       if (!isDamage(error)) throw error
-      found.set(name, { name, status: 'damaged', problem: error.message })
+      found.set(name, {
+        name,
+        status: 'damaged',
+        problem: error.message,
+        ...(isArchived(error) && { isArchived: true }),
+      })
     }
   }
   return [...found.values()]

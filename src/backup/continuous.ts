@@ -45,6 +45,8 @@ export interface TaskStatus extends BaseCheck {
   readonly endCause?: string
   /** The timestamp of the newest complete base, in decimal; null without one. Absent for `br log`, and if PD does not know it. */
   readonly baseTs?: string | null
+  /** For `karst backup`: whether the log writes each file once. */
+  readonly isWriteOnce?: boolean
 }
 
 type Control = Responses['ControlLogBackup']
@@ -58,6 +60,10 @@ const notUpgraded = 'log backup needs this release on every PD member and store:
 const notEnabled =
   'PD has not enabled log backup. It does so once every PD member and store has reported to it with release 0.5.0 or later. ' +
   'Check with `karst ctl status` that all are up, and run this command again'
+
+const notWriteOnce =
+  'this log replaces its checkpoint files, because a node runs 0.7.0 or earlier, or has not reported to PD. ' +
+  'For a write-once log, run `karst backup stop` and this command when all nodes are upgraded and up'
 
 function describeLocation(location: StorageLocation): string {
   if (location.kind !== 's3') return location.kind === 'noop' ? 'noop://' : location.path
@@ -95,6 +101,7 @@ function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
     problems: problemsOf(response),
     hasEnded,
     ...(endCause !== undefined && { endCause }),
+    ...(name === continuousTaskName && { isWriteOnce: task.publication !== undefined }),
     ...(name === continuousTaskName &&
       baseTs !== undefined &&
       !isBaseUnknown(task) && { baseTs: baseTs === tsZero ? null : String(baseTs) }),
@@ -103,7 +110,7 @@ function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
 
 /**
  * The cluster's task, if it has one, and why new changes are not backed up. A task that was lost with PD's data is such a problem.
- * @param open  if given, the files of the newest base are checked too
+ * @param open  if given, the files of the latest point are checked too
  */
 export async function taskStatus(
   pd: PdClient,
@@ -115,6 +122,7 @@ export async function taskStatus(
   if (task === undefined) return { task, problems }
   const status = statusOf(response, task, await pd.tso(1))
   const check = open === undefined ? {} : await checkBase(task, open)
+  if (check.restoreProblem !== undefined) problems.push(check.restoreProblem)
   if (check.baseDamage === undefined) return { task: { ...status, ...check, problems }, problems }
   problems.push(`${check.baseDamage}. \`karst backup create LOCATION --continuous\` takes a new one`)
   return { task: { ...status, ...check, problems, baseTs: null }, problems }
@@ -229,8 +237,10 @@ async function ensureTask(
     revision: task?.revision ?? 0n,
     info,
     startTs,
+    isWriteOnce: true,
   })
   if (changed.task !== undefined && definitionOf(changed.task)?.startTs !== startTs) throw otherTask(changed.task)
+  if (task === undefined && changed.task?.publication === undefined) warnings.push(notWriteOnce)
   return task === undefined
 }
 

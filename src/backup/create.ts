@@ -179,7 +179,7 @@ async function unfinishedPlan(
   base: Backup | undefined,
 ): Promise<Plan | undefined> {
   const [folder] = await backupFolders(storage)
-  if (folder === undefined || (await storage.read(`${folder.name}/${manifestPath}`)) !== undefined) return undefined
+  if (folder === undefined || (await storage.sizes(folder.name)).has(manifestPath)) return undefined
   const plan = await folder.readDocument<Plan>(planPath).catch(undefinedIfDamaged)
   return plan?.clusterId === clusterId && plan.base?.name === base?.folder.name ? plan : undefined
 }

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { identityPath } from '../logbackup/format/continuous.js'
 import { backupFolders, manifestPath, planPath } from './catalog.js'
-import { BackupError, isDamage } from './errors.js'
+import { BackupError, isArchived, isDamage } from './errors.js'
 import { readDocument, writeDocument } from './format.js'
 import type { LocationIdentity, Manifest, Plan } from './format.js'
 import type { BackupStorage } from './storage/api.js'
@@ -41,6 +41,7 @@ export async function checkOneCluster(storage: BackupStorage): Promise<void> {
 export async function checkOwner(storage: BackupStorage, clusterId: string): Promise<LocationIdentity | undefined> {
   const path = storage.describe(identityPath)
   const identity = await readDocument<LocationIdentity>(storage, identityPath).catch((cause: unknown) => {
+    if (isArchived(cause)) return undefined
     if (!(cause instanceof BackupError && cause.code === 'ChecksumMismatch')) throw cause
     throw new BackupError(cause.code, `${path} is damaged. Delete it, and the next backup writes it again`, { cause })
   })

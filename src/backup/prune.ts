@@ -7,26 +7,16 @@
 import { assert } from '../common/assert.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { laterTs, tsMax, tsZero } from '../common/keys/ts-codec.js'
-import {
-  groupFolder,
-  groupOf,
-  groupSize,
-  logFolders,
-  parseMetaName,
-  parseStepName,
-  placeOf,
-  prunableFiles,
-  reachOf,
-} from '../logbackup/format/continuous.js'
-import type { LogCheckpoint, MetaFile } from '../logbackup/format/continuous.js'
-import { listBackups, manifestPath, nameOf, planPath } from './catalog.js'
+import { laterTs, tsZero } from '../common/keys/ts-codec.js'
+import { logFolders, numberedPath } from '../logbackup/format/continuous.js'
+import { chainOf, listBackups, manifestPath, nameOf, planPath } from './catalog.js'
 import type { Summary } from './catalog.js'
-import { BackupError } from './errors.js'
+import { Deleter } from './deleter.js'
+import { BackupError, isArchived } from './errors.js'
 import { checkOneCluster } from './location.js'
-import { isRestorable, isUnlisted, logAt, logCheckFolder, readLogs, timeText } from './log/intervals.js'
+import { damageText, isRestorable, isUnlisted, logAt, logCheckFolder, readLogs, timeText } from './log/intervals.js'
 import type { Log } from './log/intervals.js'
-import type { LogFolder } from './log/log-folder.js'
+import { pruneLog } from './log/prune-log.js'
 import { restorableOf } from './log/restorable.js'
 import type { BackupStorage } from './storage/api.js'
 
@@ -52,7 +42,6 @@ export interface Pruned {
   readonly warnings: readonly string[]
 }
 
-const batchFiles = 4_096
 /** The clocks of two machines may differ by this much without a warning. */
 const clockSlackMs = 60_000
 
@@ -66,7 +55,7 @@ const tsOf = ({ ts }: Summary): Ts => BigInt(ts!) as Ts
 export async function prune(storage: BackupStorage, options: PruneOptions): Promise<Pruned> {
   const { keepMs, isDryRun, nowMs = Date.now() } = options
   await checkOneCluster(storage)
-  const backups = await listBackups(storage)
+  const backups = await listForPrune(storage, composeTs(Math.max(0, Math.floor(nowMs - keepMs)), 0))
   const logs = await readLogs(storage, backups)
   const complete = backups.filter(({ status }) => status === 'complete')
   if (complete.length === 0)
@@ -74,7 +63,7 @@ export async function prune(storage: BackupStorage, options: PruneOptions): Prom
   const warnings: string[] = []
   let newestTs = complete.map(tsOf).reduce(laterTs, tsZero)
   for (const log of logs.filter(isRestorable)) {
-    const { intervals, problem } = await restorableOf(log)
+    const { intervals, problem } = await restorableOf({ ...log, bases: log.bases.slice(-1) })
     newestTs = laterTs(newestTs, intervals.at(-1)!.toTs)
     if (problem !== undefined)
       warnings.push(`${log.folder.name} keeps the files that a repair needs: ${problem.message}`)
@@ -91,9 +80,14 @@ export async function prune(storage: BackupStorage, options: PruneOptions): Prom
   if (blocking.length > 0) return { ...result, backups: [], logs: [], files: 0, warnings: blocking }
 
   const deleter = new Deleter(storage, isDryRun)
-  const deleted = { backups: backups.map(({ name }) => name).filter(name => !kept.has(name)), logs: [] as string[] }
-  // Without its plan, `create` does not take the rest of a backup for one to resume.
-  for (const name of [...deleted.backups].reverse()) await deleter.folder(name, [planPath, manifestPath])
+  const deleted = { backups: [] as string[], logs: [] as string[] }
+  for (let at = backups.length - 1; at >= 0; at--) {
+    const { name } = backups[at]!
+    // Without its plan, `create` does not take the rest of a backup for one to resume.
+    if (!kept.has(name) && (await deleter.folder(name, [planPath, manifestPath]))) deleted.backups.unshift(name)
+    // A backup that is locked stays restorable, and so do the points after it.
+    else kept.add(name).add(neededBy(backups, at) ?? name)
+  }
   const left = backups.filter(({ name }) => kept.has(name))
   for (const log of logs) {
     const { folder, checkpoint, bases } = log
@@ -101,17 +95,36 @@ export async function prune(storage: BackupStorage, options: PruneOptions): Prom
     const isUsed = left.some(one => one.log === folder.name || bases.some(({ name }) => name === one.name))
     // A store may still write to the newest log.
     if (isOver && !isUsed && log !== logs.at(-1)) {
-      await deleter.folder(folder.name, [], `${logFolders.checkpoints}/`)
-      deleted.logs.push(folder.name)
+      const last = [`${logFolders.checkpoints}/`, numberedPath(checkpoint?.number ?? 0)]
+      if (await deleter.folder(folder.name, [], last)) deleted.logs.push(folder.name)
     } else if (checkpoint !== undefined) {
       const oldest = left.find(({ name }) => name >= nameOf(checkpoint.fromTs))
       const baseTs = oldest?.ts === undefined ? undefined : tsOf(oldest)
       // Without a base from before the period, one may be missing that needs the log's first files.
-      if (baseTs !== undefined && (isOver || baseTs <= cutTs))
-        await deleter.logFiles(folder.name, obsoleteFiles(folder, checkpoint, baseTs))
+      if (baseTs !== undefined && (isOver || baseTs <= cutTs)) await pruneLog(deleter, folder, checkpoint, baseTs)
     }
   }
-  return { ...result, ...deleted, files: deleter.count, warnings }
+  const { count, refused, refusal } = deleter
+  if (refusal !== undefined && count === 0) throw refusal
+  if (refusal !== undefined)
+    warnings.push(`${refused} files are locked or forbidden, and stay until a later prune: ${refusal.message}`)
+  return { ...result, ...deleted, files: count, warnings }
+}
+
+/**
+ * Lists the files of only those backups that decide what is deleted: the newest, and those that may be before the period.
+ * @param latestCutTs  the period starts here or earlier
+ */
+async function listForPrune(storage: BackupStorage, latestCutTs: Ts): Promise<Summary[]> {
+  const newest = await chainOf(storage, undefined).catch((error: unknown) => {
+    if (!(error instanceof BackupError) || error.code.startsWith('Storage')) throw error
+    return []
+  })
+  const isChecked = (name: string): boolean =>
+    name <= nameOf(latestCutTs) || newest.some(({ folder }) => folder.name === name)
+  const backups = await listBackups(storage, isChecked)
+  const complete = backups.findLast(({ status }) => status === 'complete')
+  return complete === undefined || isChecked(complete.name) ? backups : await listBackups(storage)
 }
 
 interface LocationState {
@@ -167,13 +180,15 @@ function keptBackups(state: LocationState): Set<string> {
     if (backup.status === 'complete' && !logs.some(log => isUnlisted(backup, log))) break
   }
   for (let at = backups.length - 1; at > 0; at--) {
-    const { name, status, base } = backups[at]!
-    // Without its manifest, a backup may be an incremental one, which builds on the last that was finished before it.
-    const needed = status === 'incomplete' ? backups[at - 1]!.name : base
-    if (needed !== undefined && kept.has(name)) kept.add(needed)
+    const needed = neededBy(backups, at)
+    if (needed !== undefined && kept.has(backups[at]!.name)) kept.add(needed)
   }
   return kept
 }
+
+/** The backup that another one builds on. Without a readable manifest, it may be the last that was finished before it. */
+const neededBy = (backups: readonly Summary[], at: number): string | undefined =>
+  backups[at]!.ts === undefined ? backups[at - 1]?.name : backups[at]!.base
 
 /**
  * The damage that hides what the period needs: a checkpoint, whose log may reach further than is known; the manifest of
@@ -195,93 +210,10 @@ function blockingDamage(
         bases.every(({ ts }) => ts > cutTs),
     )
   return [
-    ...logs.flatMap(({ problems }) => problems.map(({ message }) => message)),
+    ...logs.flatMap(({ problems }) => problems.filter(one => !isArchived(one)).map(({ message }) => message)),
     ...backups
-      .filter(
-        ({ name, status, ts }) => status === 'damaged' && ((kept.has(name) && ts === undefined) || isOnlyBase(name)),
-      )
-      .map(({ name, problem }) => `backup ${name} is damaged: ${problem!}`),
+      .filter(({ status }) => status === 'damaged')
+      .filter(one => (kept.has(one.name) && one.ts === undefined && !one.isArchived) || isOnlyBase(one.name))
+      .map(damageText),
   ]
-}
-
-async function* batchesOf(names: AsyncIterable<string>): AsyncGenerator<string[], void> {
-  const batch: string[] = []
-  for await (const name of names) if (batch.push(name) === batchFiles) yield batch.splice(0)
-  if (batch.length > 0) yield batch
-}
-
-/** The paths, inside the log's folder, of the files that no restore from a base at or after `baseTs` reads, in batches. */
-async function* obsoleteFiles(
-  folder: LogFolder,
-  checkpoint: LogCheckpoint,
-  baseTs: Ts,
-): AsyncGenerator<string[], void> {
-  /** Each store's first file that is needed. No other name is held in memory, so the folder is listed twice. */
-  const firstKept = new Map<number, MetaFile>()
-  for await (const name of folder.files('meta')) {
-    const file = parseMetaName(name)
-    if (file === undefined || reachOf(file) <= baseTs) continue
-    if (file.sequence < (firstKept.get(file.storeId)?.sequence ?? Infinity)) firstKept.set(file.storeId, file)
-  }
-  const bounds = [...firstKept.values()].map(({ name }) => name)
-  const isOld = (name: string): boolean => {
-    const file = parseMetaName(name)
-    return file !== undefined && reachOf(file) <= baseTs
-  }
-  for await (const names of batchesOf(folder.files('meta')))
-    yield prunableFiles(checkpoint, [...bounds, ...names.filter(isOld)], [], baseTs)
-  for await (const names of batchesOf(folder.files('data'))) yield prunableFiles(checkpoint, bounds, names, baseTs)
-  for await (const names of batchesOf(folder.files('registry')))
-    yield names
-      .filter(name => (parseStepName(name)?.ts ?? tsMax) <= baseTs)
-      .map(name => `${logFolders.registry}/${name}`)
-}
-
-class Deleter {
-  count = 0
-
-  constructor(
-    readonly storage: BackupStorage,
-    readonly isDryRun: boolean,
-  ) {}
-
-  async paths(paths: readonly string[]): Promise<void> {
-    if (!this.isDryRun && paths.length > 0) await this.storage.delete(paths)
-    this.count += paths.length
-  }
-
-  /** It also removes the folders of the groups whose last file is among them. */
-  async logFiles(log: string, batches: AsyncIterable<readonly string[]>): Promise<void> {
-    /** By store. It has one number for each emptied group, which is `groupSize` files. */
-    const emptied = new Map<number, Set<number>>()
-    for await (const paths of batches) {
-      await this.paths(paths.map(path => `${log}/${path}`))
-      for (const { storeId, sequence } of this.isDryRun ? [] : paths.flatMap(path => placeOf(path) ?? []))
-        if ((sequence + 1) % groupSize === 0)
-          emptied.set(storeId, (emptied.get(storeId) ?? new Set<number>()).add(groupOf(sequence)))
-    }
-    for (const [storeId, groups] of emptied)
-      for (const group of groups)
-        for (const folder of [logFolders.data, logFolders.meta])
-          await this.storage.removeFolder?.(`${log}/${folder}/${groupFolder(storeId, group)}`)
-  }
-
-  /**
-   * It deletes while it lists, because a backup can have tens of millions of files.
-   * @param first  the files at the top to delete before the others, in this order
-   * @param last  the prefix of the few to delete after them
-   */
-  async folder(name: string, first: readonly string[], last?: string): Promise<void> {
-    const inFolder = (path: string): string => `${name}/${path}`
-    const isLast = (path: string): boolean => last !== undefined && path.startsWith(last)
-    const top = first.length === 0 ? undefined : await this.storage.sizes(name)
-    for (const path of first) if (top?.has(path) === true) await this.paths([inFolder(path)])
-    const lastPaths: string[] = []
-    for await (const paths of batchesOf(this.storage.files(name))) {
-      lastPaths.push(...paths.filter(isLast))
-      await this.paths(paths.filter(path => !isLast(path) && !first.includes(path)).map(inFolder))
-    }
-    await this.paths(lastPaths.map(inFolder))
-    if (!this.isDryRun) await this.storage.removeFolder?.(name)
-  }
 }

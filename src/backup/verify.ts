@@ -1,5 +1,6 @@
 /** Reads the files of a location, and finds those that are lost or damaged. It needs no cluster. */
 import type { Ts } from '../common/ids.js'
+import { logFolders } from '../logbackup/format/continuous.js'
 import { chainOf, listBackups, problemsMax, summaryOf, verifyChain } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
@@ -73,13 +74,14 @@ export async function verifyLocation(
       one => one.ts !== undefined && (one.log === undefined ? logAt(found, one.name) === log : one.log === folder.name),
     )
     const isLost = lastBeside !== undefined && checkpoint === undefined && log.problems.length === 0
-    const damage = isLost ? [folder.missing('checkpoints/*.json')] : log.problems
+    const damage = isLost ? [folder.missing('checkpoints*/*.json')] : log.problems
     // `create` waits until the location has the log up to the backup, and marks the backup if it gave up.
     const reached = inScope.findLast(one => one.log === folder.name && one.isAheadOfLog !== true)
     const isShort = checkpoint !== undefined && BigInt(reached?.ts ?? 0) > checkpoint.checkpointTs
     // A damaged checkpoint file is reported below, and explains it.
     if (reached !== undefined && isShort && log.problems.length === 0) {
-      const lack = `the newest file of ${folder.describe('checkpoints')} is missing: the log had reached backup ${reached.name}`
+      const checkpoints = checkpoint.number === undefined ? logFolders.checkpoints : logFolders.numbered
+      const lack = `the newest file of ${folder.describe(checkpoints)} is missing: the log had reached backup ${reached.name}`
       fail(text, [new BackupError('FileMissing', `${lack}. Put it back`)])
     } else if (checkpoint !== undefined && BigInt(lastBeside?.ts ?? 0) > checkpoint.checkpointTs)
       warnings.push(
@@ -95,10 +97,12 @@ export async function verifyLocation(
       continue
     }
     // A damaged backup is not among the bases, and its points may be lost with it.
-    for (const { name: other, problem } of name === undefined ? backups : [])
+    for (const { name: other, problem, isArchived } of name === undefined ? backups : [])
       if (problem !== undefined && !checked.has(other) && `log-${other}` >= folder.name) {
         checked.add(other)
-        fail(`backup ${other} cannot be restored`, [new BackupError('FileMissing', problem)])
+        fail(`backup ${other} cannot be restored`, [
+          new BackupError(isArchived ? 'FileArchived' : 'FileMissing', problem),
+        ])
       }
     if (!isRestorable(log)) {
       fail(text, damage)

@@ -67,7 +67,7 @@ t.test('finding the restorable points takes under 25 bytes for each file', async
   const [stores, seconds, before] = [4, 10_000, usedBytes()]
   let bytes = 0
   const log = logOf(stores, seconds, path => {
-    if (path === 'log/meta') bytes = (usedBytes() - before) / (stores * seconds)
+    if (path === `log/meta/${groupFolder(stores, 0)}`) bytes = (usedBytes() - before) / (stores * seconds)
   })
   t.strictSame(await restorableOf(log), { intervals: [{ fromTs: at(0), toTs: at(seconds) }], problem: undefined })
   t.ok(bytes !== 0 && bytes < 25, `${bytes} bytes`)

@@ -3,90 +3,23 @@ import t from 'tap'
 import { listBackups, manifestPath, nameOf } from '../../src/backup/catalog.js'
 import { BackupFolder } from '../../src/backup/format.js'
 import type { Manifest } from '../../src/backup/format.js'
-import { sumDigests } from '../../src/backup/key-digest.js'
 import { readLogs, summarizeLog } from '../../src/backup/log/intervals.js'
 import type { LogSummary } from '../../src/backup/log/intervals.js'
 import { surveyLog } from '../../src/backup/log/replay.js'
 import { prune } from '../../src/backup/prune.js'
 import type { Pruned } from '../../src/backup/prune.js'
 import { choosePoint } from '../../src/backup/log/choose-point.js'
-import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { verifyLocation } from '../../src/backup/verify.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { composeTs } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
 import type { MetaFile } from '../../src/logbackup/format/continuous.js'
 import { encodeMetadata } from '../../src/logbackup/format/metadata.js'
 import { LogMaker } from './log-kit.js'
+import { at, backUp, MemoryStorage, startMs } from './memory-location.js'
 
-const startMs = Date.UTC(2020, 0, 1)
-/** The last timestamp of a second's first millisecond. */
-const at = (second: number): Ts => (composeTs(startMs + 1_000 * second + 1, 0) - 1n) as Ts
 const logName = `log-${nameOf(at(0))}`
-
-/** It counts as S3 would: a listing request returns up to 1,000 entries, whether or not the caller reads them. */
-class MemoryStorage implements BackupStorage {
-  readonly endpoint = ''
-  readonly objects: Map<string, Uint8Array>
-  readonly listed = { requests: 0, entries: 0 }
-
-  constructor(objects: Iterable<[string, Uint8Array]> = []) {
-    this.objects = new Map(objects)
-  }
-
-  without(pattern: RegExp): MemoryStorage {
-    return new MemoryStorage([...this.objects].filter(([path]) => !pattern.test(path)))
-  }
-
-  #list(prefix: string, nameIn = (path: string): string => path): string[] {
-    const paths = [...this.objects.keys()].filter(path => path.startsWith(prefix))
-    const names = [...new Set(paths.map(path => nameIn(path.slice(prefix.length))))].sort()
-    this.listed.requests += Math.max(1, Math.ceil(names.length / 1_000))
-    this.listed.entries += names.length
-    return names
-  }
-
-  describe(path: string): string {
-    return path
-  }
-  async write(path: string, bytes: Uint8Array): Promise<void> {
-    this.objects.set(path, bytes)
-  }
-  async read(path: string): Promise<Buffer | undefined> {
-    const bytes = this.objects.get(path)
-    return bytes && Buffer.from(bytes)
-  }
-  async folders(): Promise<string[]> {
-    return this.#list('', path => path.split('/', 1)[0]!)
-  }
-  async sizes(folder: string): Promise<Map<string, number>> {
-    return new Map(this.#list(`${folder}/`).map(name => [name, this.objects.get(`${folder}/${name}`)!.length]))
-  }
-  async *files(folder: string): AsyncGenerator<string> {
-    yield* this.#list(`${folder}/`)
-  }
-  async delete(paths: readonly string[]): Promise<void> {
-    for (const path of paths) this.objects.delete(path)
-  }
-}
-
-/** @param log  undefined: as release 0.5.0 writes it @param baseSecond  for an incremental backup */
-async function backUp(storage: MemoryStorage, second: number, log?: string | null, baseSecond?: number): Promise<void> {
-  const folder = new BackupFolder(storage, nameOf(at(second)))
-  await folder.writeDocument(manifestPath, {
-    ts: String(at(second)),
-    clusterId: '1',
-    karstVersion: 'test',
-    keyView: '2',
-    placement: '',
-    digest: sumDigests([]),
-    files: [await folder.writeData('put', [{ key: utf8('x\0\0\0k'), value: utf8('v') }])],
-    ...(log !== undefined && { log }),
-    ...(baseSecond !== undefined && { base: { name: nameOf(at(baseSecond)), ts: String(at(baseSecond)) } }),
-  })
-}
 
 /** Two stores write their file N with a commit in second N, up to 40. There are bases at 5, 15 and 30. */
 async function location(isOld: (second: number) => boolean): Promise<MemoryStorage> {
@@ -305,6 +238,43 @@ await t.test('prune keeps the base of a backup whose manifest is away', async t 
   t.match((await verifyLocation(partial, undefined, { concurrency: 1, bytesPerSecond: 0 })).warnings, [
     /has no manifest/,
   ])
+})
+
+await t.test('an archived backup costs only its own points, and prune deletes it in its turn', async t => {
+  const storage = whole.without(/none/)
+  storage.isArchived = path => path.startsWith(nameOf(at(5))) || path.endsWith('checkpoints/3.json')
+  t.match(await listBackups(storage), [
+    { status: 'damaged', isArchived: true },
+    { status: 'complete' },
+    { status: 'complete' },
+  ])
+  t.match(await summaryOf(storage), { problem: /is archived/, fromTs: String(at(15)), toTs: String(at(40)) })
+  t.equal((await choosePoint(storage, undefined, { to: 'latest' })).toTs, at(40))
+  t.match(await pruneTo(storage, 10), { files: 0, warnings: [/nothing can be deleted: backup \S+ is archived/] })
+  t.match(await pruneTo(storage, 20), { backups: [nameOf(at(5))], files: 2 + 4 * 15, warnings: { length: 0 } })
+})
+
+await t.test('prune keeps the backup before an archived one, which may build on it', async t => {
+  const storage = new MemoryStorage()
+  for (const second of [1, 2, 30]) await backUp(storage, second, null)
+  await backUp(storage, 25, null, 2)
+  storage.isArchived = path => path.startsWith(nameOf(at(25)))
+  t.same((await pruneTo(storage, 20)).backups, [nameOf(at(1))])
+})
+
+await t.test('a locked backup keeps its points, and prune deletes what is older', async t => {
+  const storage = whole.without(/none/)
+  storage.isLocked = () => true
+  await t.rejects(pruneTo(storage, 35), { code: 'StorageRefused' })
+  storage.isLocked = path => path === `${nameOf(at(15))}/${manifestPath}` || /\/1-0000000003-/.test(path)
+  t.match(await pruneTo(storage, 35), {
+    backups: [nameOf(at(5))],
+    files: 2 + 4 * 15 - 2,
+    warnings: [/^3 files are locked/],
+  })
+  t.match(await summaryOf(storage), { status: 'restorable', fromTs: String(at(15)), toTs: String(at(40)) })
+  storage.isLocked = () => false
+  t.match(await pruneTo(storage, 35), { backups: [nameOf(at(15))], files: 2 + 4 * 15 + 2, warnings: { length: 0 } })
 })
 
 await t.test('an ended log is deleted once something shows that it ended before the period', async t => {

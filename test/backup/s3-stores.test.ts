@@ -6,9 +6,11 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
+import { listBackups } from '../../src/backup/catalog.js'
 import { createContinuous, stopTask } from '../../src/backup/continuous.js'
 import { createBackup } from '../../src/backup/create.js'
 import { restoreBackup } from '../../src/backup/restore.js'
+import { EncryptedStorage } from '../../src/backup/storage/encrypted.js'
 import { openStorage } from '../../src/backup/storage/open.js'
 import { verifyLocation } from '../../src/backup/verify.js'
 import { withLink } from '../../src/cli/backup/link.js'
@@ -147,6 +149,40 @@ await t.test('the stores write a log with the documented permissions, which hide
     logs: [{ name: log, files: 2 }],
     failures: { length: 0 },
   })
+})
+
+await t.test('an encrypted log works in a bucket that replaces nothing, although responses are lost', async t => {
+  const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
+  const source = await startCluster({ stores: 1, dataDir: join(root, 'locked'), storeConfig })
+  t.teardown(() => {
+    Object.assign(s3, { isLocked: () => false, isArchived: () => false })
+    return source.close()
+  })
+  s3.permissions = undefined
+  s3.isLocked = () => true
+  s3.fault = ({ action, key, body }, usual, response) => {
+    if (action !== 'put' || usual.status !== 200 || s3.objects.has(key)) return usual
+    s3.store(key, body)
+    // After this error, a store encrypts the file again.
+    return /\.(log|meta)$/.test(key) ? errorReply(404, 'Unknown') : void response.destroy()
+  }
+  const plain = await openStorage(`s3://${bucket}/locked`, { environment: s3.environment, retryMs: patienceMs })
+  const storage = new EncryptedStorage(plain, randomBytes(32))
+  const work = { concurrency: 2, bytesPerSecond: 0 }
+  const options = { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', usesNodeCredentials: false }
+  const { name } = await onCluster(source, link => createContinuous(link, storage, options))
+  await source.client().transact(txn => txn.put('k', 'v'))
+  s3.isArchived = key => key.endsWith('/location.json') && s3.versions.get(key) === 1
+  s3.isLocked = key => !key.endsWith('/location.json')
+  await onCluster(source, link => createContinuous(link, storage, options))
+  t.match(await onCluster(source, stopTask), { isComplete: true, isWriteOnce: true })
+  t.match(await verifyLocation(storage, undefined, work), { logs: [{ files: 2 }], failures: { length: 0 } })
+  t.same(
+    [...s3.versions].filter(([key, versions]) => key.startsWith('locked/') && versions > 1),
+    [['locked/location.json', 2]],
+  )
+  s3.isArchived = key => key.includes(`/${name}/`)
+  t.match(await listBackups(storage), [{ isArchived: true, problem: /Restore it in S3 first/ }, { status: 'complete' }])
 })
 
 await t.test("status checks the newest base on S3 with the log's credentials, and says when it cannot", async t => {

@@ -1,4 +1,4 @@
-/** Checks that the location still has the newest base of the cluster's log. PD only remembers that the base was written. */
+/** Checks that the location can restore the latest point of the cluster's log. PD only remembers that the files were written. */
 import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { continuousTaskName } from '../../logbackup/etcd-keys.js'
@@ -9,13 +9,17 @@ import { chainOf, listBackups, manifestPath, nameOf } from '../catalog.js'
 import { BackupError, isDamage } from '../errors.js'
 import { checkFiles, checkQuickly, piecesOf, totalOf } from '../pieces.js'
 import type { BackupStorage } from '../storage/api.js'
+import { chooseAmong } from './choose-point.js'
 import { damageText, isRestorable, readLogs } from './intervals.js'
+import { restorableOf } from './restorable.js'
 import { definitionOf } from './running-log.js'
 
-/** Both are absent if the base has its files, or if there is no base to check. */
+/** All are absent if the latest point has its files, or if there is no base to check. */
 export interface BaseCheck {
-  /** What the location lacks of the newest base. */
+  /** What the location lacks of the newest base, or of the log since. A new base ends that. */
   readonly baseDamage?: string
+  /** Any other reason why `restore --to latest` would fail. */
+  readonly restoreProblem?: string
   /** Why this process could not check the base, such as a missing right to read the location. */
   readonly baseUnchecked?: string
 }
@@ -49,15 +53,35 @@ export async function checkBase(task: LogTask, open: OpenLocation): Promise<Base
       // The same path may be another directory on this machine than on the stores'.
       return definition.location.kind === 'directory' ? { baseUnchecked: `${reason} on this machine` } : damaged(reason)
     }
-    if (isBaseUnknown(task)) return await checkAnyBase(storage, definition)
     const name = nameOf(baseTs)
-    if (!folders.includes(name) || !(await storage.sizes(name)).has(manifestPath))
+    if (!isBaseUnknown(task) && !(await storage.sizes(name)).has(manifestPath))
       return damaged(`${storage.describe(`${name}/${manifestPath}`)} is missing`)
-    return lacksKey(storage, definition) ? withoutKey : await checkChain(storage, baseTs)
+    if (lacksKey(storage, definition)) return withoutKey
+    const base = await (isBaseUnknown(task) ? checkAnyBase(storage, definition) : checkChain(storage, baseTs))
+    return base.baseDamage === undefined ? { ...base, ...(await checkLatest(storage)) } : base
   } catch (error) {
     if (isDamage(error)) return damaged(error.message)
     if (!(error instanceof BackupError)) throw error
     return { baseUnchecked: error.message }
+  }
+}
+
+/** Chooses the point as a restore does, and looks for the log's files from its base on. It reads none of them. */
+async function checkLatest(storage: BackupStorage): Promise<BaseCheck> {
+  try {
+    const { log, base } = await chooseAmong(await listBackups(storage, false), storage, undefined, { to: 'latest' })
+    const { problem = (await log.folder.registryFiles(log.checkpoint, base.ts)).problems[0] } = await restorableOf({
+      ...log,
+      bases: [base],
+    })
+    return problem === undefined
+      ? {}
+      : { baseDamage: `the newest base does not lead to the latest point: ${problem.message}` }
+  } catch (error) {
+    if (!(error instanceof BackupError) || /^(Storage|InvalidLocation|WrongKey)/.test(error.code)) throw error
+    return {
+      restoreProblem: `\`restore --to latest\` would fail: ${error.message.replace(' Nothing was written.', '')}`,
+    }
   }
 }
 
@@ -80,7 +104,6 @@ async function checkChain(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck
 
 /** For a log whose bases PD does not know. It finds them as a restore does. */
 async function checkAnyBase(storage: BackupStorage, definition: TaskDefinition): Promise<BaseCheck> {
-  if (lacksKey(storage, definition)) return withoutKey
   const { folder } = definition
   const log = (await readLogs(storage, await listBackups(storage, 'quickly'))).find(one => one.folder.name === folder)
   const last = log?.damaged.at(-1)

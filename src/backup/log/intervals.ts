@@ -1,5 +1,6 @@
 /** Finds the logs of a location, and the points that they can restore. */
 import { assert } from '../../common/assert.js'
+import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
@@ -98,6 +99,8 @@ export interface LogSummary extends Partial<IntervalText> {
   readonly problem?: string
   /** The restorable points, oldest first. A missing file ends an interval, and the next base starts another. */
   readonly intervals?: readonly IntervalText[]
+  /** A UTC time, if the files of the earlier points were not looked for. */
+  readonly checkedFrom?: string
 }
 
 const textOf = ({ fromTs, toTs }: Interval): IntervalText => ({
@@ -107,9 +110,13 @@ const textOf = ({ fromTs, toTs }: Interval): IntervalText => ({
   to: timeText(toTs),
 })
 
-export const damageText = ({ name, problem }: Summary): string => `backup ${name} is damaged: ${problem!}`
+export const damageText = ({ name, problem, isArchived }: Summary): string =>
+  `backup ${name} is ${isArchived ? 'archived' : 'damaged'}: ${problem!}`
 
-export async function summarizeLog(log: Log): Promise<LogSummary> {
+/** `list` looks for the log's files after the bases of this period before the checkpoint, and at least after the newest base. */
+const checkedMs = 48 * 3_600_000
+
+export async function summarizeLog(log: Log, checksAll = false): Promise<LogSummary> {
   const { name } = log.folder
   // A damaged base costs no point if an earlier one is intact.
   const lostBase = log.damaged.find(backup => log.bases.every(base => base.name > backup.name))
@@ -119,7 +126,10 @@ export async function summarizeLog(log: Log): Promise<LogSummary> {
     const lack = log.checkpoint === undefined ? 'it has no checkpoint' : 'no complete backup lies in its interval'
     return { name, status: 'incomplete', problem: `${lack}: run \`karst backup create --continuous\`` }
   }
-  const { intervals, problem: hole } = await restorableOf(log)
+  const sinceMs = checksAll ? 0 : physicalOf(log.checkpoint.checkpointTs) - checkedMs
+  const bases = log.bases.filter(base => physicalOf(base.ts) >= sinceMs || base === log.bases.at(-1))
+  const { intervals: checked, problem: hole } = await restorableOf({ ...log, bases })
+  const intervals = [{ ...checked[0]!, fromTs: log.bases[0]!.ts }, ...checked.slice(1)]
   const steps = await log.folder.registryFiles(log.checkpoint, log.bases[0]!.ts)
   const problem = hole?.message ?? steps.problems[0]?.message ?? damage
   return {
@@ -127,6 +137,7 @@ export async function summarizeLog(log: Log): Promise<LogSummary> {
     ...(problem === undefined ? { status: 'restorable' } : { status: 'damaged', problem }),
     ...textOf({ fromTs: intervals[0]!.fromTs, toTs: intervals.at(-1)!.toTs }),
     intervals: intervals.map(textOf),
+    ...(bases.length < log.bases.length && { checkedFrom: timeText(bases[0]!.ts) }),
   }
 }
 

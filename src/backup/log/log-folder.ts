@@ -11,6 +11,7 @@ import {
   headsOf,
   logFolders,
   metaPathsOf,
+  noticeName,
   parseStepName,
   placeOf,
 } from '../../logbackup/format/continuous.js'
@@ -18,7 +19,7 @@ import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { decodeMetadata, readChanges } from '../../logbackup/format/metadata.js'
 import type { RegistryStep } from '../../meta/registry-journal.js'
-import { BackupError, isDamage } from '../errors.js'
+import { BackupError, isArchived, isDamage } from '../errors.js'
 import { listChains } from './chain-listing.js'
 import type { Chain } from './chain-listing.js'
 import { MetaList } from './meta-list.js'
@@ -27,12 +28,14 @@ import { MetaList } from './meta-list.js'
 export interface LogStorage {
   describe(path: string): string
   read(path: string): Promise<Uint8Array | undefined>
-  files(folder: string): AsyncIterable<string>
+  files(folder: string, isShallow?: boolean): AsyncIterable<string>
 }
 
 export type FileGroup = Metadata['fileGroups'][number]
 
 const listLanes = 8
+/** The search for a write-once log's newest checkpoint ends after this many damaged ones. */
+const damagedCheckpointsMax = 16
 /** A store writes up to 43,200 files a day, and each name takes about 500 bytes while its chain is followed. */
 export const storesAtOnce = 16
 
@@ -65,23 +68,51 @@ export class LogFolder {
     return this.missing(metaPathsOf({ ...placeOf(name)!, name })[this.#lastPlace])
   }
 
-  /** The newest checkpoint, and the problems of the documents that cannot be used. Several stores write one each. */
+  /** The names of a folder's subfolders, in order. @param onFile  gets the files beside them, which only release 0.5.0 writes */
+  async groups(folder: keyof typeof logFolders, onFile?: (name: string) => void): Promise<string[]> {
+    const groups = new Set<string>()
+    for await (const name of this.storage.files(`${this.name}/${logFolders[folder]}`, true)) {
+      if (name.includes('/')) groups.add(name.slice(0, name.indexOf('/')))
+      else onFile?.(name)
+    }
+    return [...groups].sort()
+  }
+
+  /** The newest checkpoint, and the problems of the documents that cannot be used and may be newer. */
   async readCheckpoint(): Promise<{ readonly checkpoint?: LogCheckpoint; readonly problems: readonly BackupError[] }> {
     let checkpoint: LogCheckpoint | undefined
     const problems: BackupError[] = []
-    for await (const name of this.files('checkpoints')) {
-      if (!name.endsWith('.json')) continue
+    const read = async (path: string): Promise<void> => {
       try {
-        const found = await this.#read(`${logFolders.checkpoints}/${name}`, bytes =>
-          decodeCheckpoint(bytes, this.codec),
-        )
+        const found = await this.readCheckpointAt(path)
         if (checkpoint === undefined || found.checkpointTs > checkpoint.checkpointTs) checkpoint = found
       } catch (error) {
         if (!isDamage(error)) throw error
         problems.push(error)
       }
     }
-    return checkpoint === undefined ? { problems } : { checkpoint, problems }
+    for await (const path of this.#numberedPaths()) {
+      await read(path)
+      if (checkpoint !== undefined) return { checkpoint, problems }
+      if (problems.length >= damagedCheckpointsMax) break
+    }
+    for await (const name of this.files('checkpoints'))
+      if (name.endsWith('.json') && name !== noticeName) await read(`${logFolders.checkpoints}/${name}`)
+    // A bucket archives by age, so such a file is older than one that can be read.
+    return checkpoint === undefined ? { problems } : { checkpoint, problems: problems.filter(one => !isArchived(one)) }
+  }
+
+  readCheckpointAt(path: string): Promise<LogCheckpoint> {
+    return this.#read(path, bytes => decodeCheckpoint(bytes, this.codec))
+  }
+
+  /** The checkpoints of a write-once log, newest first. */
+  async *#numberedPaths(): AsyncGenerator<string, void> {
+    for (const group of (await this.groups('numbered')).filter(name => /^\d+$/.test(name)).reverse()) {
+      const names: string[] = []
+      for await (const name of this.files('numbered', group)) if (/^\d+\.json$/.test(name)) names.push(name)
+      for (const name of names.sort().reverse()) yield `${logFolders.numbered}/${group}/${name}`
+    }
   }
 
   /** Each store's part of (`baseTs`, `toTs`]. Its listings follow that interval. It holds the names of `storesAtOnce` stores. */

@@ -2,11 +2,20 @@
 import { composeTs, physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
-import { chainToReplay, headsOf, parseMetaName, placeOf, reachOf } from '../../logbackup/format/continuous.js'
+import {
+  chainToReplay,
+  groupFolder,
+  groupOf,
+  headsOf,
+  parseMetaName,
+  placeOf,
+  reachOf,
+} from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
 import { isDamage } from '../errors.js'
 import type { BackupError } from '../errors.js'
 import type { Chain } from './chain-listing.js'
+import { inLanes, storesAtOnce } from './log-folder.js'
 import type { LogFolder } from './log-folder.js'
 
 interface BasedLog {
@@ -28,24 +37,21 @@ export interface Restorable {
   readonly problem: BackupError | undefined
 }
 
-const pageLength = 1_024
-
-/** Whether a `.meta` file's data file is listed. */
-type HasData = (file: MetaFile) => boolean
-
-/** A missing file costs the points from there to the next base. */
-export async function restorableOf(log: BasedLog): Promise<Restorable> {
-  const { folder, checkpoint, bases } = log
-  const hasData = await listData(folder)
-  if (await isWhole(log, hasData))
-    return { intervals: [{ fromTs: bases[0]!.ts, toTs: checkpoint.checkpointTs }], problem: undefined }
+/** A missing file costs the points from there to the next base. It lists older files only if a `.meta` file is missing. */
+export async function restorableOf({ folder, checkpoint, bases }: BasedLog): Promise<Restorable> {
+  const data = new DataFiles(folder)
+  const doubtful: string[] = []
+  await inLanes(headsOf(checkpoint).values(), storesAtOnce, async head => {
+    if (!(await isWhole(head, bases[0]!.ts, data))) doubtful.push(head.name)
+  })
+  const heads = checkpoint.heads.filter(name => doubtful.includes(name))
   const intervals: Interval[] = []
   let problem: BackupError | undefined
   for (const [at, { ts: baseTs }] of bases.entries()) {
     const endTs = bases[at + 1]?.ts ?? checkpoint.checkpointTs
     let toTs = endTs
-    for await (const chain of folder.chains(checkpoint, baseTs, endTs)) {
-      const hole = await firstHole(folder, chain, { fromTs: baseTs, toTs: endTs }, hasData)
+    for await (const chain of folder.chains({ ...checkpoint, heads }, baseTs, endTs)) {
+      const hole = await firstHole(folder, chain, { fromTs: baseTs, toTs: endTs }, data)
       if (hole === undefined) continue
       problem ??= hole.problem
       // A time stands for its whole millisecond, so the interval ends with the last whole one.
@@ -58,87 +64,67 @@ export async function restorableOf(log: BasedLog): Promise<Restorable> {
   return { intervals, problem }
 }
 
-/** A number for each sequence number of one store, at first 0. The pages are outside the heap: a week has up to 302,400 files a store. */
-class BySequence {
-  readonly #pages = new Map<number, Uint8Array | Float64Array>()
+/** Finds the data files of `.meta` files. It lists one group at a time, so call it in the order of a chain. */
+class DataFiles {
+  /** By store. */
+  readonly #lastGroups = new Map<number, { readonly group: number; readonly sequences: ReadonlySet<number> }>()
+  /** The sequence numbers of each store's files from release 0.5.0, which are in no group. */
+  #ungrouped: Promise<ReadonlyMap<number, ReadonlySet<number>>> | undefined
 
-  constructor(readonly Page: new (length: number) => Uint8Array | Float64Array) {}
+  constructor(readonly folder: LogFolder) {}
 
-  get(sequence: number): number {
-    return this.#pages.get(Math.floor(sequence / pageLength))?.[sequence % pageLength] ?? 0
-  }
-
-  set(sequence: number, value: number): void {
-    const at = Math.floor(sequence / pageLength)
-    if (!this.#pages.has(at)) this.#pages.set(at, new this.Page(pageLength))
-    this.#pages.get(at)![sequence % pageLength] = value
-  }
-}
-
-async function listData(folder: LogFolder): Promise<HasData> {
-  const listed = new Map<number, BySequence>()
-  for await (const name of folder.files('data')) {
-    const place = placeOf(name)
-    if (place === undefined) continue
-    if (!listed.has(place.storeId)) listed.set(place.storeId, new BySequence(Uint8Array))
-    listed.get(place.storeId)!.set(place.sequence, 1)
-  }
-  return ({ storeId, sequence }) => listed.get(storeId)?.get(sequence) === 1
-}
-
-/** For a file without a listed data file. It needs none if it has only range destructions. */
-async function lostDataOf(folder: LogFolder, file: MetaFile): Promise<BackupError | undefined> {
-  try {
-    const [group] = (await folder.readMeta(file)).fileGroups
-    return group && folder.missing(group.path)
-  } catch (error) {
-    if (isDamage(error)) return error
-    throw error
-  }
-}
-
-/** Stands for a hash: a number from 1 to `shortHashMax`. */
-const shortHash = (hash: string): number => 1 + Number.parseInt(hash.slice(0, 5), 16)
-const shortHashMax = 2 ** 20
-
-/** The links between the files of one store. One number holds a file's hash and its predecessor's, or 0 if that is not needed. */
-class Links {
-  readonly #first = new BySequence(Float64Array)
-  /** Further files with the same sequence number, from a crash or a copy of the cluster. */
-  readonly #branches = new Map<number, number[]>()
-
-  add(sequence: number, hash: number, previous: number): void {
-    const link = hash * (shortHashMax + 1) + previous
-    if (this.#first.get(sequence) === 0) this.#first.set(sequence, link)
-    else this.#branches.set(sequence, [...(this.#branches.get(sequence) ?? []), link])
-  }
-
-  /** Whether a file and all its needed predecessors are there. */
-  hasChainTo(head: MetaFile): boolean {
-    for (let [sequence, hash] = [head.sequence, shortHash(head.hash)]; hash !== 0; sequence--) {
-      const link = [this.#first.get(sequence), ...(this.#branches.get(sequence) ?? [])].find(
-        one => Math.floor(one / (shortHashMax + 1)) === hash,
-      )
-      if (link === undefined) return false
-      hash = link % (shortHashMax + 1)
+  /** @returns undefined if the data file is there, or if the `.meta` file has only range destructions and needs none */
+  async problemOf(file: MetaFile): Promise<BackupError | undefined> {
+    if (await this.#isListed(file)) return undefined
+    try {
+      const [group] = (await this.folder.readMeta(file)).fileGroups
+      return group && this.folder.missing(group.path)
+    } catch (error) {
+      if (isDamage(error)) return error
+      throw error
     }
-    return true
+  }
+
+  async #isListed({ storeId, sequence }: MetaFile): Promise<boolean> {
+    const group = groupOf(sequence)
+    if (this.#lastGroups.get(storeId)?.group !== group) {
+      const sequences = new Set<number>()
+      for await (const name of this.folder.files('data', groupFolder(storeId, group)))
+        sequences.add(placeOf(name)?.sequence ?? 0)
+      this.#lastGroups.set(storeId, { group, sequences })
+    }
+    if (this.#lastGroups.get(storeId)!.sequences.has(sequence)) return true
+    return (await (this.#ungrouped ??= this.#listUngrouped())).get(storeId)?.has(sequence) === true
+  }
+
+  async #listUngrouped(): Promise<Map<number, Set<number>>> {
+    const byStore = new Map<number, Set<number>>()
+    await this.folder.groups('data', name => {
+      const place = placeOf(name)
+      if (place !== undefined)
+        byStore.set(place.storeId, (byStore.get(place.storeId) ?? new Set<number>()).add(place.sequence))
+    })
+    return byStore
   }
 }
 
-/** Whether every chain has all its files, with their data. It keeps no names: a log can have millions. */
-async function isWhole({ folder, checkpoint, bases }: BasedLog, hasData: HasData): Promise<boolean> {
-  const baseTs = bases[0]!.ts
-  const heads = headsOf(checkpoint).filter(head => reachOf(head) > baseTs)
-  const chains = new Map(heads.map(head => [head.storeId, { head, links: new Links() }]))
-  for await (const name of folder.files('meta')) {
-    const file = parseMetaName(name)
-    const chain = file && chains.get(file.storeId)
-    if (file === undefined || chain === undefined || file.sequence > chain.head.sequence) continue
-    if (file.maxTs > baseTs && !hasData(file) && (await lostDataOf(folder, file)) !== undefined) return false
-    chain.links.add(file.sequence, shortHash(file.hash), file.earlierMaxTs > baseTs ? shortHash(file.previousHash) : 0)
+/** Whether a chain has all its files after the base in their groups, with their data. It holds the names of one group. */
+async function isWhole(head: MetaFile, baseTs: Ts, data: DataFiles): Promise<boolean> {
+  if (reachOf(head) <= baseTs) return true
+  const byLink = new Map<string, MetaFile>()
+  for (let { sequence, hash } = head; ; sequence--) {
+    if (byLink.size === 0 || groupOf(sequence) !== groupOf(sequence + 1)) {
+      byLink.clear()
+      for await (const name of data.folder.files('meta', groupFolder(head.storeId, groupOf(sequence)))) {
+        const listed = parseMetaName(name)
+        if (listed !== undefined) byLink.set(`${listed.sequence}-${listed.hash}`, listed)
+      }
+    }
+    const file = byLink.get(`${sequence}-${hash}`)
+    if (file === undefined || (file.maxTs > baseTs && (await data.problemOf(file)) !== undefined)) return false
+    if (file.earlierMaxTs <= baseTs) return true
+    hash = file.previousHash
   }
-  return [...chains.values()].every(({ head, links }) => links.hasChainTo(head))
 }
 
 /** @returns undefined if the chain has all files of the interval. `lastTs` is the last point that needs no missing file. */
@@ -146,7 +132,7 @@ async function firstHole(
   folder: LogFolder,
   { head, listed, files, missing }: Chain,
   { fromTs, toTs }: Interval,
-  hasData: HasData,
+  data: DataFiles,
 ): Promise<{ readonly lastTs: Ts; readonly problem: BackupError } | undefined> {
   let [lastTs, needed] = [toTs, files]
   let problem: BackupError | undefined
@@ -166,7 +152,7 @@ async function firstHole(
   }
   for (const file of needed) {
     const beforeTs = laterTs(file.checkpointTs, (file.minTs - 1n) as Ts)
-    const lost = beforeTs < lastTs && !hasData(file) ? await lostDataOf(folder, file) : undefined
+    const lost = beforeTs < lastTs ? await data.problemOf(file) : undefined
     if (lost !== undefined) [lastTs, problem] = [beforeTs, lost]
   }
   return problem && { lastTs, problem }

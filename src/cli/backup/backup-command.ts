@@ -57,6 +57,7 @@ interface Options extends LinkOptions {
   readonly keep: KeptPeriod
   readonly yes?: true
   readonly dryRun?: true
+  readonly checkAll?: true
 }
 
 type Action = (storage: BackupStorage, options: Options, name: string | undefined) => Promise<void>
@@ -187,7 +188,10 @@ export function register(program: Command): void {
       ).implies({ continuous: true }),
     )
   addTaskCommands(backup, connected)
-  add('list', 'list the backups of a location, and the intervals that its logs can restore', list)
+  add('list', 'list the backups of a location, and the intervals that its logs can restore', list).option(
+    '--check-all',
+    "look for all files of the logs, and not only for the last two days'",
+  )
   paced(named(add('verify', 'check every file of a backup, of those that it builds on, and of the logs', verify)))
   addRestoreOptions(direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore))))))
   add('prune', 'delete the backups and log files that no recent point needs', prune)
@@ -277,15 +281,15 @@ const create: Action = async (storage, options) => {
 const list: Action = async (storage, options) => {
   const backups = await listBackups(storage, 'quickly')
   const logs: LogSummary[] = []
-  for (const log of await readLogs(storage, backups)) logs.push(await summarizeLog(log))
+  for (const log of await readLogs(storage, backups)) logs.push(await summarizeLog(log, options.checkAll))
   if (options.json) return printJson({ backups, ...(logs.length > 0 && { logs }) })
   if (backups.length === 0) printLine(`no backups in ${storage.describe('')}`)
   else
     printTable(
       ['NAME', 'STATUS', 'BASE', 'ROWS', 'STORED', 'TIMESTAMP'],
-      backups.map(({ name, status, base, rows, storedBytes, ts }) => [
+      backups.map(({ name, status, base, rows, storedBytes, ts, isArchived }) => [
         name,
-        status,
+        isArchived ? 'archived' : status,
         base ?? '-',
         rows,
         storedBytes === undefined ? undefined : sizeText(storedBytes),
@@ -305,6 +309,9 @@ const list: Action = async (storage, options) => {
   for (const { name, problem } of [...backups, ...logs]) if (problem !== undefined) printLine(`! ${name}: ${problem}`)
   const unchecked = backups.reduce((sum, { uncheckedFiles = 0 }) => sum + uncheckedFiles, 0)
   if (unchecked > 0) printLine(`${unchecked} data files of large backups were not checked: run \`karst backup verify\``)
+  for (const { name, checkedFrom } of logs)
+    if (checkedFrom !== undefined)
+      printLine(`the files of ${name} before ${checkedFrom} were not checked: add --check-all`)
   for (const { name, status, to, toTs } of logs)
     if (status === 'damaged' && to !== undefined)
       printLine(`! ${name}: its newest restorable point is ${to} (--to ${toTs!})`)

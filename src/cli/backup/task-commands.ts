@@ -43,7 +43,7 @@ export function addTaskCommands(backup: Command, connected: (command: Command) =
       )
   add(
     'status',
-    "show the cluster's continuous backup, or its task of `br log`; exits with 1 if it does not advance, or has no recent base",
+    "show the cluster's continuous backup, or its task of `br log`; exits with 1 if it does not advance, lacks a recent base or a file",
     status,
   ).option('--key-file <path>', "the key of an encrypted location, which is needed to check the base's files")
   add('stop', 'stop that task; its files stay', stop)

@@ -1,0 +1,137 @@
+/** Deletes the start of a log. It lists the names of the groups, and the files of only those groups that it may delete. */
+import type { Ts } from '../../common/ids.js'
+import { tsMax } from '../../common/keys/ts-codec.js'
+import {
+  firstToKeep,
+  groupSize,
+  headsOf,
+  logFolders,
+  numberedGroupSize,
+  numberedPath,
+  parseMetaName,
+  parseStepName,
+  prunableFiles,
+  reachOf,
+} from '../../logbackup/format/continuous.js'
+import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
+import { batchesOf } from '../deleter.js'
+import type { Deleter } from '../deleter.js'
+import { isArchived, isDamage } from '../errors.js'
+import { inLanes, storesAtOnce } from './log-folder.js'
+import type { LogFolder } from './log-folder.js'
+
+type ChainFolder = 'meta' | 'data'
+
+/** The first sequence number of a group's folder. */
+const startOf = (group: string): number => groupSize * Number(group.split('-')[1])
+
+/** Deletes the files that no restore from a base at or after `baseTs` reads. */
+export async function pruneLog(deleter: Deleter, log: LogFolder, checkpoint: LogCheckpoint, baseTs: Ts): Promise<void> {
+  const pruner = new LogPruner(deleter, log, checkpoint, baseTs)
+  await pruner.chains()
+  await pruner.checkpoints()
+  for await (const names of batchesOf(log.files('registry'))) {
+    const old = names.filter(name => (parseStepName(name)?.ts ?? tsMax) <= baseTs)
+    await pruner.delete(old.map(name => `${logFolders.registry}/${name}`))
+  }
+}
+
+class LogPruner {
+  /** Each store's first listed file with a change after the base. */
+  readonly #firstNeeded = new Map<number, MetaFile>()
+
+  constructor(
+    readonly deleter: Deleter,
+    readonly log: LogFolder,
+    readonly checkpoint: LogCheckpoint,
+    readonly baseTs: Ts,
+  ) {}
+
+  delete(paths: readonly string[]): Promise<boolean> {
+    return this.deleter.paths(paths.map(path => `${this.log.name}/${path}`))
+  }
+
+  #note(name: string): void {
+    const file = parseMetaName(name)
+    if (file === undefined || reachOf(file) <= this.baseTs) return
+    if (file.sequence < (this.#firstNeeded.get(file.storeId)?.sequence ?? Infinity))
+      this.#firstNeeded.set(file.storeId, file)
+  }
+
+  async chains(): Promise<void> {
+    const { log, checkpoint, baseTs } = this
+    const withUngrouped = new Set<ChainFolder>()
+    const groupsIn = (folder: ChainFolder): Promise<string[]> =>
+      log.groups(folder, name => {
+        withUngrouped.add(folder)
+        this.#note(name)
+      })
+    const groups = { meta: await groupsIn('meta'), data: await groupsIn('data') }
+    await inLanes(headsOf(checkpoint).values(), storesAtOnce, async head => {
+      const own = (folder: ChainFolder): string[] => groups[folder].filter(name => name.startsWith(`${head.storeId}-`))
+      for (const group of own('meta')) {
+        if (startOf(group) > (this.#firstNeeded.get(head.storeId) ?? head).sequence) break
+        for await (const name of log.files('meta', group)) this.#note(name)
+      }
+      const kept = firstToKeep(head, this.#firstNeeded.get(head.storeId), baseTs)
+      for (const folder of ['meta', 'data'] as const) {
+        const old = own(folder).filter(group => startOf(group) < kept)
+        if (!(await this.#deleteAmong(folder, this.#filesIn(folder, old)))) continue
+        for (const group of old.filter(one => startOf(one) + groupSize <= kept))
+          await this.deleter.emptied(`${log.name}/${logFolders[folder]}/${group}`)
+      }
+    })
+    for (const folder of withUngrouped) await this.#deleteAmong(folder, this.#ungrouped(folder))
+  }
+
+  async *#filesIn(folder: ChainFolder, groups: readonly string[]): AsyncGenerator<string, void> {
+    for (const group of groups) for await (const name of this.log.files(folder, group)) yield `${group}/${name}`
+  }
+
+  /** The files of release 0.5.0. */
+  async *#ungrouped(folder: ChainFolder): AsyncGenerator<string, void> {
+    for await (const name of this.log.storage.files(`${this.log.name}/${logFolders[folder]}`, true))
+      if (!name.includes('/')) yield name
+  }
+
+  /** @returns whether all prunable files are gone */
+  async #deleteAmong(folder: ChainFolder, listing: AsyncIterable<string>): Promise<boolean> {
+    const { checkpoint, baseTs } = this
+    let isGone = true
+    for await (const names of batchesOf(listing)) {
+      const bounds = [...this.#firstNeeded.values()].map(({ name }) => name)
+      const paths =
+        folder === 'meta'
+          ? prunableFiles(checkpoint, [...bounds, ...names], [], baseTs)
+          : prunableFiles(checkpoint, bounds, names, baseTs)
+      if (!(await this.delete(paths))) isGone = false
+    }
+    return isGone
+  }
+
+  /**
+   * A restore needs only the newest checkpoint of a write-once log, and the stores the last two. The others show a copy of the cluster
+   * that it is behind, so they are deleted oldest first: a whole group, once a later one begins before the base.
+   */
+  async checkpoints(): Promise<void> {
+    const { log, checkpoint, deleter } = this
+    const earlier: string[] = []
+    for (const group of (await log.groups('numbered')).filter(name => /^\d+$/.test(name))) {
+      const nextNumber = (Number(group) + 1) * numberedGroupSize
+      const isOld = nextNumber < (checkpoint.number ?? 0) && (await this.#isBeforeBase(nextNumber))
+      if (isOld === false) return
+      earlier.push(`${log.name}/${logFolders.numbered}/${group}`)
+      for (const folder of isOld === true ? earlier.splice(0) : []) if (!(await deleter.folder(folder, []))) return
+    }
+  }
+
+  /** @returns undefined if that checkpoint is missing or damaged */
+  async #isBeforeBase(number: number): Promise<boolean | undefined> {
+    try {
+      return (await this.log.readCheckpointAt(numberedPath(number))).checkpointTs <= this.baseTs
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      return isArchived(error) || undefined
+    }
+  }
+}
