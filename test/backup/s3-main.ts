@@ -13,17 +13,13 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import type { Run } from '../cli/kit.js'
 import { checksumOf } from './kit.js'
+import { checkProtectedBucket } from './s3-protected.js'
 import { isolateProcess } from './s3-server.js'
 import { Seaweed } from './seaweed.js'
 
 isolateProcess()
 const weed = await Seaweed.create()
-const environment = {
-  AWS_ACCESS_KEY_ID: weed.credentials.accessKeyId,
-  AWS_SECRET_ACCESS_KEY: weed.credentials.secretAccessKey,
-  AWS_ENDPOINT_URL_S3: weed.endpoint,
-  AWS_REGION: weed.region,
-}
+const environment = weed.environmentOf(weed.credentials)
 const location = 's3://backups/a folder/karst+1'
 
 async function expectRun(code: number, text: RegExp, args: readonly string[], overrides = {}): Promise<Run> {
@@ -35,7 +31,10 @@ async function expectRun(code: number, text: RegExp, args: readonly string[], ov
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'karst-s3-source-'))
-const [source, target] = [await startCluster({ stores: 1, dataDir: folder }), await startCluster({ stores: 1 })]
+const [source, target] = [
+  await startCluster({ stores: 1, dataDir: join(folder, 'source') }),
+  await startCluster({ stores: 1 }),
+]
 try {
   await weed.start()
   const storage = await openStorage(location, { environment, retryMs: 10_000 })
@@ -83,6 +82,7 @@ try {
   for (let at = 0; at < 1_050; at += 50)
     await Promise.all(Array.from({ length: 50 }, (_, n) => storage.write(`many/${at + n}`, Buffer.of(1))))
   assert.equal((await storage.sizes('many')).size, 1_050, 'a listing of more than one page')
+  await checkProtectedBucket(weed, folder)
   console.log('ok')
 } finally {
   await Promise.all([weed.close(), source.close(), target.close()])

@@ -12,11 +12,12 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
 const portFlags = ['s3', 'master', 'volume', 'filer'].flatMap(part => [`-${part}.port`, `-${part}.port.grpc`])
 
-function weedProgram(): string {
-  const prefix = join(homedir(), '.cache', 'karst', 'seaweedfs')
-  const program = process.env['KARST_WEED'] ?? join(prefix, 'bin', 'weed')
+/** Installs the packages from conda-forge, unless the program is there. */
+export function condaProgram(packages: readonly string[], name: string): string {
+  const prefix = join(homedir(), '.cache', 'karst', packages[0]!)
+  const program = join(prefix, 'bin', name)
   if (!existsSync(program))
-    execFileSync('micromamba', ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', 'seaweedfs'], {
+    execFileSync('micromamba', ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', ...packages], {
       stdio: 'inherit',
     })
   return program
@@ -33,11 +34,18 @@ export class Seaweed {
   #server: ChildProcess | undefined
 
   private constructor(ports: readonly number[]) {
-    const { region, credentials } = this
-    const endpoint = (this.endpoint = `http://127.0.0.1:${ports[0]}`)
+    this.endpoint = `http://127.0.0.1:${ports[0]}`
     this.#ports = ports
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] = 'true'
-    this.client = new S3Client({
+    this.client = this.clientOf(this.credentials)
+    const keys = [{ accessKey: this.credentials.accessKeyId, secretKey: this.credentials.secretAccessKey }]
+    const identities = [{ name: 'test', credentials: keys, actions: ['Admin', 'Read', 'Write', 'List'] }]
+    writeFileSync(join(this.#folder, 's3.json'), JSON.stringify({ identities }))
+  }
+
+  clientOf(credentials: Seaweed['credentials']): S3Client {
+    const { endpoint, region } = this
+    return new S3Client({
       endpoint,
       region,
       credentials,
@@ -45,9 +53,16 @@ export class Seaweed {
       maxAttempts: 1,
       requestChecksumCalculation: 'WHEN_REQUIRED',
     })
-    const keys = [{ accessKey: credentials.accessKeyId, secretKey: credentials.secretAccessKey }]
-    const identities = [{ name: 'test', credentials: keys, actions: ['Admin', 'Read', 'Write', 'List'] }]
-    writeFileSync(join(this.#folder, 's3.json'), JSON.stringify({ identities }))
+  }
+
+  /** For karst and the AWS CLI. It names this server for every service. */
+  environmentOf({ accessKeyId, secretAccessKey }: Seaweed['credentials']): Record<string, string> {
+    return {
+      AWS_ACCESS_KEY_ID: accessKeyId,
+      AWS_SECRET_ACCESS_KEY: secretAccessKey,
+      AWS_ENDPOINT_URL: this.endpoint,
+      AWS_REGION: this.region,
+    }
   }
 
   static async create(): Promise<Seaweed> {
@@ -57,7 +72,7 @@ export class Seaweed {
   async start(): Promise<void> {
     const folder = this.#folder
     this.#server = spawn(
-      weedProgram(),
+      process.env['KARST_WEED'] ?? condaProgram(['seaweedfs'], 'weed'),
       [
         'server',
         '-s3',
@@ -67,6 +82,7 @@ export class Seaweed {
         '-s3.ip.bind=127.0.0.1',
         '-master.telemetry=false',
         '-s3.port.iceberg=0',
+        '-s3.iam.readOnly=false',
         `-s3.config=${join(folder, 's3.json')}`,
         '-master.volumeSizeLimitMB=256',
         '-volume.max=32',
