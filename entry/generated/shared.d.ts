@@ -946,6 +946,8 @@ interface RequestExtras {
     readonly continues: boolean;
     /** From an admin's tool, such as a backup: the store serves it in a keyspace that is not enabled. */
     readonly isMaintenance?: boolean | undefined;
+    /** From the restore of a keyspace: the store serves an ingest or a range deletion only while that command has the restore. */
+    readonly restoreRun?: number | undefined;
 }
 interface Explainable {
     readonly waterfall?: Waterfall | undefined;
@@ -1729,6 +1731,7 @@ interface SchemaKinds {
     ListKeyspaces: 263;
     ChangeKeyspace: 264;
     SurveyKeyspaces: 265;
+    RestoreKeyspace: 266;
     RawGet: 16;
     RawPut: 17;
     RawDelete: 18;
@@ -1855,6 +1858,7 @@ interface SchemaRequests {
     ListKeyspaces: ListKeyspacesRequest;
     ChangeKeyspace: ChangeKeyspaceRequest;
     SurveyKeyspaces: SurveyKeyspacesRequest;
+    RestoreKeyspace: RestoreKeyspaceRequest;
     RawGet: RawGetRequest;
     RawPut: RawPutRequest;
     RawDelete: RawDeleteRequest;
@@ -1981,6 +1985,7 @@ interface SchemaResponses {
     ListKeyspaces: ListKeyspacesResponse;
     ChangeKeyspace: ChangeKeyspaceResponse;
     SurveyKeyspaces: SurveyKeyspacesResponse;
+    RestoreKeyspace: RestoreKeyspaceResponse;
     RawGet: RawGetResponse;
     RawPut: RawPutResponse;
     RawDelete: Empty;
@@ -2266,6 +2271,16 @@ interface SurveyKeyspacesResponse {
     readonly sizes: readonly number[];
     readonly usedIds: readonly number[];
     readonly feeds: readonly string[];
+}
+interface RestoreKeyspaceRequest {
+    readonly action: string;
+    readonly id: number;
+    readonly restore: string;
+    readonly config: Readonly<Record<string, string>>;
+}
+interface RestoreKeyspaceResponse {
+    readonly id: number;
+    readonly ts: bigint;
 }
 interface RawGetRequest {
     readonly context: RequestContext;
@@ -3594,6 +3609,8 @@ interface ExportRange {
     readonly fileBytes: number;
     /** Without a target: only the puts that were committed at this timestamp count in the digest of the rows. */
     readonly commitTs: Ts;
+    /** Without a target: the digests are those that the keys would have in this keyspace. */
+    readonly asKeyspace?: number | undefined;
 }
 interface BackupRange {
     readonly context: RequestContext;
@@ -3608,6 +3625,8 @@ interface BackupRange {
     /** The rows to stage. An empty end is open. */
     readonly start: Uint8Array;
     readonly end: Uint8Array;
+    /** The rows are staged in this keyspace. `start`, `end` and the response's `resume` remain keys of the files. */
+    readonly toKeyspace?: number | undefined;
 }
 interface ExportedFile {
     /** `default`, `write` or `deletes`. */

@@ -36,6 +36,8 @@ export interface ExportRange {
   readonly fileBytes: number
   /** Without a target: only the puts that were committed at this timestamp count in the digest of the rows. */
   readonly commitTs: Ts
+  /** Without a target: the digests are those that the keys would have in this keyspace. */
+  readonly asKeyspace?: number | undefined
 }
 
 export interface BackupRange {
@@ -48,6 +50,8 @@ export interface BackupRange {
   /** The rows to stage. An empty end is open. */
   readonly start: Uint8Array
   readonly end: Uint8Array
+  /** The rows are staged in this keyspace. `start`, `end` and the response's `resume` remain keys of the files. */
+  readonly toKeyspace?: number | undefined
 }
 
 export interface ExportedFile {

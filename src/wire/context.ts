@@ -44,6 +44,8 @@ export interface RequestExtras {
   readonly continues: boolean
   /** From an admin's tool, such as a backup: the store serves it in a keyspace that is not enabled. */
   readonly isMaintenance?: boolean | undefined
+  /** From the restore of a keyspace: the store serves an ingest or a range deletion only while that command has the restore. */
+  readonly restoreRun?: number | undefined
 }
 
 export interface Explainable {

@@ -71,6 +71,8 @@ export const features = {
   writeOnceLog: 1n << 46n,
   /** A region's ingest history raises the floors of guarded locks. PD enables it once a keyspace has had a read-write grant. */
   raisedFloors: 1n << 50n,
+  /** A keyspace is restored closed. Stores move a backup's rows to another number, and refuse a command that was displaced. */
+  keyspaceRestores: 1n << 48n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
@@ -78,7 +80,12 @@ export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, 
 
 /** The features that PD enables only when they are first used. Until then, they do not prevent a rollback. */
 export const onDemandFeatures: bigint =
-  features.raisedFloors | features.registry | features.storeLeases | features.registryLog | features.writeOnceLog
+  features.raisedFloors |
+  features.registry |
+  features.storeLeases |
+  features.registryLog |
+  features.writeOnceLog |
+  features.keyspaceRestores
 
 export const hasFeature = (bits: bigint, feature: Feature): boolean => (bits & features[feature]) !== 0n
 

@@ -284,6 +284,8 @@ const table = {
     writes: false, response: page, keys: {} },
   ChangeKeyspace: { kind: 264, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
     writes: true, response: small, keys: { id: 'keyspace' } },
+  RestoreKeyspace: { kind: 266, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
+    writes: true, response: small, keys: { id: 'keyspace' } },
   SurveyKeyspaces: { kind: 265, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
     writes: false, response: small, keys: { ids: 'keyspace' } },
 

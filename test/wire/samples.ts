@@ -41,6 +41,7 @@ export const context: RequestContext = {
     explain: true,
     continues: true,
     isMaintenance: true,
+    restoreRun: 2 ** 40,
   },
 }
 const noContext: RequestContext = {
@@ -383,6 +384,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   ChangeKeyspace: [{ action: 'create', name: 'shop', id: 7, config: { a: 'b' }, deletedSettings: ['c'] }],
   SurveyKeyspaces: [{ ids: [1, 7], subject: 'sizes' }],
   RestoreRegistry: [{ registry: Uint8Array.of(1, 2), isCheck: true, renumbers: true, unnamedIds: [7] }],
+  RestoreKeyspace: [{ action: 'begin', id: 7, restore: '{}', config: { tier: 'gold' } }],
   GetHistory: [{ keyspace: 7 }],
   SetGrants: [{ changes: [{ name: 'shop', keyspace: 7, access: 'read-only' }], despiteRoles: true }],
   CheckGrants: [{ names: ['shop', 'blog'], despiteRoles: true }],
@@ -636,6 +638,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SetLeaderPriority: [{}],
   GetRegistry: [{ registry: Uint8Array.of(1, 2) }],
   RestoreRegistry: [{ warnings: ['one', 'two'], renumbered: 2 }],
+  RestoreKeyspace: [{ id: 7, ts: 9n }],
   GetHistory: [{ beganTs: 9n, pointTs: 7n, tokensFromTs: 11n }],
   SetGrants: [{ unconfirmed: [1, top] }],
   CheckGrants: [{}],

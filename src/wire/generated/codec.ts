@@ -186,7 +186,7 @@ export function readExportTarget(r: BodyReader, t: number): NonNullable<Requests
 export function writeExportRange(w: FrameWriter, v: NonNullable<Requests['Export']['range']>): number {
   const t = w.table(layouts.exportRangeLayout)
   w.link(t + 28, writeRequestContext(w, v.context))
-  w.setU8(t + 48, v.isRaw ? 1 : 0)
+  w.setU8(t + 52, v.isRaw ? 1 : 0)
   w.bytes(t + 32, v.start)
   w.bytes(t + 36, v.end)
   w.setBig(t + 4, v.ts)
@@ -194,6 +194,8 @@ export function writeExportRange(w: FrameWriter, v: NonNullable<Requests['Export
   txnBlocks.writeTimestamps(w, t + 40, v.resolvedLocks)
   w.setU32(t + 44, v.fileBytes)
   w.setBig(t + 20, v.commitTs)
+  if (v.asKeyspace === undefined) w.absent(t, 22)
+  else w.setU32(t + 48, v.asKeyspace)
   return t
 }
 
@@ -209,6 +211,7 @@ export function readExportRange(r: BodyReader, t: number): NonNullable<Requests[
     resolvedLocks: txnBlocks.readTimestamps(r, r.target(t, vt, 16))!,
     fileBytes: r.fieldU32(t, vt, 18),
     commitTs: r.fieldBig(t, vt, 20) as never,
+    asKeyspace: r.fieldU32OrNone(t, vt, 22),
   }
 }
 
@@ -325,6 +328,8 @@ export function writeBackupRange(w: FrameWriter, v: NonNullable<Requests['StageB
   w.setBig(t + 4, v.commitTs)
   w.bytes(t + 24, v.start)
   w.bytes(t + 28, v.end)
+  if (v.toKeyspace === undefined) w.absent(t, 16)
+  else w.setU32(t + 32, v.toKeyspace)
   return t
 }
 
@@ -337,6 +342,7 @@ export function readBackupRange(r: BodyReader, t: number): NonNullable<Requests[
     commitTs: r.fieldBig(t, vt, 10) as never,
     start: r.bytes(t, vt, 12),
     end: r.bytes(t, vt, 14),
+    toKeyspace: r.fieldU32OrNone(t, vt, 16),
   }
 }
 
@@ -484,13 +490,15 @@ export function writeRequestExtras(w: FrameWriter, v: RequestExtras): number {
   const t = w.table(layouts.requestExtrasLayout)
   w.setU64(t + 4, v.storeId)
   w.setU64(t + 12, v.term)
-  w.setU32(t + 20, v.apiVersion)
-  w.setU8(t + 24, layouts.priorityNumbers[v.priority])
-  w.setU8(t + 25, layouts.readModeNumbers[v.readMode])
-  w.setU8(t + 26, v.explain ? 1 : 0)
-  w.setU8(t + 27, v.continues ? 1 : 0)
+  w.setU32(t + 28, v.apiVersion)
+  w.setU8(t + 32, layouts.priorityNumbers[v.priority])
+  w.setU8(t + 33, layouts.readModeNumbers[v.readMode])
+  w.setU8(t + 34, v.explain ? 1 : 0)
+  w.setU8(t + 35, v.continues ? 1 : 0)
   if (v.isMaintenance === undefined) w.absent(t, 18)
-  else w.setU8(t + 28, v.isMaintenance ? 1 : 0)
+  else w.setU8(t + 36, v.isMaintenance ? 1 : 0)
+  if (v.restoreRun === undefined) w.absent(t, 20)
+  else w.setU64(t + 20, v.restoreRun)
   return t
 }
 
@@ -505,6 +513,7 @@ export function readRequestExtras(r: BodyReader, t: number): RequestExtras {
     explain: r.fieldU8(t, vt, 14) !== 0,
     continues: r.fieldU8(t, vt, 16) !== 0,
     isMaintenance: r.fieldU8(t, vt, 18) !== 0,
+    restoreRun: r.fieldU64OrNone(t, vt, 20) as never,
   }
 }
 
@@ -1280,6 +1289,45 @@ export function readSurveyKeyspacesResponse(r: BodyReader, t: number): Responses
     sizes: r.u64s(t, vt, 6) as never,
     usedIds: r.u64s(t, vt, 8) as never,
     feeds: r.strings(t, vt, 10),
+  }
+}
+
+export function writeRestoreKeyspaceRequest(w: FrameWriter, v: Requests['RestoreKeyspace']): number {
+  const t = w.table(layouts.restoreKeyspaceRequestLayout)
+  w.string(t + 4, v.action)
+  w.setU32(t + 8, v.id)
+  w.string(t + 12, v.restore)
+  {
+    const names = Object.keys(v.config)
+    const list = w.offsetVector(t + 16, names.length)
+    for (let i = 0; i < names.length; i++) w.link(list + i * 4, writeLabel(w, { name: names[i]!, value: v.config[names[i]!]! }))
+  }
+  return t
+}
+
+export function readRestoreKeyspaceRequest(r: BodyReader, t: number): Requests['RestoreKeyspace'] {
+  const vt = r.vtable(t)
+  return {
+    action: r.string(t, vt, 4),
+    id: r.fieldU32(t, vt, 6),
+    restore: r.string(t, vt, 8),
+    config: r.record(t, vt, 10, readLabel),
+  }
+}
+
+export function writeRestoreKeyspaceResponse(w: FrameWriter, v: Responses['RestoreKeyspace']): number {
+  const t = w.table(layouts.restoreKeyspaceResponseLayout)
+  w.absent(t, 4)
+  w.setU32(t + 16, v.id)
+  w.setBig(t + 4, v.ts)
+  return t
+}
+
+export function readRestoreKeyspaceResponse(r: BodyReader, t: number): Responses['RestoreKeyspace'] {
+  const vt = r.vtable(t)
+  return {
+    id: r.fieldU32(t, vt, 6),
+    ts: r.fieldBig(t, vt, 8) as never,
   }
 }
 
@@ -6877,6 +6925,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.surveyKeyspacesRequestLayout, responseLayout: layouts.surveyKeyspacesResponseLayout,
     writeRequest: writeSurveyKeyspacesRequest, readRequest: readSurveyKeyspacesRequest,
     writeResponse: writeSurveyKeyspacesResponse, readResponse: readSurveyKeyspacesResponse,
+  },
+  RestoreKeyspace: {
+    name: 'RestoreKeyspace', kind: 266,
+    requestLayout: layouts.restoreKeyspaceRequestLayout, responseLayout: layouts.restoreKeyspaceResponseLayout,
+    writeRequest: writeRestoreKeyspaceRequest, readRequest: readRestoreKeyspaceRequest,
+    writeResponse: writeRestoreKeyspaceResponse, readResponse: readRestoreKeyspaceResponse,
   },
   AcquireTokens: {
     name: 'AcquireTokens', kind: 270,

@@ -310,7 +310,7 @@ export const exportTargetLayout: Layout = {
 }
 
 export const exportRangeLayout: Layout = {
-  name: 'ExportRange', isResponse: false, tableBytes: 52, vtable: [22, 52, 28, 48, 32, 36, 4, 12, 40, 44, 20],
+  name: 'ExportRange', isResponse: false, tableBytes: 56, vtable: [24, 56, 28, 52, 32, 36, 4, 12, 40, 44, 20, 48],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'isRaw', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
@@ -321,6 +321,7 @@ export const exportRangeLayout: Layout = {
     { path: 'resolvedLocks', slot: 16, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'fileBytes', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'commitTs', slot: 20, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'asKeyspace', slot: 22, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -373,7 +374,7 @@ export const storedFileLayout: Layout = {
 }
 
 export const backupRangeLayout: Layout = {
-  name: 'BackupRange', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 16, 20, 4, 24, 28],
+  name: 'BackupRange', isResponse: false, tableBytes: 36, vtable: [18, 36, 12, 16, 20, 4, 24, 28, 32],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'fileId', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -381,6 +382,7 @@ export const backupRangeLayout: Layout = {
     { path: 'commitTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'start', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'end', slot: 14, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'toKeyspace', slot: 16, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -456,7 +458,7 @@ export const requestContextLayout: Layout = {
 }
 
 export const requestExtrasLayout: Layout = {
-  name: 'RequestExtras', isResponse: false, tableBytes: 32, vtable: [20, 32, 4, 12, 20, 24, 25, 26, 27, 28],
+  name: 'RequestExtras', isResponse: false, tableBytes: 40, vtable: [22, 40, 4, 12, 28, 32, 33, 34, 35, 36, 20],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'term', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -466,6 +468,7 @@ export const requestExtrasLayout: Layout = {
     { path: 'explain', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'continues', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isMaintenance', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'restoreRun', slot: 20, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -826,6 +829,25 @@ export const surveyKeyspacesResponseLayout: Layout = {
     { path: 'sizes', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'usedIds', slot: 8, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'feeds', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const restoreKeyspaceRequestLayout: Layout = {
+  name: 'RestoreKeyspaceRequest', isResponse: false, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  fields: [
+    { path: 'action', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'id', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'restore', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'config', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => labelLayout },
+  ],
+}
+
+export const restoreKeyspaceResponseLayout: Layout = {
+  name: 'RestoreKeyspaceResponse', isResponse: true, tableBytes: 20, vtable: [10, 20, 12, 16, 4],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'id', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'ts', slot: 8, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

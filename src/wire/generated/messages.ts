@@ -38,6 +38,7 @@ export interface SchemaKinds {
   ListKeyspaces: 263
   ChangeKeyspace: 264
   SurveyKeyspaces: 265
+  RestoreKeyspace: 266
   RawGet: 16
   RawPut: 17
   RawDelete: 18
@@ -165,6 +166,7 @@ export interface SchemaRequests {
   ListKeyspaces: ListKeyspacesRequest
   ChangeKeyspace: ChangeKeyspaceRequest
   SurveyKeyspaces: SurveyKeyspacesRequest
+  RestoreKeyspace: RestoreKeyspaceRequest
   RawGet: RawGetRequest
   RawPut: RawPutRequest
   RawDelete: RawDeleteRequest
@@ -292,6 +294,7 @@ export interface SchemaResponses {
   ListKeyspaces: ListKeyspacesResponse
   ChangeKeyspace: ChangeKeyspaceResponse
   SurveyKeyspaces: SurveyKeyspacesResponse
+  RestoreKeyspace: RestoreKeyspaceResponse
   RawGet: RawGetResponse
   RawPut: RawPutResponse
   RawDelete: Empty
@@ -578,6 +581,16 @@ export interface SurveyKeyspacesResponse {
   readonly sizes: readonly number[]
   readonly usedIds: readonly number[]
   readonly feeds: readonly string[]
+}
+export interface RestoreKeyspaceRequest {
+  readonly action: string
+  readonly id: number
+  readonly restore: string
+  readonly config: Readonly<Record<string, string>>
+}
+export interface RestoreKeyspaceResponse {
+  readonly id: number
+  readonly ts: bigint
 }
 export interface RawGetRequest {
   readonly context: RequestContext
