@@ -151,6 +151,7 @@ napi_value ExportOpen(napi_env env, napi_callback_info info) {
   spec.compression = {compressions[args.U64(1)], args.Int(2)};
   spec.isNative = (args.U64(3) & kIsNative) != 0;
   spec.isDigestOnly = (args.U64(3) & kIsDigestOnly) != 0;
+  spec.digestKeyspace = spec.isDigestOnly ? args.U64(3) >> 8U : 0;  // above the flags' byte
   std::memcpy(spec.timestamps.data(), timestamps.data, timestamps.size);
   spec.nowSeconds = args.U64(5);
   spec.bytesMax = args.U64(6);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "../common/keyspace.h"
+
 namespace karst::exporting {
 namespace {
 
@@ -80,6 +82,7 @@ void FileSet::ReadVersions(Readers& readers) {
   RecordSource& source = readers.source;
   Rows& rows = readers.rows;
   if (!DecodeKey(engineKey_, &storedKey_)) return source.FailRecord("not a transactional key", engineKey_);
+  if (spec_.digestKeyspace != 0 && HasKeyspace(storedKey_)) SetKeyspace(&storedKey_, spec_.digestKeyspace - 1);
   const char* sinceTs = spec_.timestamps.data() + kTimestampBytes;
   const bool isIncremental = !IsTsZero(sinceTs);
   const bool exists = readers.now.ReadVersions(rows, engineKey_) == KeyReader::kValue;
@@ -158,6 +161,7 @@ void FileSet::AddRaw(RecordSource& source, const Slice& stored) {
   const Slice value(stored.data(), stored.size() - 1 - flags * kExpiryBytes);
   if (flags == 1 && LoadBig64(value.data() + value.size()) <= spec_.nowSeconds) return;
   if (!DecodeKey(engineKey_, &storedKey_) || storedKey_.size() < kKeyspacePrefixBytes) return source.FailRecord("not a raw key", engineKey_);
+  if (spec_.digestKeyspace != 0) SetKeyspace(&storedKey_, spec_.digestKeyspace - 1);
   if (spec_.layout == Layout::kRaw || spec_.layout == Layout::kRawV1AsV2) {
     clientKey_ = storedKey_;
     if (spec_.layout == Layout::kRawV1AsV2) clientKey_.replace(0, kKeyspacePrefixBytes, {'r', 0, 0, 0});

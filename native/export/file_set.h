@@ -20,6 +20,8 @@ struct FileSpec {
   bool isNative = false;
   /** No file is built. */
   bool isDigestOnly = false;
+  /** The keyspace that the digests take the keys to be in, plus one. 0: their own. */
+  uint64_t digestKeyspace = 0;
   /** Stored timestamps: the read's; that of the previous backup, or 0; the only commit timestamp whose puts count, or 0. */
   std::array<char, 3 * kTimestampBytes> timestamps{};
   /** Raw rows that expire by then are left out. */

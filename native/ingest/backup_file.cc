@@ -1,5 +1,6 @@
 #include "backup_file.h"
 
+#include "../common/keyspace.h"
 #include "../common/varint.h"
 #include "../mvcc/mvcc_record.h"
 
@@ -43,24 +44,33 @@ class BackupReader {
       const size_t valueBytes = file_.commitTs == 0 ? keys_->value().size() : longBytes;
       if (valueBytes > rules_.valueBytesMax) return ValueTooLarge(storedKey_, valueBytes, rules_.valueBytesMax);
       if (!step->Admits(*writer_, key, (2 * key.size()) + keys_->value().size() + longBytes)) break;
+      if (file_.toKeyspace != 0 && !HasKeyspace(storedKey_)) return BadRow("is in no keyspace", storedKey_);
       if (Status status = file_.commitTs == 0 ? AddRaw(key, keys_->value()) : AddVersion(key, keys_->value()); !status.ok()) return status;
     }
     return isStopping ? Status::ShutdownInProgress() : keys_->status();
   }
 
  private:
+  /** The first eight bytes of an engine key are those of its stored key. */
+  Slice Moved(const Slice& key) {
+    if (file_.toKeyspace == 0) return key;
+    movedKey_.assign(key.data(), key.size());
+    SetKeyspace(&movedKey_, file_.toKeyspace - 1);
+    return movedKey_;
+  }
+
   /** @param stored  value ‖ [expiry] ‖ flags */
   Status AddRaw(const Slice& key, const Slice& stored) {
     const size_t flags = stored.empty() ? SIZE_MAX : static_cast<uint8_t>(stored[stored.size() - 1]);
     const bool isRawKey = storedKey_[0] == 'r' || storedKey_[0] == 'x';
     if (!isRawKey || flags > 1 || stored.size() < 1 + flags * kExpiryBytes) return BadRow("is not a raw row", storedKey_);
-    return writer_->Add(kValues, key, stored);
+    return writer_->Add(kValues, Moved(key), stored);
   }
 
   /** @param record  its type, the start timestamp as a varint, and perhaps `v`, a length and the value */
   Status AddVersion(const Slice& key, Slice record) {
     if (storedKey_[0] != 'x' && storedKey_[0] != 'm' && storedKey_[0] != 't') return BadRow("is not a transactional key", storedKey_);
-    if (record.starts_with("D")) return versions_.Delete(key);
+    if (record.starts_with("D")) return versions_.Delete(Moved(key));
     uint64_t startTs = 0;
     if (!record.starts_with("P")) return BadRow("has an invalid commit record", storedKey_);
     record.remove_prefix(1);
@@ -70,7 +80,7 @@ class BackupReader {
       return BadRow("has an invalid commit record", storedKey_);
     }
     record.remove_prefix(2);
-    return versions_.Put(key, record);
+    return versions_.Put(Moved(key), record);
   }
 
   /** A backup has one version of each key, so the long values are in the order of their records. */
@@ -78,7 +88,7 @@ class BackupReader {
 
   Status AddLongValue(const Slice& key) {
     if (!HasLongValue(key)) return BadRow("lacks its value", storedKey_);
-    Status status = versions_.Put(key, values_->value());
+    Status status = versions_.Put(Moved(key), values_->value());
     values_->Next();
     return status.ok() ? values_->status() : status;
   }
@@ -90,6 +100,7 @@ class BackupReader {
   SstRows keys_;
   SstRows values_;
   std::string storedKey_;
+  std::string movedKey_;
 };
 
 }  // namespace

@@ -17,6 +17,8 @@ struct BackupFile {
   std::string start;
   std::string end;
   uint64_t commitTs = 0;
+  /** The keyspace that the rows move to, plus one. 0: they keep theirs. */
+  uint64_t toKeyspace = 0;
 };
 
 /** @param resume  gets the first engine key at or above `file.end`, and stays empty if there is none */

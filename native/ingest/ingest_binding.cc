@@ -179,7 +179,7 @@ class FileThreads {
       status = ConvertTikvFile(TikvFileOf(job), isStopping_, writer, &step, result);
     } else {
       step.bytesMax = job.NumberAt(1, 4);
-      const BackupFile file{fields.at(2), fields.at(3), fields.at(4), fields.at(5), job.NumberAt(1, 3)};
+      const BackupFile file{fields.at(2), fields.at(3), fields.at(4), fields.at(5), job.NumberAt(1, 3), job.NumberAt(1, 5)};
       status = AddBackupFile(file, RulesOf(job), isStopping_, writer, &step, &result->emplace_back());
     }
     const std::array<uint64_t, 2> numbers{writer->bytes(), step.neededBytes};

@@ -180,11 +180,11 @@ export class RocksIngestFiles implements IngestFiles {
           )
         })
       },
-      addBackup: ({ hasValues, commitTs, start, end }, rules, bytesMax, done) => {
+      addBackup: ({ hasValues, commitTs, start, end, toKeyspace = -1 }, rules, bytesMax, done) => {
         const paths = [scratchPath, hasValues ? valuesScratchPath : '']
         run(
           Job.AddBackup,
-          [withRules(rules, commitTs, bytesMax), ...paths.map(utf8), nextKey ?? start, end],
+          [withRules(rules, commitTs, bytesMax, toKeyspace + 1), ...paths.map(utf8), nextKey ?? start, end],
           afterStep(done, ([beyond]) => (beyond!.length > 0 ? beyond : undefined)),
         )
       },

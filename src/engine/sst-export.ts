@@ -28,6 +28,8 @@ export interface FileSetSpec extends FileFormat {
   readonly sinceTs: Ts
   /** If set, no file is built, and the digest of the rows covers only the puts that were committed at this timestamp. */
   readonly digestTs?: Ts | undefined
+  /** With `digestTs`: the digests are those that the keys would have in this keyspace. */
+  readonly digestKeyspace?: number | undefined
   /** The wall time for TTL checks. Expired raw rows are not exported. */
   readonly nowMs: number
   /** The set is full when its keys and values have this size. */
@@ -75,10 +77,11 @@ async function called(call: () => Promise<Buffer[]>): Promise<Buffer[]> {
 export class FileSetBuilder {
   readonly #handle: object
 
-  constructor({ layout, compression, level, isNative, ts, sinceTs, digestTs, nowMs, bytesMax }: FileSetSpec) {
+  constructor(spec: FileSetSpec) {
+    const { layout, compression, level, isNative, ts, sinceTs, digestTs, digestKeyspace = -1, nowMs, bytesMax } = spec
     const timestamps = new Uint8Array(3 * tsBytes)
     for (const [at, one] of [ts, sinceTs, digestTs ?? tsZero].entries()) writeTs(timestamps, at * tsBytes, one)
-    const flags = (isNative ? 1 : 0) | (digestTs === undefined ? 0 : 2)
+    const flags = (isNative ? 1 : 0) + (digestTs === undefined ? 0 : 2) + 256 * (digestKeyspace + 1)
     this.#handle = addon.exportOpen(
       layouts.indexOf(layout),
       compressions.indexOf(compression),

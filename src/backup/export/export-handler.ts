@@ -75,6 +75,7 @@ async function exportRange(
       bytesMax: fileBytes,
       scanMs: Math.min(scanMsMax, timeoutMs / 4),
       digestTs: target === undefined ? commitTs : undefined,
+      digestKeyspace: range.asKeyspace,
       // Copy the range, because the request's keys are views of a buffer that is reused.
       range: { start: copyBytes(range.start), end: copyBytes(range.end) },
       format: { layout: isRaw ? 'raw' : 'txn', compression: 'zstd', level: 1, isNative: true },

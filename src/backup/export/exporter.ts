@@ -199,13 +199,21 @@ export class Exporter implements Exports {
       range: { start, end },
       at,
     } = snapshot
-    const { format, ts, sinceTs, digestTs, signal } = request
+    const { format, ts, sinceTs, digestTs, digestKeyspace, signal } = request
     const pacer = digestTs === undefined ? this.#pacer : this.#digestPacer
     if (pin.shared === undefined) return err({ kind: 'InvalidArgument', reason: inMemoryReason })
     // Imported lazily, so that in-memory clusters do not need the addon.
     const { FileSetBuilder } = await import('../../engine/sst-export.js')
     const bytesMax = Math.min(this.#options.settings.fileBytes, request.bytesMax ?? Infinity)
-    const builder = new FileSetBuilder({ ...format, ts, sinceTs, digestTs, nowMs: view.nowMs, bytesMax })
+    const builder = new FileSetBuilder({
+      ...format,
+      ts,
+      sinceTs,
+      digestTs,
+      digestKeyspace,
+      nowMs: view.nowMs,
+      bytesMax,
+    })
     try {
       for (let from = start; ; ) {
         const interruption = this.#interruption(request)

@@ -3,6 +3,7 @@ import { copyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
+import { keyspaceIdMax } from '../../meta/keyspaces.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { ExternalStorages } from '../../kvproto/backup/storage.js'
@@ -59,6 +60,7 @@ async function serve(
   ) {
     return invalid(`a range takes one or two files, each with a SHA-256 and at most ${fileBytesMax} bytes`)
   }
+  if ((range.toKeyspace ?? 0) > keyspaceIdMax) return invalid(`to_keyspace must be at most ${keyspaceIdMax}`)
   const opened =
     options.ingests()?.open(range.fileId, { regionId, version }) ??
     err<ServerError>({ kind: 'ServerIsBusy', reason: 'the store is starting', backoffMs: 200 })
@@ -83,6 +85,7 @@ async function stage(
     commitTs: range.commitTs,
     start: copyBytes(range.start),
     end: copyBytes(range.end),
+    toKeyspace: range.toKeyspace,
   }
   const { signal } = limits
   const totalBytes = files.reduce((sum, { storedBytes }) => sum + storedBytes, 0)

@@ -19,6 +19,8 @@ export interface ExportRequest {
   readonly resolvedLocks: readonly Ts[]
   /** If set, no file is built (`FileSetSpec.digestTs`). That is part of a restore, and has the rate limit of imports. */
   readonly digestTs?: Ts | undefined
+  /** As in `FileSetSpec`. */
+  readonly digestKeyspace?: number | undefined
   /** Lowers `backup.sst-max-size`. */
   readonly bytesMax?: number
   /** The files are finished after this long, the wait for other exports included, even if they are not full. */

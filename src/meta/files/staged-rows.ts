@@ -46,4 +46,6 @@ export interface BackupFile {
   /** The engine keys to keep. An empty end is open. */
   readonly start: Uint8Array
   readonly end: Uint8Array
+  /** The keyspace that the rows move to. The bounds are keys of the file. */
+  readonly toKeyspace?: number | undefined
 }
