@@ -4,6 +4,7 @@
  */
 import type { Ts } from '../common/ids.js'
 import { tsZero } from '../common/keys/ts-codec.js'
+import { keyspaceIdMax } from './keyspaces.js'
 import type { Registry, RegistryChange } from './registry.js'
 
 export interface HistoryStart {
@@ -13,6 +14,9 @@ export interface HistoryStart {
 }
 
 export const firstHistory: HistoryStart = { beganTs: tsZero, pointTs: tsZero }
+
+/** The point of a history whose rows have replaced others, and equal no point of theirs. */
+export const unknownPointTs = 1n as Ts
 
 export const historyChange = (keyspace: number | 'all', { beganTs, pointTs }: HistoryStart): RegistryChange => ({
   table: 'histories',
@@ -24,6 +28,15 @@ function parsed(value = ''): HistoryStart {
   const [, began, point] = /^(\d{1,19}) (\d{1,19})$/.exec(value) ?? []
   return began === undefined ? firstHistory : { beganTs: BigInt(began) as Ts, pointTs: BigInt(point!) as Ts }
 }
+
+/** For each keyspace whose rows a restore or an exchange has brought, when it did. An earlier snapshot would not have them. */
+export const firstReadTimes = (registry: Registry): Map<number, Ts> =>
+  new Map(
+    [...registry.table('histories')].flatMap(([key, value]) => {
+      const { beganTs, pointTs } = parsed(value)
+      return pointTs !== tsZero && Number(key) <= keyspaceIdMax ? [[Number(key), beganTs] as const] : []
+    }),
+  )
 
 /** @param keyspace  undefined for keys outside the keyspaces */
 export function historyStartOf(registry: Registry, keyspace: number | undefined): HistoryStart {

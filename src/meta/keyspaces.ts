@@ -74,6 +74,13 @@ export function keyspacesOverlapping(
 export const keyspaceIdOf = (key: Uint8Array): number | undefined =>
   key.length >= 4 && (key[0] === rawMode || key[0] === txnMode) ? (key[1]! << 16) | (key[2]! << 8) | key[3]! : undefined
 
+/** A copy of a wire key or an engine key, with another keyspace. */
+export function inKeyspace(key: Uint8Array, id: number): Uint8Array {
+  const moved = Uint8Array.from(key)
+  moved.set([id >>> 16, id >>> 8, id], 1)
+  return moved
+}
+
 export const keyspaceChange = ({ id, name, state, createdAt, stateChangedAt, config }: Keyspace): RegistryChange => ({
   table: 'keyspaces',
   key: String(id),

@@ -155,7 +155,7 @@ const rows = {
     impact: 'lasting', alert: 'KarstLogBackupBehind' },
   'backup-without-base': { meaning: 'the continuous backup has no complete base, so its log restores nothing',
     impact: 'lasting', alert: 'KarstProblemPersists' },
-  'backup-base-old': { meaning: "the continuous backup's newest base is older than `log-backup.max-base-age`",
+  'backup-base-old': { meaning: "the continuous backup's newest base is older than `log-backup.max-base-age`, or lacks restored raw rows",
     impact: 'lasting', alert: 'KarstProblemPersists' },
   'tidb-ddl-owner-shared': { meaning: 'TiDB clusters of several keyspaces elect one DDL owner, so only one of them works',
     impact: 'lasting', alert: 'KarstProblemPersists' },

@@ -15,6 +15,8 @@ export const registryTables = {
   guards: { isBackedUp: false, survivesRebuild: true },
   /** Where restores have begun new histories (histories.ts). */
   histories: { isBackedUp: false, survivesRebuild: true },
+  /** The restores of single keyspaces (keyspace-restores.ts). */
+  restores: { isBackedUp: false, survivesRebuild: true },
   /** The changes that a continuous backup has yet to store (registry-journal.ts). */
   journal: { isBackedUp: false, survivesRebuild: false },
 } as const satisfies Readonly<Record<string, { readonly isBackedUp: boolean; readonly survivesRebuild: boolean }>>

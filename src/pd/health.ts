@@ -3,6 +3,7 @@ import { keepsVote } from '../common/cluster/region.js'
 import type { PeerRef } from '../common/cluster/region.js'
 import { parseRestoreRecord, restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { tsZero } from '../common/keys/ts-codec.js'
+import { unfinishedKeyspaceText, unfinishedRestores } from '../meta/keyspace-restores.js'
 import type { KnownProblem, ProblemKind } from '../meta/problems.js'
 import { schedulingPaused } from '../meta/problems.js'
 import type { ClusterHealth, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
@@ -271,7 +272,9 @@ export class Health {
 
   #restoreProblems(): readonly KnownProblem[] {
     const record = parseRestoreRecord(this.#port.state().etcd.history.get(restoreRecordKey)?.value)
-    return record === undefined ? [] : [{ kind: 'restore-unfinished', subject: 0, text: unfinishedRestoreText(record) }]
+    const ofKeyspaces = unfinishedRestores(this.#port.state().registry).map(unfinishedKeyspaceText)
+    const text = [...(record === undefined ? [] : [unfinishedRestoreText(record)]), ...ofKeyspaces].join('; ')
+    return text === '' ? [] : [{ kind: 'restore-unfinished', subject: 0, text }]
   }
 
   #versionProblems(): readonly KnownProblem[] {

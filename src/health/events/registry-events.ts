@@ -60,8 +60,8 @@ function ofGrant(registry: Registry, key: string, access: string | undefined): D
 function ofKeyspace(before: Keyspace | undefined, after: Keyspace | undefined): Draft | undefined {
   if (after === undefined || after.state === 'removed') return undefined
   const subject = `keyspace ${after.name} (${after.id})`
-  if (before?.name !== after.name || before.state === 'removed')
-    return info('config-keyspace', `${subject} was created`)
+  if (before === undefined || before.state === 'removed') return info('config-keyspace', `${subject} was created`)
+  if (before.name !== after.name) return info('config-keyspace', `${subject} got its name, in place of ${before.name}`)
   return JSON.stringify(before.config) === JSON.stringify(after.config)
     ? undefined
     : info('config-keyspace', `the config of ${subject} was changed`)

@@ -7,6 +7,7 @@ import type { StoreId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { unbackedRawText } from '../../meta/keyspace-restores.js'
 import type { Registry } from '../../meta/registry.js'
 import { EtcdError } from '../../pd/api.js'
 import { historyBreaksOf, recordBreaks } from '../../pd/core/history-breaks.js'
@@ -60,7 +61,11 @@ function problemsOf(advancer: Advancer): KnownProblem[] {
 }
 
 /** A log restores nothing without a base. From an old one a restore takes long, and loses the raw keys that were written since. */
-function baseProblemsOf({ task, hasRegistryHole }: Advancer, { config, timestamps }: Leadership): KnownProblem[] {
+function baseProblemsOf(
+  { task, hasRegistryHole }: Advancer,
+  { config, timestamps }: Leadership,
+  registry: Registry,
+): KnownProblem[] {
   if (!task.isContinuous || task.hasEnded) return []
   const { baseTs } = task.progress
   const advice = 'Unless a backup is running, take one with `karst backup create LOCATION --continuous`'
@@ -72,6 +77,8 @@ function baseProblemsOf({ task, hasRegistryHole }: Advancer, { config, timestamp
     const text = `the continuous backup's log lacks changes of keyspaces or grants, so it needs a new base. ${advice}`
     return [{ kind: 'backup-without-base', subject: 0, text }]
   }
+  const unbacked = unbackedRawText(registry, baseTs)
+  if (unbacked !== undefined) return [{ kind: 'backup-base-old', subject: 0, text: `${unbacked}. ${advice}` }]
   const ageMs = timestamps.clockMs - physicalOf(baseTs)
   if (config.baseAgeMsMax === 0 || ageMs <= config.baseAgeMsMax) return []
   const hours = (ms: number): string => `${Number((ms / 3_600_000).toFixed(1))} h`
@@ -125,7 +132,8 @@ export class LogCoordinator {
 
   #problems(leadership: Leadership): KnownProblem[] {
     const advancer = this.#advancerOf(leadership)
-    if (advancer !== undefined) return [...problemsOf(advancer), ...baseProblemsOf(advancer, leadership)]
+    if (advancer !== undefined)
+      return [...problemsOf(advancer), ...baseProblemsOf(advancer, leadership, this.#node.state.registry)]
     return this.#breaks.logTaskLostMs === 0 ? [] : [{ kind: 'log-backup-lost', subject: 0, text: lost }]
   }
 
@@ -276,7 +284,7 @@ export class LogCoordinator {
     return ok({
       task: advancer?.describe(true),
       problems: advancer?.problems ?? this.#problems(leadership).map(({ text }) => text),
-      baseProblem: advancer && baseProblemsOf(advancer, leadership)[0]?.text,
+      baseProblem: advancer && baseProblemsOf(advancer, leadership, this.#node.state.registry)[0]?.text,
       failures: advancer?.task.failures ?? [],
       recoveredMs: this.#breaks.recoveredMs,
       rewoundMs: this.#breaks.rewoundMs,

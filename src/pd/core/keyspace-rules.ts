@@ -20,7 +20,10 @@ const transitions = new Map<string, { readonly to: KeyspaceState; readonly from:
   ['finishRemoval', { to: 'removed', from: ['tombstone'] }],
 ])
 
-function configured(before: Keyspace['config'], change: Change): Result<Keyspace['config'], string> {
+export function configured(
+  before: Keyspace['config'],
+  change: Pick<Change, 'config' | 'deletedSettings'>,
+): Result<Keyspace['config'], string> {
   const entries = Object.entries({ ...before, ...change.config })
   const config = Object.fromEntries(entries.filter(([name]) => !change.deletedSettings.includes(name)))
   const { length } = JSON.stringify(config)
@@ -67,6 +70,7 @@ export function changedKeyspace(keyspaces: Keyspaces, change: Change, now: numbe
   const { action, name, id } = change
   // By number too, so that the last step of a removal can be repeated.
   const keyspace = id === undefined ? keyspaces.byName(name) : keyspaces.byId(id)
+  if (action === 'finishRemoval' && keyspace?.state === 'removed') return ok(keyspace)
   if (keyspace?.name !== name) return err(noKeyspaceText(name))
   if (keyspace === defaultKeyspace) return err(`keyspace ${name} cannot be changed`)
   const { state } = keyspace

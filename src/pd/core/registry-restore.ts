@@ -11,6 +11,8 @@ import type { Result } from '../../common/result.js'
 const revisionMargin = 1 << 20
 const warningsMax = 20
 
+export const singlyAdvice = 'Restore into a cluster without that keyspace, or one keyspace at a time with --keyspace'
+
 /** Why a backup's keyspace does not fit into the target: its rows would be found under another name, or never. */
 function conflictOf(target: Keyspaces, { key, value }: RegistryChange): string | undefined {
   const keyspace = keyspaceOfEntry(key, value)
@@ -20,8 +22,11 @@ function conflictOf(target: Keyspaces, { key, value }: RegistryChange): string |
   const [sameId, sameName] = [target.byId(id), target.byName(name)]
   const ours = `the backup has keyspace "${name}" with the number ${id}`
   if (sameName !== undefined && sameName.id !== id) return `${ours}, and the target has it with ${sameName.id}`
-  if (sameId === undefined || sameId.state === 'removed') return undefined
-  if (sameId.name !== name) return `${ours}, which the target has given to "${sameId.name}"`
+  if (sameId === undefined) return undefined
+  // The clients of a removed keyspace may still have its number.
+  if (sameId.name !== name)
+    return `${ours}, which the target has given to ${sameId.state === 'removed' ? 'the removed keyspace ' : ''}"${sameId.name}"`
+  if (sameId.state === 'removed') return undefined
   // The target keeps its own state. A tombstone can never be enabled, and a backup may have only some of the rows of one.
   if (sameId.state === 'tombstone' && state !== 'tombstone')
     return `${ours}, whose removal from the target is unfinished: \`karst ctl keyspace remove ${name}\` finishes it`
@@ -43,8 +48,7 @@ export function planRestore(
     const present = target.table(table).get(key)
     if (table === 'keyspaces') {
       const conflict = conflictOf(keyspaces, entry)
-      if (conflict !== undefined)
-        return err({ kind: 'InvalidArgument', reason: `${conflict}. Restore into a cluster without that keyspace` })
+      if (conflict !== undefined) return err({ kind: 'InvalidArgument', reason: `${conflict}. ${singlyAdvice}` })
       const { id, state } = keyspaceOfEntry(key, value)!
       const own = keyspaces.byId(id)
       if (own === undefined || (own.state === 'removed' && state !== 'removed')) changes.push(entry)

@@ -42,7 +42,9 @@ export function moveChanges(target: Registry, { backup, unnamed }: Incoming, mov
   for (const { name, keyspace, access } of grants) set(grantChange(name, newIds.get(keyspace)!, access))
   // A number that is left empty is retired, so that the stores refuse a client that still has it.
   for (const { from } of moves) {
-    const retired = keyspaceChange({ ...from, state: 'removed', config: {} })
+    // It has the name of the backup's keyspace with that number, if there is one, because no other name could take the number.
+    const { name } = keyspacesOf(backup).byId(from.id) ?? from
+    const retired = keyspaceChange({ ...from, name, state: 'removed', config: {} })
     set(unnamed.has(from.id) ? { ...retired, value: undefined } : retired)
   }
   for (const { from, toId } of moves) {

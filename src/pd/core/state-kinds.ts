@@ -80,5 +80,6 @@ export const kindsOfPart: Readonly<Record<Exclude<Property, 'registry'> | Regist
   grants: ['grants'],
   guards: ['guards'],
   histories: ['histories'],
+  restores: ['histories'],
   journal: ['logTask'],
 }

@@ -25,6 +25,7 @@ import type { Endpoint } from '../requests/pipeline.js'
 import { GcRequests } from './gc-requests.js'
 import type { GrantPolicy } from '../../security/grant-checks.js'
 import { grantHandlers } from '../../tenancy/pd/grant-service.js'
+import { HandoverService } from '../../tenancy/pd/handover-service.js'
 import { KeyspaceService } from '../../tenancy/pd/keyspace-service.js'
 import { RegistryService } from '../../tenancy/pd/registry-service.js'
 import { isDiscardable, tenantOfBarrier, withBarrierAge } from '../../tenancy/pd/tenant-gc.js'
@@ -216,6 +217,7 @@ export class PdAssembly {
     }
     this.#logBackup = new LogCoordinator(this.node!)
     const logBackup = this.#logBackup.handlers(handlers.StoreHeartbeat)
+    const handovers = new HandoverService(this.node!, registry)
     const own: HandlersOf<Exclude<ServedBy<'pd' | 'pdPeer'>, PageRequest | EventRequest>> = {
       ...handlers,
       ...logBackup,
@@ -226,7 +228,8 @@ export class PdAssembly {
         policy: this.#place.grantPolicy,
         open: address => openChannel({ env, address, hello: this.hello, secret }),
       }),
-      ...new KeyspaceService(this.node!, registry).handlers,
+      ...handovers.handlers,
+      ...new KeyspaceService(this.node!, registry, handovers).handlers,
       ...new RestoreService(this.node!, registry).handlers,
       RaiseSafePoint: gc.raise,
       SetGcBarrier,

@@ -1,6 +1,7 @@
 /** PD's requests for named keyspaces (docs/design/keyspaces.md). The HTTP and gRPC APIs are translations of these. */
 import { grantChange, grantedNames } from '../../meta/grants.js'
 import { guardChange } from '../../meta/guards.js'
+import { restoreChange, restoresOf, unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace, Keyspaces } from '../../meta/keyspaces.js'
 import type { ServerError } from '../../common/errors.js'
@@ -13,6 +14,7 @@ import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
 import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
 import { senderText } from '../../meta/sender.js'
+import type { HandoverService } from './handover-service.js'
 import { KeyspaceNumbers } from './keyspace-numbers.js'
 import type { RegistryService } from './registry-service.js'
 
@@ -32,8 +34,10 @@ export class KeyspaceService {
   readonly #node: MemberNode
   readonly #registry: RegistryService
   readonly #numbers: KeyspaceNumbers
+  readonly #handovers: HandoverService
 
-  constructor(node: MemberNode, registry: RegistryService) {
+  constructor(node: MemberNode, registry: RegistryService, handovers: HandoverService) {
+    this.#handovers = handovers
     this.#node = node
     this.#registry = registry
     this.#numbers = new KeyspaceNumbers(node, registry)
@@ -51,6 +55,7 @@ export class KeyspaceService {
   }
 
   async #change(change: Change, by: string): Promise<RpcResult<'ChangeKeyspace'>> {
+    if (change.action === 'exchange') return await this.#exchange(change, by)
     if (change.action === 'beginRemoval') {
       const obstacle = await this.#removalObstacle(change)
       if (obstacle !== undefined) return obstacle
@@ -62,6 +67,9 @@ export class KeyspaceService {
       if (!planned.ok) return planned
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
+      const restore = restoresOf(registry).get(keyspace.id)
+      const isAbandoned = change.action === 'beginRemoval' && restore?.job !== undefined
+      if (isAbandoned) return ok([restoreChange(keyspace.id, { ...restore, run: 0 })])
       if (!made.isNew) return ok([])
       const isNamesake = ({ name }: Keyspace): boolean => name === keyspace.name
       if (change.action === 'create' && change.id === undefined && [...keyspaces.closed.values()].some(isNamesake)) {
@@ -70,16 +78,28 @@ export class KeyspaceService {
         if (!began.ok) return began
         return ok([keyspaceChange(keyspace), historyChange(keyspace.id, { ...firstHistory, beganTs: began.value })])
       }
-      const tenants = keyspace.state === 'removed' ? grantedNames(registry, keyspace.id) : []
-      const withdrawn = tenants.map(name => grantChange(name, keyspace.id, undefined))
-      const unguarded =
-        keyspace.state === 'removed' ? [{ ...guardChange(keyspace.id, undefined), value: undefined }] : []
-      return ok([keyspaceChange(keyspace), ...withdrawn, ...unguarded])
+      if (keyspace.state !== 'removed') return ok([keyspaceChange(keyspace)])
+      return ok([
+        // The number of an abandoned restore stays that of the name which it was to get, so that the next restore can keep it.
+        keyspaceChange(restore?.job === undefined ? keyspace : { ...keyspace, name: restore.name }),
+        ...grantedNames(registry, keyspace.id).map(name => grantChange(name, keyspace.id, undefined)),
+        { ...guardChange(keyspace.id, undefined), value: undefined },
+        ...(restore === undefined ? [] : [restoreChange(keyspace.id, undefined)]),
+      ])
     })
     if (!delivered.ok) return delivered
     const keyspace = made.keyspace!
     const { name, id, state } = keyspace
     if (made.isNew === true) this.#node.env.log('info', 'pd.keyspace-changed', { name, id, state, by })
+    return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed })
+  }
+
+  async #exchange({ name, id }: Change, by: string): Promise<RpcResult<'ChangeKeyspace'>> {
+    if (id === undefined) return invalid('an exchange needs the number of the keyspace that gets the name')
+    const delivered = await this.#handovers.exchange(name, id)
+    if (!delivered.ok) return delivered
+    const keyspace = keyspacesOf(this.#node.state.registry).byId(id)!
+    this.#node.env.log('info', 'pd.keyspace-changed', { name, id, state: keyspace.state, by })
     return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed })
   }
 
@@ -118,6 +138,8 @@ export class KeyspaceService {
     const obstacle = leadership.obstacleTo('registry')
     if (obstacle !== undefined) return err(obstacle)
     if (this.#isRestoring) return invalid('a restore is unfinished: finish or abandon it before you create a keyspace')
+    const restore = unfinishedRestores(this.#node.state.registry).find(({ name }) => name === change.name)
+    if (restore !== undefined) return invalid(unfinishedKeyspaceText(restore))
     const id = change.id === undefined ? await this.#numbers.free() : ok(change.id)
     return id.ok ? ok({ ...created.value, id: id.value }) : id
   }

@@ -35,6 +35,17 @@ const waitingMax = 256
 const confirmMs = 2_000
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 
+/** Whether a store that has not reported to this leader may yet show that it is upgraded. */
+export function awaitsReports({ env, state }: MemberNode, { liveness, config }: Leadership): boolean {
+  const nowMs = env.clock.monotonicMs()
+  return [...state.stores.values()].some(
+    store =>
+      store.state !== 'tombstone' &&
+      liveness.of(store.storeId, nowMs) === 'unheard' &&
+      liveness.silentMs(store.storeId, nowMs) < config.storeDisconnectMs,
+  )
+}
+
 export class RegistryService {
   readonly #node: MemberNode
   readonly #loggedTs: () => Ts | undefined

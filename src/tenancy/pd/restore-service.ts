@@ -10,7 +10,7 @@ import { firstHistory, historyChange } from '../../meta/histories.js'
 import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import { Registry } from '../../meta/registry.js'
 import type { RegistryChange } from '../../meta/registry.js'
-import { planRestore } from '../../pd/core/registry-restore.js'
+import { planRestore, singlyAdvice } from '../../pd/core/registry-restore.js'
 import { keyspacesInTheWay, mergedKeyspace, moveChanges } from '../../pd/core/renumbering.js'
 import type { Incoming, Move } from '../../pd/core/renumbering.js'
 import type { Leadership } from '../../pd/leadership.js'
@@ -18,6 +18,7 @@ import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
 import { KeyspaceNumbers } from './keyspace-numbers.js'
+import { awaitsReports } from './registry-service.js'
 import type { RegistryService } from './registry-service.js'
 
 /** A restore commits this many entries at a time. */
@@ -67,7 +68,8 @@ export class RestoreService {
     const { leadership } = this.#node
     if (leadership === undefined) return err(this.#node.notLeader())
     const isUpgraded = leadership.obstacleTo('registryLog') === undefined
-    if (!isUpgraded && backup.table('histories').size > 0 && this.#awaitsReports(leadership))
+    // Otherwise a change of leader would leave a restore without its history.
+    if (!isUpgraded && backup.table('histories').size > 0 && awaitsReports(this.#node, leadership))
       return busy("not every store has reported its features to PD's new leader")
     const renumbers = isUpgraded && request.renumbers === true
     const incoming = { backup, unnamed: new Set(request.unnamedIds) }
@@ -88,17 +90,6 @@ export class RestoreService {
     const awaited = histories.length > 0 ? this.#awaitedStores(leadership, delivered.value.unconfirmed) : []
     if (awaited.length > 0) return busy(`store ${awaited.join(', ')} has not confirmed the new history`)
     return ok({ warnings: [...(moves.length > 0 ? [movesText(moves)] : []), ...added.value], ...counted })
-  }
-
-  /** Whether a store may yet show that it is upgraded. Otherwise a change of leader would leave a restore without its history. */
-  #awaitsReports({ liveness, config }: Leadership): boolean {
-    const nowMs = this.#node.env.clock.monotonicMs()
-    return [...this.#node.state.stores.values()].some(
-      ({ storeId, state }) =>
-        state !== 'tombstone' &&
-        liveness.of(storeId, nowMs) === 'unheard' &&
-        liveness.silentMs(storeId, nowMs) < config.storeDisconnectMs,
-    )
   }
 
   /**
@@ -155,7 +146,7 @@ export class RestoreService {
         const conflict =
           restoredId === undefined ? 'other rows need that number' : `that name needs the number ${restoredId}`
         return invalid(
-          `keyspace "${from.name}" (${from.id}) has data or old versions, and ${conflict}. Remove it, or use a cluster without it`,
+          `keyspace "${from.name}" (${from.id}) has data or old versions, and ${conflict}. ${singlyAdvice}`,
         )
       }
       const toId =

@@ -4,11 +4,16 @@
  * Requests that only settle locks stay allowed. GC resolves the locks of all keyspaces, so one that refused them would stop GC for the
  * whole cluster. A disabled keyspace also belongs in a backup, and its removal has to delete it. Those tools mark their requests as
  * maintenance, and ingests and exports are for admins anyway.
+ *
+ * For a restored keyspace it also refuses snapshots from before the restore, and the late writes of a command that has lost the restore.
  */
+import { firstReadTimes } from '../../meta/histories.js'
+import { restoresOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import { keyspaceIdOf, keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
-import type { RegistrySource } from '../../meta/registry.js'
+import type { Registry, RegistrySource } from '../../meta/registry.js'
 import type { ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
 import { err } from '../../common/result.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../../transport/api.js'
@@ -22,6 +27,17 @@ export function closedText({ id, name, state }: Keyspace): string {
   const what = state === 'tombstone' ? 'is being removed' : state === 'removed' ? 'was removed' : `is ${state}`
   const advice = state === 'disabled' ? `: an admin can run \`karst ctl keyspace enable ${name}\`` : ''
   return `keyspace "${name}" (${id}) ${what}${advice}`
+}
+
+/** Enabling the previous number of a name would not help its clients. */
+function restoreText(registry: Registry, { id, name, state }: Keyspace): string | undefined {
+  const restores = restoresOf(registry)
+  const own = restores.get(id)
+  if (own?.job !== undefined) return `keyspace "${own.name}" (${id}) is being restored`
+  const lost = own !== undefined && own.name !== name ? own : [...restores.values()].find(one => one.replacedId === id)
+  return state === 'disabled' && lost !== undefined && lost.name !== name
+    ? `keyspace "${lost.name}" no longer has the number ${id}, which is now the disabled keyspace "${name}": connect again`
+    : undefined
 }
 
 /** A range that covers several keyspaces passes over the removed ones, which have no rows. */
@@ -67,15 +83,27 @@ const isMaintenance = (request: Requests[RpcName], { identity }: RpcHandlerConte
   (request as { readonly context?: RequestContext }).context?.extras?.isMaintenance === true &&
   identity?.allows('admin') !== false
 
+/** The keyspace of a transactional read at the client's timestamp. */
+const keyspaceOfRead: Partial<Record<RpcName, (request: never) => number | undefined>> = {
+  KvGet: ({ keys: [key], obtainsTs }: Requests['KvGet']) => (obtainsTs === true ? undefined : key && keyspaceIdOf(key)),
+  KvScan: ({ start, obtainsTs }: Requests['KvScan']) => (obtainsTs === true ? undefined : keyspaceIdOf(start)),
+}
+
+/** The requests with which the restore of a keyspace changes rows. */
+const restoreWrites: readonly RpcName[] = ['IngestFiles', 'KvIngest', 'RawIngest', 'KvDeleteRange']
+
 export class KeyspaceGate {
   readonly #source: RegistrySource
   #closed: Closed | undefined
+  #firstReadTimes: ReadonlyMap<number, Ts> | undefined
 
   constructor(source: RegistrySource) {
     this.#source = source
     const update = (): void => {
       const { closed } = keyspacesOf(source.registry)
       this.#closed = closed.size === 0 ? undefined : closed
+      const times = firstReadTimes(source.registry)
+      this.#firstReadTimes = times.size === 0 ? undefined : times
     }
     source.onRegistryChange(update)
     update()
@@ -89,17 +117,40 @@ export class KeyspaceGate {
           reason: `PD has not confirmed the state of keyspace "${keyspace.name}"`,
           backoffMs: 100,
         }
-      : { kind: 'InvalidArgument', reason: closedText(keyspace) }
+      : { kind: 'InvalidArgument', reason: restoreText(this.#source.registry, keyspace) ?? closedText(keyspace) }
+  }
+
+  #snapshotRefusal(id: number | undefined, { ts, isolation }: Requests['KvGet']['at']): ServerError | undefined {
+    const firstTs = id === undefined ? undefined : this.#firstReadTimes!.get(id)
+    if (firstTs === undefined || ts >= firstTs || isolation === 'RC') return undefined
+    const reason = `keyspace ${id!} was restored at ${firstTs}, so it has no snapshot at ${ts}: read at a later timestamp`
+    return { kind: 'InvalidArgument', reason }
+  }
+
+  /** The refusal is one to retry, because this store may not have learned of the command yet. */
+  #fenced(handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
+    return (request, respond, rpc) => {
+      const run = (request as { readonly context: RequestContext }).context.extras?.restoreRun
+      if (run === undefined || unfinishedRestores(this.#source.registry).some(one => one.run === run))
+        return handler(request, respond, rpc)
+      respond(err({ kind: 'ServerIsBusy', reason: 'another command has the restore, or it has ended', backoffMs: 200 }))
+    }
   }
 
   handlers<Handlers extends RpcHandlers>(handlers: Handlers): Handlers {
-    const gated = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
-      const find = finderOf(name)
+    const gated = (name: RpcName, inner: RpcHandler<RpcName>): RpcHandler<RpcName> => {
+      const handler = restoreWrites.includes(name) ? this.#fenced(inner) : inner
+      const [find, findRead] = [finderOf(name), keyspaceOfRead[name]]
       if (find === undefined) return handler
       return (request, respond, rpc) => {
         const keyspace = this.#closed && find(request, this.#closed)
-        if (keyspace === undefined || isMaintenance(request, rpc)) handler(request, respond, rpc)
-        else respond(err(this.#refusalOf(keyspace)))
+        const refusal = keyspace
+          ? this.#refusalOf(keyspace)
+          : this.#firstReadTimes &&
+            findRead &&
+            this.#snapshotRefusal(findRead(request as never), (request as Requests['KvGet']).at)
+        if (refusal === undefined || isMaintenance(request, rpc)) handler(request, respond, rpc)
+        else respond(err(refusal))
       }
     }
     return Object.fromEntries(
@@ -111,9 +162,13 @@ export class KeyspaceGate {
   coprocessor(inner: Coprocessor): Coprocessor {
     return {
       run: (request, done, rpc) => {
-        const keyspace = this.#closed?.get(keyspaceIdOf(request.codec.layout.prefix) ?? 0)
-        if (keyspace === undefined) return inner.run(request, done, rpc)
-        done(err(this.#refusalOf(keyspace)))
+        const id = keyspaceIdOf(request.codec.layout.prefix)
+        const keyspace = this.#closed?.get(id ?? 0)
+        const refusal = keyspace
+          ? this.#refusalOf(keyspace)
+          : this.#firstReadTimes && this.#snapshotRefusal(id, request.at)
+        if (refusal === undefined) return inner.run(request, done, rpc)
+        done(err(refusal))
         return () => undefined
       },
     }

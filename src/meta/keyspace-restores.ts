@@ -1,0 +1,162 @@
+/**
+ * The registry's table `restores`: the restores of single keyspaces, under the number that gets the rows (docs/design/keyspaces.md).
+ *
+ * While a restore is unfinished, that number's keyspace is a tombstone with a temporary name. So stores refuse it, nobody can enable it,
+ * and a backup of any release takes it for incomplete. The entry of a finished restore stays until the keyspace is removed.
+ */
+import { isObject, parseJson } from '../common/encoding/json.js'
+import type { Ts } from '../common/ids.js'
+import { shellWord } from '../common/shell.js'
+import { grantChange, grantsOf } from './grants.js'
+import { keyspaceChange, keyspacesOf } from './keyspaces.js'
+import { Registry } from './registry.js'
+import type { RegistryChange } from './registry.js'
+
+/** `copy`: under a new name. `replace`: in place of the keyspace that has the name. `fill`: that keyspace is absent or has no rows. */
+export const restoreModes = ['copy', 'replace', 'fill'] as const
+export type RestoreMode = (typeof restoreModes)[number]
+
+/** What a restore reads, and how far it has come. Timestamps and the cluster's id are decimal. */
+export interface RestoreJob {
+  readonly mode: RestoreMode
+  /** The location, as arguments of `karst backup`, quoted for a shell. */
+  readonly location: string
+  readonly clusterId: string
+  readonly backup: string
+  /** The keyspace's name in the backup. */
+  readonly source: string
+  readonly pointTs: string
+  /** The point is in the log, and `backup` is its base. */
+  readonly hasLog: boolean
+  readonly beganTs: string
+  /** The keyspace is to be disabled when it gets its name. */
+  readonly isDisabled: boolean
+  /** The number of finished steps: each backup of the chain, and then the log's range destructions. */
+  readonly steps: number
+  /** The log's changes up to here are written. */
+  readonly replayedTs: string
+}
+
+export interface KeyspaceRestore {
+  /** The name that the keyspace gets at the end. */
+  readonly name: string
+  /** Identifies the command that works on the restore. PD and the stores refuse any other. 0: the restore is being abandoned. */
+  readonly run: number
+  readonly hasRaw: boolean
+  /** Absent once the restore has finished. */
+  readonly job?: RestoreJob | undefined
+  readonly finishedTs?: string | undefined
+  /** The keyspace that had the name until then. */
+  readonly replacedId?: number | undefined
+}
+
+export const restoreLengthMax = 4_096
+
+const isDecimal = (value: unknown): boolean => typeof value === 'string' && /^\d{1,20}$/.test(value)
+
+const isJob = (job: unknown): boolean =>
+  isObject(job) &&
+  restoreModes.some(mode => mode === job['mode']) &&
+  ['location', 'backup', 'source'].every(field => typeof job[field] === 'string') &&
+  ['clusterId', 'pointTs', 'beganTs', 'replayedTs'].every(field => isDecimal(job[field])) &&
+  Number.isSafeInteger(job['steps'])
+
+/** @returns undefined if the text is not such an entry */
+export function parseKeyspaceRestore(text: string | undefined): KeyspaceRestore | undefined {
+  const parsed = parseJson(text ?? '')
+  if (!parsed.ok || !isObject(parsed.value)) return undefined
+  const { name, run, job, finishedTs } = parsed.value
+  const isValid =
+    typeof name === 'string' && Number.isSafeInteger(run) && (job === undefined ? isDecimal(finishedTs) : isJob(job))
+  return isValid ? (parsed.value as unknown as KeyspaceRestore) : undefined
+}
+
+export const restoreChange = (id: number, restore: KeyspaceRestore | undefined): RegistryChange => ({
+  table: 'restores',
+  key: String(id),
+  value: restore && JSON.stringify(restore),
+})
+
+/** Keyed by the registry, so nodes that share a process share no state. */
+const indexes = new WeakMap<Registry, { readonly index: ReadonlyMap<number, KeyspaceRestore>; readonly at: number }>()
+
+export function restoresOf(registry: Registry): ReadonlyMap<number, KeyspaceRestore> {
+  const [known, at] = [indexes.get(registry), registry.revisionOf('restores')]
+  if (known?.at === at) return known.index
+  const index = new Map<number, KeyspaceRestore>()
+  for (const [key, value] of registry.table('restores')) {
+    const restore = parseKeyspaceRestore(value)
+    if (restore !== undefined) index.set(Number(key), restore)
+  }
+  indexes.set(registry, { index, at })
+  return index
+}
+
+export interface UnfinishedRestore extends KeyspaceRestore {
+  readonly id: number
+  readonly job: RestoreJob
+}
+
+export const unfinishedRestores = (registry: Registry): UnfinishedRestore[] =>
+  [...restoresOf(registry)].flatMap(([id, { job, ...rest }]) => (job === undefined ? [] : { ...rest, id, job }))
+
+export function unfinishedKeyspaceText({ name, run, job }: Omit<UnfinishedRestore, 'id'>): string {
+  const { mode, location, backup, source, pointTs, hasLog } = job
+  const abandon = `\`karst backup abandon ${location} --keyspace ${shellWord(name)}\``
+  if (run === 0) return `the restore of keyspace "${name}" is being abandoned. If that is not running, run ${abandon}`
+  const point = hasLog ? ` --to ${pointTs}` : ''
+  const flag = { copy: ` --as ${shellWord(name)}`, replace: ' --replace', fill: '' }[mode]
+  return (
+    `the restore of keyspace "${name}" is unfinished, and no client can reach its rows. If it is not running, finish it with ` +
+    `\`karst backup restore ${location} ${shellWord(backup)} --keyspace ${shellWord(source)}${point}${flag}\`, ` +
+    `or delete those rows with ${abandon}`
+  )
+}
+
+/** A free name for a keyspace that is on its way to `name`, or has lost it. */
+export function sideName(registry: Registry, name: string, role: 'restoring' | 'replaced', id: number): string {
+  const stem = `${name.substring(0, 36)}-${role}-${id}`
+  let free = stem
+  for (let count = 2; keyspacesOf(registry).byName(free) !== undefined; count++) free = `${stem}-${count}`
+  return free
+}
+
+/** The changes that move all grants of one keyspace to another. They replace those that it has for the same certificates. */
+export const movedGrants = (registry: Registry, fromId: number, toId: number): RegistryChange[] =>
+  grantsOf(registry).all.flatMap(({ name, keyspace, access }) =>
+    keyspace === fromId ? [grantChange(name, fromId, undefined), grantChange(name, toId, access)] : [],
+  )
+
+const finishedAfter = (registry: Registry, ts: Ts): (KeyspaceRestore & { readonly id: number })[] =>
+  [...restoresOf(registry)]
+    .flatMap(([id, restore]) => (BigInt(restore.finishedTs ?? 0) > ts ? { ...restore, id } : []))
+    .sort((left, right) => Number(BigInt(right.finishedTs!) - BigInt(left.finishedTs!)))
+
+/**
+ * The registry for a backup that has the rows of `ts`. A keyspace whose restore finished later may have only some of its rows there, so
+ * it is a tombstone again, and the keyspace that it replaced has the name.
+ */
+export function withoutLaterRestores(present: Registry, ts: Ts): Registry {
+  const registry = Registry.of(1, present.entries())
+  for (const { id, name, replacedId } of finishedAfter(present, ts)) {
+    const own = keyspacesOf(registry).byId(id)!
+    const replaced = replacedId === undefined ? undefined : keyspacesOf(registry).byId(replacedId)
+    registry.apply([keyspaceChange({ ...own, name: sideName(registry, name, 'restoring', id), state: 'tombstone' })])
+    if (own.name === name && own.state !== 'tombstone' && replaced?.state === 'disabled')
+      registry.apply([
+        keyspaceChange({ ...replaced, name, state: own.state }),
+        ...movedGrants(registry, id, replaced.id),
+      ])
+  }
+  return registry
+}
+
+/** Raw rows are not logged. @returns why a continuous backup with this newest base lacks some; undefined if it does not */
+export function unbackedRawText(registry: Registry, baseTs: Ts): string | undefined {
+  const names = finishedAfter(registry, baseTs).flatMap(({ id, hasRaw }) =>
+    hasRaw ? `"${keyspacesOf(registry).byId(id)?.name ?? id}"` : [],
+  )
+  return names.length === 0
+    ? undefined
+    : `keyspace ${names.join(', ')} was restored after the newest base, so the continuous backup lacks its raw rows`
+}
