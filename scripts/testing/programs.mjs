@@ -18,6 +18,7 @@ export const programs = {
       '--fuzz-log': { path: 'dist/test/engine/raft-log-fuzz-main.js' },
       '--plants': { path: 'scripts/hunt-plants.mjs' },
       '--raft-replay': { path: 'dist/test/raft/replay/main.js' },
+      '--tenant-restore': { path: 'dist/test/backup/tenant-restore-main.js' },
       '--reads': { path: 'dist/test/coprocessor/differential/main.js' },
     },
   },

@@ -27,6 +27,7 @@ export interface Abandoned {
   readonly name: string
   /** A description of the keyspaces that were emptied. */
   readonly emptied: readonly string[]
+  readonly warnings?: readonly string[]
 }
 
 const keepAdvice = 'To end the restore and keep all rows, pass --keep-data'

@@ -42,6 +42,8 @@ export interface LinkParts {
   readonly openChannel: (address: string) => RpcChannel
   /** The time limit for one request with its retries. */
   readonly timeoutMs: number
+  /** Marks the requests of `call` (`RequestExtras.restoreRun`). */
+  readonly restoreRun?: number
 }
 
 export interface Page {
@@ -127,6 +129,11 @@ export class ClusterLink {
     }
   }
 
+  /** Another link, whose writes the stores accept only while this command has the restore of a keyspace. Close it after use. */
+  forRestore(restoreRun: number): ClusterLink {
+    return new ClusterLink({ ...this.#parts, restoreRun })
+  }
+
   #deadline(): Deadline {
     return this.#calls.deadline(this.#parts.timeoutMs)
   }
@@ -140,7 +147,10 @@ export class ClusterLink {
     patience: Pick<CallSettings, 'attemptMs' | 'waitMs'> = { attemptMs },
   ): Promise<Done<N>> {
     const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, ...patience }
-    const outcome = await this.router.call(name, { key, isBefore: false }, build, settings)
+    const { restoreRun } = this.#parts
+    const marked: Build<N> = (context, route) =>
+      build({ ...context, extras: { ...context.extras!, restoreRun } }, route)
+    const outcome = await this.router.call(name, { key, isBefore: false }, marked, settings)
     if (outcome.kind !== 'done') throw outcomeError(outcome)
     return outcome
   }

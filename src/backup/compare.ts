@@ -43,7 +43,8 @@ export interface Comparison {
 }
 
 export interface CompareOptions extends WorkOptions {
-  readonly firstTs: Ts
+  /** undefined: the contents have one step, and its rows may have any timestamps. */
+  readonly firstTs: Ts | undefined
   /** All files have been written. Otherwise, a file that was not written need not be readable. */
   readonly isFinal: boolean
   /** The result of `verifyFirstStep`. */
@@ -69,8 +70,8 @@ async function digestsOf(
   commitTs: Ts,
 ): Promise<Digests | undefined> {
   if (file?.rowSum === undefined) return undefined
-  const send = link.exporter('latest')
-  const spec = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs }
+  const [send, asKeyspace] = [link.exporter('latest'), file.piece.move?.fromId]
+  const spec = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs, asKeyspace }
   let [keys, rows] = [emptyDigest(), emptyDigest()]
   for (let from = start; compareBytes(from, end) < 0; ) {
     const sent = await send(undefined, { ...spec, start: from }).catch((error: unknown) => {
@@ -156,13 +157,13 @@ class Comparer {
   }
 
   #stepOf(commitTs: Ts): number {
-    return Number(commitTs - this.#settings.firstTs)
+    return Number(commitTs - (this.#settings.firstTs ?? commitTs))
   }
 
   /** Compares a range by its digests. false: it has to be scanned. */
   async settle(segment: Segment): Promise<boolean> {
     const { kind, file } = segment
-    const found = await digestsOf(this.#link, segment, this.#settings.firstTs)
+    const found = await digestsOf(this.#link, segment, this.#settings.firstTs ?? tsZero)
     if (found === undefined || !(found.isWhole || this.#settings.verified?.has(file!) === true)) return false
     if (kind === 'raw') this.#rawKeys += found.rows
     else {
@@ -251,9 +252,9 @@ class Comparer {
       foreign: this.#foreign ?? (this.#unaccounted === 0 ? undefined : 'a transactional row'),
       lacking:
         this.#lacking ??
-        (digest === undefined || sameDigest(this.#digest, digest)
+        ((digest === undefined ? this.#incomplete.size === 0 : sameDigest(this.#digest, digest))
           ? undefined
-          : `its ${keys} transactional keys are not the backup's ${digest.keys}`),
+          : `its ${keys} transactional keys are not the backup's${digest === undefined ? '' : ` ${digest.keys}`}`),
       incomplete: this.#incomplete,
       keys: { txn: keys, raw: this.#rawKeys },
       expired: this.#expired,

@@ -51,11 +51,11 @@ function spacesOf(kind: RowKind, sets: readonly FileSet[]): Space[] {
 export interface Selection {
   /** Only the rows of this keyspace. */
   readonly only?: number | undefined
-  /** The keyspaces that were removed after the backup. The log destroys their transactional rows, and their raw ones are left out. */
+  /** As in `RegistryAt`. The log has their transactional rows, and the backup's raw ones are left out. */
   readonly removed?: ReadonlySet<number>
 }
 
-/** The number of the keyspace that `--keyspace` names. @throws BackupError */
+/** The number of the keyspace that a restore with the cluster's mark is limited to. @throws BackupError */
 export function selectedKeyspace(chain: readonly Backup[], name: string | undefined): number | undefined {
   if (name === undefined) return undefined
   const { folder, manifest } = chain.at(-1)!
@@ -76,7 +76,7 @@ export function selectedKeyspace(chain: readonly Backup[], name: string | undefi
 export function contentsOf(chain: readonly Backup[], { only, removed }: Selection = {}): Contents {
   const isSelected = (file: Pick<DataFile, 'kind' | 'firstKey'>): boolean => {
     const id = file.kind === 'etcd' ? undefined : keyspaceIdOf(spaceOfFile(file))
-    if (only !== undefined) return id === only
+    if (only !== undefined && id !== only) return false
     return file.kind !== 'raw' || id === undefined || removed?.has(id) !== true
   }
   const filesOf = (backup: Backup, ...kinds: FileKind[]): FileSet =>

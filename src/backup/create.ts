@@ -95,7 +95,7 @@ export async function createBackup(
     const isAheadOfLog = log !== null && !(await joinLog(link, log, tsOf(plan.ts)))
     const logsRegistry = async (): Promise<boolean> => (await continuousTask(link))?.registryTs !== undefined
     const wasLogged = log !== null && (await logsRegistry())
-    const registry = await readRegistry(link)
+    const registry = await readRegistry(link, tsOf(plan.ts))
     // In a mixed cluster, the first change of the registry ends its logging.
     const isRegistryLogged = wasLogged && (registry.length === 0 || (await logsRegistry()))
     const manifest: Manifest = {

@@ -2,15 +2,18 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { KarstError } from '../client/errors.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { tsZero } from '../common/keys/ts-codec.js'
+import { inKeyspace, keyspaceIdOf } from '../meta/keyspaces.js'
 import type { BackupRange } from '../wire/bulk-messages.js'
 import type { RpcResult } from '../wire/messages.js'
 import { refusalCodeOf } from './cluster-link.js'
 import type { ClusterLink, Leader } from './cluster-link.js'
 import { storedFiles } from './format.js'
 import type { BackupFolder, DataFile } from './format.js'
+import type { Move } from './pieces.js'
 import { reasonOf } from './store-access.js'
 import type { StoreAccess } from './store-access.js'
 
@@ -18,6 +21,8 @@ export interface DirectRestore {
   readonly link: ClusterLink
   readonly access: StoreAccess
   readonly folder: BackupFolder
+  /** As in `Piece`. */
+  readonly move?: Move | undefined
 }
 
 const retryMs = 200
@@ -58,12 +63,24 @@ export async function ingestDirectly(direct: DirectRestore, file: DataFile, comm
 
 type Outcome = { readonly resume: Uint8Array | undefined } | { readonly failure: string; readonly isPassing: boolean }
 
+function inFileKeys(range: Omit<BackupRange, 'context'>, { fromId, toId }: Move): Omit<BackupRange, 'context'> {
+  const { start, end } = range
+  const endsInside = end[0] === start[0] && keyspaceIdOf(end) === toId
+  return {
+    ...range,
+    start: inKeyspace(start, fromId),
+    end: endsInside ? inKeyspace(end, fromId) : emptyBytes,
+    toKeyspace: toId,
+  }
+}
+
 async function ingestRange(
   direct: DirectRestore,
   leader: Leader,
   range: Omit<BackupRange, 'context'>,
 ): Promise<Outcome> {
-  const staged = await stage(direct, leader, range)
+  const { move } = direct
+  const staged = await stage(direct, leader, move === undefined ? range : inFileKeys(range, move))
   if (staged === undefined) return { failure: 'it did not respond', isPassing: true }
   if (!staged.ok) return { failure: reasonOf(staged.error), isPassing: staged.error.kind === 'ServerIsBusy' }
   const { failure, isEmpty, resume } = staged.value
@@ -74,7 +91,7 @@ async function ingestRange(
         context,
         fileIds: [range.fileId],
       }))
-    return { resume }
+    return { resume: resume && (move === undefined ? resume : inKeyspace(resume, move.toId)) }
   } catch (error) {
     const code = refusalCodeOf(error)
     if (code === undefined) throw error

@@ -4,7 +4,7 @@ import { compareBytes } from '../common/encoding/bytes.js'
 import { endWithin } from '../common/cluster/region.js'
 import type { Ts } from '../common/ids.js'
 import type { KeyRange } from '../common/keys/key-range.js'
-import { tsZero } from '../common/keys/ts-codec.js'
+import { tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { ClusterLink, ReadTs } from './cluster-link.js'
 import { sstFileBytes } from './format.js'
 import { cutSections, expectedRanges, visitSections } from './sections.js'
@@ -44,6 +44,25 @@ export async function findChange(
       all = { change: all.change ?? change, keys: all.keys + keys }
   })
   return all
+}
+
+/** The number of transactional keys in a range that no client writes to. */
+export async function countKeys(link: ClusterLink, range: KeyRange, options: WorkOptions): Promise<number> {
+  const tasks = new Tasks(options, 0, await link.upStores())
+  const count = async (part: KeyRange): Promise<number> =>
+    (await unchangedKeys(link, part, await link.pd.tso(1))) ?? (await scan(link, part, 'latest', tsMax)).keys
+  let [keys, from] = [0, range.start]
+  const countUpTo = async (cuts: readonly Uint8Array[]): Promise<void> => {
+    const parts = cuts.map((end, at) => ({ start: cuts[at - 1] ?? from, end }))
+    tasks.expect(parts.length)
+    for (const found of await tasks.run(parts, count)) keys += found
+    from = cuts.at(-1) ?? from
+  }
+  const isInside = (key: Uint8Array): boolean => compareBytes(from, key) < 0 && compareBytes(key, range.end) < 0
+  for await (const page of link.regionPages(range))
+    await countUpTo(page.map(({ startKey }) => startKey).filter(isInside))
+  await countUpTo([range.end])
+  return keys
 }
 
 /**

@@ -126,6 +126,10 @@ async function ingestRegion(
   return end
 }
 
+/** Like `ingestFile`, through the Raft log. That suits few rows in many regions. */
+export const writeRows = (ingest: Ingest, kind: FileKind, packed: PackedRows): Promise<void> =>
+  writeThroughLog(ingest, kind, new SortedRows(packed), 0)
+
 async function writeThroughLog(
   { link, tasks, commitTs }: Ingest,
   kind: FileKind,

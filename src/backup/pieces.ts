@@ -8,7 +8,14 @@ import { spaceHexOf } from './format.js'
 import type { BackupFolder, DataFile, FileGroup, Manifest, PieceRecord, StoredFile } from './format.js'
 import { inLanes } from './log/log-folder.js'
 
+export interface Move {
+  readonly fromId: number
+  readonly toId: number
+}
+
 export interface Piece {
+  /** Set if the piece shows its keys in another keyspace than the one that the stored files have (keyspace/move.ts). */
+  readonly move?: Move | undefined
   /** The folder that has its data files. */
   readonly folder: BackupFolder
   readonly groups: readonly FileGroup[]
@@ -102,7 +109,7 @@ export function selectFiles(
     const groups = piece.groups.filter(isWanted)
     if (groups.length === 0) return []
     if (groups.length === piece.groups.length) return piece
-    return { folder: piece.folder, groups, read: async () => (await piece.read()).filter(isWanted) }
+    return { ...piece, groups, read: async () => (await piece.read()).filter(isWanted) }
   })
 }
 

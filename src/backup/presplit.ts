@@ -67,13 +67,16 @@ export interface PresplitOptions {
 /**
  * Pre-splits and scatters the target's regions. Stores and PD also do that by themselves, so a failure only slows the restore. @returns a
  * warning
+ * @param bounds  further keys to split at, ascending
  */
 export async function presplit(
   link: ClusterLink,
   pieces: readonly Piece[],
   { signal, onSplitProgress }: PresplitOptions,
+  bounds: readonly Uint8Array[] = [],
 ): Promise<string | undefined> {
   try {
+    await split(link, bounds)
     const stores = await link.upStores()
     const created = new Set<RegionId>()
     let [made, fruitless] = [0, 0]

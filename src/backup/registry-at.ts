@@ -1,15 +1,14 @@
 /** Finds the keyspaces and grants of a point in time, and what became of them later. It reads only the location. */
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsMax } from '../common/keys/ts-codec.js'
-import { keyspacesOf } from '../meta/keyspaces.js'
+import { keyspaceOfEntry } from '../meta/keyspaces.js'
 import { unloggedTs } from '../meta/registry-journal.js'
 import type { RegistryStep } from '../meta/registry-journal.js'
 import { Registry } from '../meta/registry.js'
 import type { RegistryChange } from '../meta/registry.js'
 import { backupFolders, manifestPath } from './catalog.js'
 import type { Backup } from './catalog.js'
-import { isDamage } from './errors.js'
-import type { BackupError } from './errors.js'
+import { BackupError, isDamage } from './errors.js'
 import type { Manifest } from './format.js'
 import { logFoldersOf } from './log/intervals.js'
 import type { Point } from './log/intervals.js'
@@ -17,7 +16,7 @@ import type { LogFolder } from './log/log-folder.js'
 
 export interface RegistryAt {
   readonly registry: Registry
-  /** The keyspaces that were removed between the base and the point. */
+  /** The numbers that were removed or restored between the base and the point, so that the base's raw rows are not theirs. */
   readonly removed: ReadonlySet<number>
   /** The newest state that the location has. */
   readonly latest: Registry
@@ -122,8 +121,25 @@ export async function registryAt(base: Backup, point?: Point): Promise<RegistryA
   const known = isComplete ? steps : []
   const registry = stateAt(manifest, known, point?.toTs ?? tsMax)
   const removed = known
-    .flatMap(applied)
-    .flatMap(({ table, key }) => (table === 'keyspaces' ? [Number(key)] : []))
-    .filter(id => keyspacesOf(registry).byId(id)?.state === 'removed')
+    .flatMap(({ ts, changes }) => (BigInt(ts) <= point!.toTs ? changes : []))
+    .filter(([table, key, ...values]) => {
+      const [before, after] = values.map(value => keyspaceOfEntry(key, value ?? undefined)?.state)
+      return table === 'keyspaces' && (after === 'removed' || (before === 'tombstone' && after !== before))
+    })
+    .map(([, key]) => Number(key))
   return { registry, removed: new Set(removed), isComplete, problems, ...(await latestState(base)) }
+}
+
+/** Like `registryAt`. If the log has lost changes of the registry, it fails, unless the restore leaves out the grants. */
+export async function checkedRegistryAt(
+  base: Backup,
+  point: Point | undefined,
+  withMetadata: boolean,
+): Promise<RegistryAt> {
+  const found = await registryAt(base, point)
+  const [lost] = found.problems
+  if (lost === undefined || !withMetadata) return found
+  const advice =
+    "It has changes of keyspaces or grants. --no-metadata restores the rows with the base's names, and without grants"
+  throw new BackupError(lost.code, `${lost.message}. ${advice}`, { cause: lost })
 }

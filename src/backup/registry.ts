@@ -1,11 +1,13 @@
 /** Restores the names of keyspaces and the grants, and records the history that a restore begins. */
 import { grantChange, grantsOf } from '../meta/grants.js'
+import { withoutLaterRestores } from '../meta/keyspace-restores.js'
 import { keyspaceChange, keyspaceIdMax, keyspacesOf } from '../meta/keyspaces.js'
 import type { Keyspace } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
 import type { RegistryChange } from '../meta/registry.js'
 import { errorText } from '../common/error-text.js'
 import { physicalOf } from '../common/ids.js'
+import type { Ts } from '../common/ids.js'
 import { shellWord } from '../common/shell.js'
 import { firstHistory, historyChange } from '../meta/histories.js'
 import type { HistoryStart } from '../meta/histories.js'
@@ -15,7 +17,7 @@ import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import type { RegistryAt } from './registry-at.js'
 
-async function fetchRegistry(link: ClusterLink): Promise<Registry> {
+export async function fetchRegistry(link: ClusterLink): Promise<Registry> {
   try {
     return Registry.decode((await link.callPd('GetRegistry', {})).registry)
   } catch (error) {
@@ -25,8 +27,9 @@ async function fetchRegistry(link: ClusterLink): Promise<Registry> {
   }
 }
 
-export const readRegistry = async (link: ClusterLink): Promise<RegistryChange[]> =>
-  (await fetchRegistry(link)).entries('isBackedUp')
+/** The keyspaces and grants for the manifest of a backup that has the rows of `ts`. */
+export const readRegistry = async (link: ClusterLink, ts: Ts): Promise<RegistryChange[]> =>
+  withoutLaterRestores(await fetchRegistry(link), ts).entries('isBackedUp')
 
 async function send(
   link: ClusterLink,
@@ -175,6 +178,13 @@ export class RegistryRestore {
     return this.#source.allowedGrants?.some(one => one.name === name && this.#idOf(one) === id) === true
   }
 
+  /** The number that has the grants of the point's keyspace in a later state. They move with the name when a keyspace is replaced. */
+  #successorIn(later: Registry, id: number): number {
+    const [name, laterName] = [this.#source.registry, later].map(state => keyspacesOf(state).byId(id)?.name)
+    const isRenamed = name !== undefined && laterName !== undefined && laterName !== name
+    return (isRenamed ? keyspacesOf(later).byName(name)?.id : undefined) ?? id
+  }
+
   /** A mistyped grant would otherwise be left out, and be noticed only after the restore. */
   #checkAllowed(target: Registry): void {
     const { registry, only, allowedGrants = [] } = this.#source
@@ -245,7 +255,7 @@ export class RegistryRestore {
     const { registry, latest, isOwn } = this.#source
     const names = new Map(this.#names.map(({ id, name }) => [id, name]))
     return grantsOf(target).all.flatMap(({ name, keyspace, access }) => {
-      const left = grantsOf(latest).tenant(name)?.keyspaces.get(keyspace)
+      const left = grantsOf(latest).tenant(name)?.keyspaces.get(this.#successorIn(latest, keyspace))
       if (isOwn || left === access || left === 'read-write' || !(names.has(keyspace) || this.#used.has(keyspace)))
         return []
       // Allowing a grant that was read-only at the point must not hide that the target's is wider.
@@ -296,6 +306,36 @@ export class RegistryRestore {
       throw refusal(taken.id, `is "${taken.name}" in the target, where another application could read them`)
   }
 
+  /** The checks of grants alone, for a keyspace whose number may change. It changes nothing. */
+  async checkGrants(): Promise<void> {
+    const present = await fetchRegistry(this.#link)
+    this.#checkAllowed(present)
+    if (!this.#source.isOwn) await this.#checkWithdrawn(present)
+  }
+
+  /**
+   * Gives a closed number those grants of the source's keyspace that the operator has allowed. The keyspace that has the name in the
+   * target hands over its own later.
+   * @returns warnings
+   */
+  async restoreGrantsOf(toId: number, toName: string, withWithdrawn: boolean): Promise<readonly string[]> {
+    const { registry, only } = this.#source
+    const target = await fetchRegistry(this.#link)
+    const holderId = keyspacesOf(target).byName(toName)?.id ?? toId
+    const changes: RegistryChange[] = []
+    const warnings: string[] = []
+    for (const { name, keyspace, access } of grantsOf(registry).all.filter(one => one.keyspace === only)) {
+      const present = grantsOf(target).tenant(name)?.keyspaces.get(holderId)
+      if (present === access || present === 'read-write') continue
+      const isRestored = present === undefined && (withWithdrawn || this.#isAllowed(name, keyspace))
+      if (isRestored) changes.push(grantChange(name, toId, access))
+      const fate = `the ${access} grant of ${name} is not the target's for keyspace ${toName}`
+      const command = `karst ctl grant add ${shellWord(name)} ${toName}${access === 'read-only' ? ' --read-only' : ''}`
+      warnings.push(isRestored ? `${fate}, and was restored` : `${fate}, and was not restored: \`${command}\` adds it`)
+    }
+    return [...warnings, ...(await send(this.#link, changes)).warnings]
+  }
+
   /** @returns warnings */
   async restoreNames(): Promise<readonly string[]> {
     const { warnings, renumbered = 0 } = await this.#sendNames(false)
@@ -311,13 +351,18 @@ export class RegistryRestore {
     const used = new Set([...this.#source.used, ...logged])
     const warnings = this.#names.flatMap(({ id, name }) => {
       const state = target.byId(id)?.state
-      const later = keyspacesOf(latest).byId(id)?.state ?? 'enabled'
+      const later = keyspacesOf(latest).byId(this.#successorIn(latest, id))?.state ?? 'enabled'
       if (state === 'enabled' && later !== 'enabled')
         return `keyspace "${name}" is enabled, and was ${later} after this point`
       const isClosed = state !== 'enabled' && state !== 'removed'
       return isClosed && used.has(id) ? `keyspace "${name}" is ${state!}, so clients cannot use its rows` : []
     })
     warnings.push(...this.#extraGrants(present))
+    for (const { id, name } of this.#names.filter(({ state }) => state !== 'removed'))
+      if (this.#source.removed.has(id))
+        warnings.push(
+          `keyspace "${name}" was itself restored after the base, and raw rows are not in the log. Any that it got then are missing`,
+        )
     const unnamed = [...used].filter(id => id <= keyspaceIdMax && target.byId(id) === undefined)
     if (unnamed.length === 0 || (isComplete && this.#unnamedIds.length === 0)) return warnings
     return [
@@ -334,13 +379,13 @@ export class RegistryRestore {
     // A cluster that gets one keyspace back may have withdrawn its grants, even if the backup is from an earlier site.
     const followsTarget = isOwn || only !== undefined
     const damage = followsTarget ? [] : (this.#source.warnings ?? [])
-    const latest = grantsOf(followsTarget || damage.length > 0 ? target : this.#source.latest)
+    const latest = followsTarget || damage.length > 0 ? target : this.#source.latest
     const changes: RegistryChange[] = []
     const warnings = [...damage]
     for (const { name, keyspace, access } of grantsOf(registry).all.filter(
       one => one.keyspace === (only ?? one.keyspace),
     )) {
-      const left = latest.tenant(name)?.keyspaces.get(keyspace)
+      const left = grantsOf(latest).tenant(name)?.keyspaces.get(this.#successorIn(latest, keyspace))
       const isKept = left === access || left === 'read-write'
       const isWanted = withWithdrawn || this.#isAllowed(name, keyspace)
       const restored = isKept || isWanted ? access : left

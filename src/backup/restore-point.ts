@@ -76,15 +76,7 @@ export async function restorePoint(
   if (!isResumed) await restore.checkEmpty(earlier, true)
 
   const startedMs = link.router.nowMs
-  const checking = new Tasks({ ...options, onProgress: undefined }, 0)
-  const { files, missing } = await log.folder.select(log.checkpoint, base.ts, toTs)
-  if (missing.length > 0) await failAtHole(log, missing[0]!)
-  const interval = { log: log.folder, files, baseTs: base.ts, toTs }
-  let done = 0
-  const destructions = await surveyLog(interval, () => {
-    options.onLogProgress?.({ done: ++done, total: files.length, bytes: 0 }, 'checked')
-    return checking.pace(0)
-  }).catch((error: unknown) => failAtHole(log, error))
+  const { interval, destructions } = await checkLog({ log, base, toTs }, options)
   await restore.registry.check(() => keyspacesOfLog(interval, destructions))
   const checkMs = link.router.nowMs - startedMs
   await restore.passSource(toTs)
@@ -121,6 +113,23 @@ export async function restorePoint(
       warnings: [...warnings, ...keyspaceWarnings, ...(await restore.finish(writtenTs))],
     }
   })
+}
+
+/** Checks that the log has every file between the base and the point. @throws BackupError */
+export async function checkLog(
+  { log, base, toTs }: Point,
+  options: Omit<PointOptions, 'to'>,
+): Promise<{ readonly interval: LogInterval; readonly destructions: Destructions }> {
+  const checking = new Tasks({ ...options, onProgress: undefined }, 0)
+  const { files, missing } = await log.folder.select(log.checkpoint, base.ts, toTs)
+  if (missing.length > 0) await failAtHole(log, missing[0]!)
+  const interval = { log: log.folder, files, baseTs: base.ts, toTs }
+  let done = 0
+  const destructions = await surveyLog(interval, () => {
+    options.onLogProgress?.({ done: ++done, total: files.length, bytes: 0 }, 'checked')
+    return checking.pace(0)
+  }).catch((error: unknown) => failAtHole(log, error))
+  return { interval, destructions }
 }
 
 /** Adds to the error of a missing file what can be restored instead. */

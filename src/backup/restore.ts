@@ -4,8 +4,7 @@ import type { Ts } from '../common/ids.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { PackedRows } from '../common/encoding/rows.js'
-import { keyspaceIdOf, keyspacesOf } from '../meta/keyspaces.js'
-import { Registry } from '../meta/registry.js'
+import { keyspaceIdOf } from '../meta/keyspaces.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { backupFolders, chainOf } from './catalog.js'
 import type { Backup } from './catalog.js'
@@ -14,29 +13,27 @@ import { compareTarget, verifyFirstStep } from './compare.js'
 import type { Comparison } from './compare.js'
 import { contentsOf, firstKeyIn, selectedKeyspace } from './contents.js'
 import type { Contents, FileSet } from './contents.js'
-import { ingestDirectly } from './direct-restore.js'
 import { BackupError } from './errors.js'
 import type { Manifest } from './format.js'
 import { isOwnHistory } from './history-check.js'
-import { ingestFile } from './ingest-file.js'
 import { checkOneCluster } from './location.js'
 import { logFoldersOf, timeText } from './log/intervals.js'
 import type { Point } from './log/intervals.js'
-import { checkFiles, groupsIn, listFiles, selectFiles, totalOf } from './pieces.js'
+import { checkFiles, listFiles, selectFiles, totalOf } from './pieces.js'
 import type { FileMarks, ListedFile } from './pieces.js'
 import { presplit } from './presplit.js'
-import { pastGrants, registryAt } from './registry-at.js'
+import { checkedRegistryAt, pastGrants } from './registry-at.js'
 import type { RegistryAt } from './registry-at.js'
-import { beginHistory, checkHistory, readRegistry, RegistryRestore } from './registry.js'
+import { beginHistory, checkHistory, RegistryRestore } from './registry.js'
 import type { RestoredRegistry } from './registry.js'
 import { restorePlacement } from './restore-placement.js'
 import { locationArguments, RestoreState } from './restore-state.js'
 import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange, spaceOf } from './spaces.js'
 import type { RowKind } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
-import { StoreAccess } from './store-access.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
+import { storeAccessFor, writeFiles } from './write-files.js'
 
 export interface RestoreOptions extends WorkOptions {
   /** The backup to restore. Default: the newest finished backup. */
@@ -47,7 +44,7 @@ export interface RestoreOptions extends WorkOptions {
   readonly withWithdrawnGrants?: boolean
   /** The same for single grants. */
   readonly allowedGrants?: RestoredRegistry['allowedGrants']
-  /** Restore only the rows, the name and the grants of this keyspace. */
+  /** Restore only this keyspace, in place and open. That is for keyspace 0, which cannot be closed: keyspace/restore.ts has the others. */
   readonly keyspace?: string | undefined
   /** Whether stores may read the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean
@@ -83,6 +80,7 @@ export async function restoreBackup(
   const chain = await chainOf(storage, options.name)
   const backup = chain.at(-1)!
   const warnings = options.name === undefined ? await checkDefaultChoice(storage, backup) : []
+  if (options.name === undefined || options.keyspace !== undefined) warnings.push(...(await unusedLog(storage, backup)))
   const restore = await Restore.open(link, chain, options)
   await restore.registry.check()
   const isResumed = await restore.begin()
@@ -99,19 +97,34 @@ export async function restoreBackup(
 }
 
 /** Checks that the newest finished backup is a safe default when the user has named none. @returns warnings */
-async function checkDefaultChoice(storage: BackupStorage, { folder, manifest }: Backup): Promise<string[]> {
+export async function checkDefaultChoice(storage: BackupStorage, { folder }: Backup): Promise<string[]> {
   await checkOneCluster(storage)
   const [newest] = await backupFolders(storage)
-  const warnings =
-    newest === undefined || newest.name === folder.name
-      ? []
-      : [`the newer backup ${newest.name} is incomplete, and was not used`]
+  return newest === undefined || newest.name === folder.name
+    ? []
+    : [`the newer backup ${newest.name} is incomplete, and was not used`]
+}
+
+/** @returns a warning if the location has a log that reaches beyond the backup */
+export async function unusedLog(storage: BackupStorage, { manifest }: Backup): Promise<string[]> {
   const { checkpoint } = (await (await logFoldersOf(storage)).at(-1)?.readCheckpoint()) ?? {}
-  if (checkpoint !== undefined && checkpoint.checkpointTs > BigInt(manifest.ts))
-    warnings.push(
-      `the location's log, which reaches ${timeText(checkpoint.checkpointTs)}, was not used: \`--to latest\` restores it too`,
-    )
-  return warnings
+  return checkpoint !== undefined && checkpoint.checkpointTs > BigInt(manifest.ts)
+    ? [
+        `the location's log, which reaches ${timeText(checkpoint.checkpointTs)}, was not used: \`--to latest\` restores it too`,
+      ]
+    : []
+}
+
+/** Runs the work of a restore that has begun. Its errors tell the user how to go on. */
+export async function withAdvice<Value>(advice: () => string, work: () => Promise<Value>): Promise<Value> {
+  try {
+    return await work()
+  } catch (error) {
+    if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
+      ;(error as Error).message += `\n${advice()}`
+    }
+    throw error
+  }
 }
 
 /** @throws BackupError */
@@ -134,6 +147,24 @@ async function passTimestamp(link: ClusterLink, afterTs: Ts): Promise<void> {
   } while ((await link.pd.tso(1)) <= afterTs)
 }
 
+/**
+ * Moves PD's timestamps past the restored point, and past the source's later ones, so that fencing tokens keep increasing.
+ * @returns warnings
+ */
+export async function passSource(link: ClusterLink, pointTs: Ts, latestTs: Ts): Promise<string[]> {
+  await passTimestamp(link, pointTs)
+  try {
+    await passTimestamp(link, latestTs)
+    return []
+  } catch (error) {
+    if (!(error instanceof PdRefusedError)) throw error
+    return [
+      `the source's timestamps later reached ${timeText(latestTs)}, which is over 24 hours ahead of the target's. ` +
+        "New fencing tokens are lower than the source's last ones, so reset the systems that compare them",
+    ]
+  }
+}
+
 /** The steps of the restore of a chain of backups. A restore to a point adds its own between them (restore-point.ts). */
 export class Restore {
   readonly #link: ClusterLink
@@ -144,8 +175,7 @@ export class Restore {
   readonly registryAt: RegistryAt
   readonly state: RestoreState
   #hasNeighbours = false
-  /** The source's clock has jumped so far ahead since the point that PD refuses to follow. */
-  #isSourceAhead = false
+  #clockWarnings: readonly string[] = []
   #verified: FileMarks | undefined
   /** The restore's record, which `claim` sets. */
   record!: RestoreRecord
@@ -178,13 +208,7 @@ export class Restore {
   ): Promise<Restore> {
     const backup = chain.at(-1)!
     const only = selectedKeyspace(chain, options.keyspace)
-    const found = await registryAt(backup, point)
-    const [lost] = found.problems
-    if (lost !== undefined && options.withMetadata) {
-      const advice =
-        "It has changes of keyspaces or grants. --no-metadata restores the rows with the base's names, and without grants"
-      throw new BackupError(lost.code, `${lost.message}. ${advice}`, { cause: lost })
-    }
+    const found = await checkedRegistryAt(backup, point, options.withMetadata)
     const contents = contentsOf(chain, { only, removed: found.removed })
     const { steps, raw, etcd } = contents
     const problem = await checkFiles([...steps.flat(), ...raw, ...(options.withMetadata ? etcd : [])])
@@ -204,15 +228,8 @@ export class Restore {
   }
 
   /** Runs the work that follows `claim`. Its errors tell the user how to go on. */
-  async whileUnfinished<Value>(work: () => Promise<Value>): Promise<Value> {
-    try {
-      return await work()
-    } catch (error) {
-      if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
-        ;(error as Error).message += `\n${unfinishedRestoreText(this.record)}`
-      }
-      throw error
-    }
+  whileUnfinished<Value>(work: () => Promise<Value>): Promise<Value> {
+    return withAdvice(() => unfinishedRestoreText(this.record), work)
   }
 
   get #comparing(): WorkOptions {
@@ -273,13 +290,12 @@ export class Restore {
   async finish(writtenTs: Ts): Promise<readonly string[]> {
     const { withMetadata, withWithdrawnGrants = false, keyspace } = this.#options
     await this.state.confirm()
+    // Stores refuse older snapshots of a keyspace with a history of its own. After a restore to a point, the safe point does that.
+    const own = this.record.point === undefined ? this.registry.keyspaces : []
+    const histories = this.#hasNeighbours ? own : ['all' as const, ...own]
     const start = { beganTs: writtenTs, pointTs: BigInt(this.record.ts) as Ts }
-    const warnings = await beginHistory(this.#link, this.#hasNeighbours ? this.registry.keyspaces : ['all'], start)
-    if (this.#isSourceAhead)
-      warnings.push(
-        `the source's timestamps later reached ${timeText(this.registryAt.latestTs)}, which is over 24 hours ahead of the target's. ` +
-          "New fencing tokens are lower than the source's last ones, so reset the systems that compare them",
-      )
+    const warnings = await beginHistory(this.#link, histories, start)
+    warnings.push(...this.#clockWarnings)
     if (withMetadata && keyspace === undefined) {
       await restoreEtcdKeys(this.#link, this.#contents.etcd)
       warnings.push(...(await restorePlacement(this.#link.pd, this.#backup.manifest.placement)))
@@ -332,33 +348,14 @@ export class Restore {
       throw new BackupError(
         'TargetNotEmpty',
         `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${describeSpace(spaceOf(key))} ` +
-          `(${describeKey(kind, key)}). Nothing was written. ${await this.#notEmptyAdvice(key)}`,
+          `(${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any application starts on it. ` +
+          'A running cluster takes one keyspace at a time, with --keyspace NAME and --as or --replace',
       )
     }
   }
 
-  /** @param key  a row that the target has */
-  async #notEmptyAdvice(key: Uint8Array): Promise<string> {
-    const { keyspace } = this.#options
-    const newCluster = 'Restore into a new cluster, before TiDB or any application starts on it'
-    if (keyspace === undefined)
-      return `${newCluster}. A keyspace that is empty or removed here can be restored alone from a full backup, with --keyspace`
-    // Keyspace 0 cannot be removed. The name may be missing in the target, or have another number than the row.
-    const id = keyspacesOf(Registry.of(1, await readRegistry(this.#link))).byName(keyspace)?.id
-    if (id === undefined || id === 0 || id !== keyspaceIdOf(key)) return newCluster
-    return (
-      `${newCluster}. Or delete all present data of the keyspace with \`karst ctl keyspace disable ${keyspace}\` and ` +
-      `\`karst ctl keyspace remove ${keyspace}\`, and restore again. The removal also withdraws its grants`
-    )
-  }
-
-  /** Moves PD's timestamps past the restored point, and past the source's later ones, so that fencing tokens keep increasing. */
   async passSource(pointTs: Ts): Promise<void> {
-    await passTimestamp(this.#link, pointTs)
-    await passTimestamp(this.#link, this.registryAt.latestTs).catch((error: unknown) => {
-      if (!(error instanceof PdRefusedError)) throw error
-      this.#isSourceAhead = true
-    })
+    this.#clockWarnings = await passSource(this.#link, pointTs, this.registryAt.latestTs)
   }
 
   /** One commit timestamp for each step, above the backup's and above whatever the target once held and has deleted. */
@@ -406,51 +403,22 @@ export class Restore {
     )
     const all = sets.flat()
     const total = left === undefined ? totalOf(all, 'files') : left.size + totalOf(selectFiles(all, isDelete), 'files')
-    const isDirect = this.#options.isDirect !== false && groupsIn(all).some(({ format }) => format === 'sst')
-    const access = isDirect ? await StoreAccess.open(link, 'StageBackup', this.#backup.folder) : undefined
+    const access = await storeAccessFor(link, all, this.#options.isDirect)
     const tasks = new Tasks(this.#options, total, access?.stores)
     for (const [step, pieces] of sets.entries()) {
-      const commitTs = (this.#firstTs + BigInt(step)) as Ts
-      await tasks.inBatches(pieces, async piece => {
-        const files = (await listFiles(piece)).filter(file => (left?.has(file) ?? true) || isDelete(file))
-        await tasks.run(interleaved(files, tasks.lanes), file => this.#writeFile(file, { tasks, access, commitTs }))
-      })
+      const commitTs = async (): Promise<Ts> => {
+        await this.state.confirm()
+        return (this.#firstTs + BigInt(step)) as Ts
+      }
+      await writeFiles({ link, tasks, access, commitTs }, pieces, file => (left?.has(file) ?? true) || isDelete(file))
       if (step === 0 && steps.length > 1)
         this.#verified = await verifyFirstStep(link, this.#contents, this.#comparing, this.#firstTs)
     }
     return [warning, ...(access?.warnings ?? [])]
   }
-
-  async #writeFile(file: ListedFile, { tasks, access, commitTs }: Writing): Promise<void> {
-    const link = this.#link
-    const { folder } = file.piece
-    if (access !== undefined) {
-      await this.state.confirm()
-      if (await ingestDirectly({ link, access, folder }, file, commitTs)) return await tasks.paceStores(file.bytes)
-    }
-    await tasks.inCommand(async () => {
-      const rows = await folder.readData(file)
-      await this.state.confirm()
-      await ingestFile({ link, tasks, commitTs }, file.kind, rows)
-    })
-  }
-}
-
-interface Writing {
-  readonly tasks: Tasks
-  readonly access: StoreAccess | undefined
-  readonly commitTs: Ts
 }
 
 const isDelete = ({ kind }: Pick<ListedFile, 'kind'>): boolean => kind === 'delete'
-
-/** Interleaves files as `lanes` ascending runs, so that parallel tasks use different regions: a region ingests one file at a time. */
-function interleaved(files: readonly ListedFile[], lanes: number): ListedFile[] {
-  const laneLength = Math.ceil(files.length / lanes)
-  return [...files.entries()]
-    .sort(([left], [right]) => (left % laneLength) - (right % laneLength))
-    .map(([, file]) => file)
-}
 
 /** Puts the keys and reads them back. The target may have other etcd keys too. */
 async function restoreEtcdKeys(link: ClusterLink, pieces: FileSet): Promise<void> {

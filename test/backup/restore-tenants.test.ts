@@ -155,8 +155,7 @@ await t.test('a removed keyspace is restored beside its neighbours, whose histor
   const name = await source.takeBase()
   await addTenant(source, 'empty', 'later')
   t.match(await source.restore(source, { name, keyspace: 'empty' }), {
-    message:
-      /already has transactional data.*`karst ctl keyspace disable empty` and `karst ctl keyspace remove empty`, and restore again/,
+    message: /already has transactional data.* --as NAME, or take its place with --replace$/,
   })
   const positions = { shop: await source.use('shop', follow), mail: await source.use('mail', follow) }
   await remove(source, 'shop')

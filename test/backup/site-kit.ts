@@ -43,15 +43,20 @@ export async function ownerOf(client: KarstClient): Promise<string | undefined> 
 }
 
 /** A client that outlives commands. @returns a function that runs a call once, and gives its result or its error */
-export function lastingClient({ world }: Site, keyspaceName: string, keyspace: number) {
-  const node = world.addGuest(`app-${keyspaceName}`)
+export function lastingClient({ world }: Site, keyspaceName: string | undefined, keyspace: number) {
+  const node = world.addGuest(`app-${keyspaceName ?? keyspace}`)
   const env = node.boot()
   let client: KarstClient | undefined
   return async <T>(call: (client: KarstClient) => Promise<T>): Promise<T | Error> => {
     const results: (T | Error)[] = []
     const keep = (result: unknown): void => void results.push(result as T | Error)
     node.enter(env, () => {
-      client ??= connectFrom(env, world.pdAddresses, { ...clientOptions, timeoutMs: 20_000, keyspace, keyspaceName })
+      client ??= connectFrom(env, world.pdAddresses, {
+        ...clientOptions,
+        timeoutMs: 20_000,
+        keyspace,
+        ...(keyspaceName && { keyspaceName }),
+      })
       call(client).then(keep, keep)
     })
     while (results.length === 0) await world.pass(100)

@@ -7,6 +7,7 @@
  */
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import type { MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { keyspaceIdOf } from '../../meta/keyspaces.js'
 import { Destructions } from './destructions.js'
@@ -71,6 +72,8 @@ export interface ReplayPorts {
    */
   readonly onRound?: (progress: { readonly files: number; readonly nextTs: Ts | undefined }) => Promise<void>
   readonly limits?: RoundLimits
+  /** Selects engine keys, as `textKey` returns them. Default: all. */
+  readonly isWanted?: (key: string) => boolean
 }
 
 /**
@@ -83,9 +86,9 @@ export async function replayLog(
   destructions: Destructions,
   ports: ReplayPorts,
 ): Promise<number> {
-  const { write, onRound, limits = roundLimits } = ports
+  const { write, onRound, limits = roundLimits, isWanted = () => true } = ports
   const { files } = interval
-  const rounds = new Rounds(interval, destructions, limits)
+  const rounds = new Rounds(interval, destructions, limits, isWanted)
   let written: Promise<void> = Promise.resolve()
   while (rounds.next < files.length) {
     const [read, earlier] = await Promise.allSettled([rounds.read(), written])
@@ -107,6 +110,7 @@ class Rounds {
     readonly interval: LogInterval,
     readonly destructions: Destructions,
     readonly limits: RoundLimits,
+    readonly isWanted: (key: string) => boolean,
   ) {}
 
   async read(): Promise<LoggedChange[]> {
@@ -115,8 +119,9 @@ class Rounds {
     const visit = (change: LoggedChange): void => {
       const { commitTs } = change
       if (commitTs <= baseTs || commitTs > toTs) return
-      this.changes++
       const key = textKey(change.key)
+      if (!this.isWanted(key)) return
+      this.changes++
       const known = newest.get(key)
       if (known === undefined ? commitTs >= this.destructions.timeOf(key) : commitTs > known.commitTs)
         newest.set(key, change)
@@ -133,7 +138,10 @@ class Rounds {
     let [bytes, changes] = [0, 0]
     while (this.next < end) {
       const ahead = [...interval.files.slice(this.next, Math.min(end, this.next + readLanes))]
-      for (const { fileGroups } of await Promise.all(ahead.map(file => interval.log.readMeta(file)))) {
+      // A replay that goes on from a timestamp has files with nothing after it.
+      const groupsOf = async (file: MetaFile): Promise<readonly FileGroup[]> =>
+        file.maxTs <= interval.baseTs ? [] : (await interval.log.readMeta(file)).fileGroups
+      for (const fileGroups of await Promise.all(ahead.map(groupsOf))) {
         for (const group of fileGroups) {
           chosen.push(group)
           bytes += plainBytesOf(group)

@@ -8,6 +8,8 @@ import { createContinuous } from '../../backup/continuous.js'
 import { createBackup } from '../../backup/create.js'
 import type { Created } from '../../backup/create.js'
 import { BackupError } from '../../backup/errors.js'
+import { abandonKeyspace, restoreKeyspace, restoreToAbandon } from '../../backup/keyspace/restore.js'
+import type { RestoredKeyspace } from '../../backup/keyspace/restore.js'
 import { readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { LogSummary } from '../../backup/log/intervals.js'
 import { prune as pruneLocation } from '../../backup/prune.js'
@@ -20,7 +22,8 @@ import { openStorage } from '../../backup/storage/open.js'
 import type { Progress, WorkOptions } from '../../backup/tasks.js'
 import { verifyLocation } from '../../backup/verify.js'
 import { parseBytes } from '../../config/units.js'
-import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
+import { defaultKeyspace } from '../../meta/keyspaces.js'
+import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { karstVersion } from '../../runtime/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
 import { printJson, printLine, printNote, printTable } from '../output.js'
@@ -51,6 +54,8 @@ interface Options extends LinkOptions {
   readonly withdrawnGrants?: true
   readonly allowGrant?: readonly AllowedGrant[]
   readonly keyspace?: string
+  readonly as?: string
+  readonly replace?: true
   readonly keepData?: true
   readonly force?: true
   readonly to?: TypedPoint
@@ -76,6 +81,8 @@ Examples:
   karst backup verify /backups                   check every file of the newest backup
   karst backup restore /backups --pd new:2379    restore the newest backup into an empty cluster
   karst backup restore /backups --to '10m ago'   restore a continuous backup to a point in time
+  karst backup restore /backups --keyspace shop --to '10m ago' --replace
+                                                 take one keyspace of a running cluster back in time
   karst backup prune /backups --keep 14d         delete what no point of the last 14 days needs
   karst backup abandon /backups --pd new:2379    delete the rows of an unfinished restore`
 
@@ -105,12 +112,9 @@ function addRestoreOptions(command: Command): void {
       grantOption,
     )
     .option('--withdrawn-grants', 'do the same for all withdrawn grants')
-    .addOption(
-      new Option(
-        '--keyspace <name>',
-        'restore only this keyspace of a full backup, beside the others of a running cluster',
-      ).conflicts('to'),
-    )
+    .option('--keyspace <name>', 'restore only this keyspace, beside the others of a running cluster')
+    .addOption(new Option('--as <name>', 'with --keyspace: restore a copy under this name').conflicts('replace'))
+    .option('--replace', 'with --keyspace: take the place of the present keyspace, which is kept disabled')
     .option(
       '--to <time>',
       "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest",
@@ -193,7 +197,13 @@ export function register(program: Command): void {
     "look for all files of the logs, and not only for the last two days'",
   )
   paced(named(add('verify', 'check every file of a backup, of those that it builds on, and of the logs', verify)))
-  addRestoreOptions(direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore))))))
+  addRestoreOptions(
+    direct(
+      connected(
+        paced(named(add('restore', 'restore a backup into an empty cluster, or one keyspace into any', restore))),
+      ),
+    ),
+  )
   add('prune', 'delete the backups and log files that no recent point needs', prune)
     .requiredOption(
       '--keep <duration>',
@@ -203,6 +213,10 @@ export function register(program: Command): void {
     .option('--yes', 'do not ask for a confirmation of a period under a day')
     .option('--dry-run', 'show what would be deleted, and delete nothing')
   connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon)))
+    .option(
+      '--keyspace <name>',
+      'the name that the restore of a keyspace was to give it (default: the only such restore)',
+    )
     .option('--force', "delete all rows of the backup's keyspaces, even if clients have written some of them")
     .addOption(
       new Option('--keep-data', 'delete nothing, and accept the incomplete data; the location is not read').conflicts(
@@ -334,8 +348,21 @@ const verify: Action = async (storage, options, name) => {
   for (const warning of warnings) printLine(`! ${warning}`)
 }
 
+function printKeyspace({ keyspace, replaced, keys, to, changes, logFiles, warnings }: RestoredKeyspace): void {
+  if (logFiles > 0) printLine(`replayed ${changes} changes from ${logFiles} log files`)
+  else printLine(`verified ${keys} keys and their values in the target`)
+  printLine(`keyspace ${keyspace.name}, number ${keyspace.id}, has the ${keys} keys of ${to}`)
+  if (replaced !== undefined) {
+    printLine(`its previous rows are in the disabled keyspace ${replaced.name}, number ${replaced.id}`)
+    printLine(`  to undo this:       karst ctl keyspace exchange ${keyspace.name} ${replaced.name}`)
+    printLine(`  to free the space:  karst ctl keyspace remove ${replaced.name}`)
+  }
+  for (const warning of warnings) printLine(`! ${warning}`)
+}
+
 const restore: Action = async (storage, options, name) => {
-  const { to } = options
+  const { to, keyspace, as, replace } = options
+  if (keyspace === undefined && (as !== undefined || replace)) throw usageError('--as and --replace need --keyspace')
   if (to?.note !== undefined) printNote(to.note)
   const place = storage.describe('')
   const job = {
@@ -371,6 +398,23 @@ const restore: Action = async (storage, options, name) => {
     printLine(
       `${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restoredName}: ${rows} rows, ${sizeText(bytes)}`,
     )
+  // Keyspace 0 cannot be closed, so it is filled like an empty cluster.
+  if (keyspace !== undefined && (keyspace !== defaultKeyspace.name || (to ?? as ?? replace) !== undefined)) {
+    const restored = await restoring((link, settings, onProgress) =>
+      restoreKeyspace(link, storage, {
+        ...settings,
+        keyspace,
+        as,
+        replaces: replace === true,
+        to: to?.wanted,
+        onNote: printNote,
+        onLogProgress: (progress, step) => onProgress(progress, `log files ${step}`),
+      }),
+    )
+    if (options.json) return printJson(restored)
+    printBackup(restored)
+    return printKeyspace(restored)
+  }
   if (to === undefined) {
     const restored = await restoring((link, settings) => restoreBackup(link, storage, settings))
     if (options.json) return printJson(restored)
@@ -418,16 +462,23 @@ const abandon: Action = async (storage, options) => {
     kind: 'backup-abandoned',
     done: ({ name }: Abandoned) => `abandoned the restore of backup ${name}`,
   }
-  const abandoned = await withRecordedLink<Abandoned>(options, job, link =>
-    options.keepData
-      ? forgetRestore(link)
-      : working('files compared', options, work =>
-          abandonRestore(link, storage, { ...work, isForced: options.force === true }),
-        ),
-  )
+  const abandoned = await withRecordedLink<Abandoned>(options, job, async link => {
+    const own = await restoreToAbandon(link, options.keyspace)
+    if (own !== undefined && options.keepData)
+      throw usageError(
+        `keyspace ${own.name} is never opened with some of its rows: finish its restore, or leave out --keep-data`,
+      )
+    if (own !== undefined)
+      return { name: own.job.backup, emptied: [`keyspace ${own.id}`], warnings: await abandonKeyspace(link, own) }
+    if (options.keepData) return await forgetRestore(link)
+    return await working('files compared', options, work =>
+      abandonRestore(link, storage, { ...work, isForced: options.force === true }),
+    )
+  })
   if (options.json) return printJson(abandoned)
   const outcome = options.keepData
     ? 'its rows are kept, and may be incomplete'
     : `emptied ${abandoned.emptied.join(', ') || 'nothing'}`
   printLine(`abandoned the restore of backup ${abandoned.name}: ${outcome}`)
+  for (const warning of abandoned.warnings ?? []) printLine(`! ${warning}`)
 }

@@ -92,6 +92,17 @@ async function adopt(name: string, id: number, _options: unknown, command: Comma
   })
 }
 
+async function exchange(name: string, otherName: string, _options: unknown, command: Command): Promise<void> {
+  await onCluster(command, async ({ pd }, { json }) => {
+    if (name === otherName) throw usageError('an exchange needs two keyspaces')
+    const { id } = await findKeyspace(pd, otherName)
+    const { keyspace } = await pd.changeKeyspace({ action: 'exchange', name, id })
+    if (json) return printJson({ ok: true, keyspace })
+    printLine(`keyspace ${name} has the number ${id} and its rows. Restart the clients that are connected to it`)
+    printLine(`its previous rows are in the disabled keyspace ${otherName}. The same command undoes this`)
+  })
+}
+
 async function confirm({ name, id }: KeyspaceInfo, given: string | undefined): Promise<void> {
   if (given === undefined && !process.stdin.isTTY)
     throw usageError(`this deletes all data of keyspace ${name}. Nothing was changed. To go on, add --confirm ${name}`)
@@ -149,6 +160,14 @@ export function addKeyspaces(ctl: Command): void {
     .argument('<name>', 'the name to give them')
     .argument('<number>', 'a number that has no name', integerOption(1, keyspaceIdMax))
     .action(adopt)
+  keyspace
+    .command('exchange')
+    .description(
+      'exchange the rows of two keyspaces, as to undo `backup restore --replace`; each name keeps its grants',
+    )
+    .argument('<name>', 'the keyspace that clients use; it is enabled afterwards')
+    .argument('<other>', 'a disabled keyspace')
+    .action(exchange)
   keyspace
     .command('disable <name>')
     .description('make the stores refuse a keyspace; its data stays')

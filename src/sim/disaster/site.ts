@@ -4,19 +4,22 @@ import { ClusterLink } from '../../backup/cluster-link.js'
 import { createBackup } from '../../backup/create.js'
 import { BackupError } from '../../backup/errors.js'
 import { writeDocument } from '../../backup/format.js'
+import { restoreKeyspace } from '../../backup/keyspace/restore.js'
+import type { KeyspaceOptions } from '../../backup/keyspace/restore.js'
 import { restorePoint } from '../../backup/restore-point.js'
-import type { PointOptions } from '../../backup/restore-point.js'
 import { restoreBackup } from '../../backup/restore.js'
-import type { Restored, RestoreOptions } from '../../backup/restore.js'
+import type { Restored } from '../../backup/restore.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import type { KarstClient } from '../../client/client.js'
 import { findKeyspace } from '../../client/keyspace-names.js'
+import type { Env } from '../../common/env.js'
 import type { GrantAccess } from '../../common/tenant.js'
 import { identityPath } from '../../logbackup/format/continuous.js'
 import { encodeContinuousTask } from '../../logbackup/task-info.js'
 import { grantChange, grantsOf } from '../../meta/grants.js'
 import { keyspacesOf } from '../../meta/keyspaces.js'
 import { Registry } from '../../meta/registry.js'
+import type { PdClient } from '../../pd/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { spoken } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
@@ -30,7 +33,7 @@ import type { DisasterWorld } from './world.js'
 
 const hello = (): Hello => ({ ...spoken, clusterId: 0n, role: 'client', nodeId: 0 })
 /** Simulated stores cannot export or download files, so all rows pass through the command. */
-const work = { concurrency: 2, bytesPerSecond: 0, isDirect: false } as const
+export const work = { concurrency: 2, bytesPerSecond: 0, isDirect: false } as const
 
 export class Site {
   readonly bucket: Bucket
@@ -55,11 +58,11 @@ export class Site {
 
   /** Like `DisasterWorld.command`, with an admin's access to the stores. */
   operate<T>(what: string, run: (link: ClusterLink) => Promise<T>): Promise<T> {
-    return this.world.command(what, ({ pd }, env) =>
-      run(
-        new ClusterLink({ env, pd, timeoutMs: 15_000, openChannel: address => openChannel({ env, address, hello }) }),
-      ),
-    )
+    return this.world.command(what, ({ pd }, env) => run(this.linkOf(pd, env)))
+  }
+
+  linkOf(pd: PdClient, env: Env): ClusterLink {
+    return new ClusterLink({ env, pd, timeoutMs: 15_000, openChannel: address => openChannel({ env, address, hello }) })
   }
 
   /** The same for an application, which finds its keyspace by name. */
@@ -135,13 +138,11 @@ export class Site {
   }
 
   /** Restores the other site's location, to a point if `to` is given. */
-  restore(
-    { storage }: Site,
-    { to, ...given }: Partial<PointOptions & RestoreOptions>,
-  ): Promise<Restored | BackupError> {
+  restore({ storage }: Site, { to, keyspace, ...given }: Partial<KeyspaceOptions>): Promise<Restored | BackupError> {
     const options = { ...work, name: undefined, withMetadata: true, ...given }
     return this.operate('backup restore', async link => {
       try {
+        if (keyspace !== undefined) return await restoreKeyspace(link, storage, { ...options, to, keyspace })
         return await (to === undefined
           ? restoreBackup(link, storage, options)
           : restorePoint(link, storage, { ...options, to }))

@@ -1,0 +1,75 @@
+/** A command's hold on the restore of a keyspace. PD keeps the record (meta/keyspace-restores.ts). */
+import { errorText } from '../../common/error-text.js'
+import type { Ts } from '../../common/ids.js'
+import { restoresOf } from '../../meta/keyspace-restores.js'
+import type { KeyspaceRestore, RestoreJob, UnfinishedRestore } from '../../meta/keyspace-restores.js'
+import type { Keyspace } from '../../meta/keyspaces.js'
+import { PdRefusedError } from '../../pd/api.js'
+import type { Responses } from '../../wire/messages.js'
+import type { ClusterLink } from '../cluster-link.js'
+import { BackupError } from '../errors.js'
+import { fetchRegistry } from '../registry.js'
+
+type Unfinished = KeyspaceRestore & { readonly job: RestoreJob }
+
+export class Claim {
+  /** The number that gets the rows; 0 until `begin` or `resume`. */
+  id = 0
+  record: Unfinished
+  readonly #link: ClusterLink
+
+  constructor(link: ClusterLink, record: Omit<Unfinished, 'run'>) {
+    this.#link = link
+    this.record = { ...record, run: 1 + Buffer.from(link.env.random.bytes(6)).readUIntBE(0, 6) }
+  }
+
+  /** Fails if the cluster cannot restore a keyspace. */
+  async check(): Promise<void> {
+    await this.#send('check')
+  }
+
+  /** @param wantedId  the number to keep if that is safe, or 0 */
+  async begin(wantedId: number, config: Keyspace['config']): Promise<void> {
+    const { id, ts } = await this.#send('begin', wantedId, config)
+    this.id = id
+    this.#change({ beganTs: String(ts) })
+  }
+
+  /** Takes over from the command that had the restore. */
+  async resume({ id, job: { beganTs } }: UnfinishedRestore): Promise<void> {
+    this.id = id
+    this.#change({ beganTs })
+    await this.#send('resume')
+    // That command may have gone on until now. If a third has taken over, the next request fails.
+    const { job } = restoresOf(await fetchRegistry(this.#link)).get(id) ?? {}
+    if (job !== undefined) this.#change(job)
+  }
+
+  /** Records the progress. @returns a timestamp for the next write, which is above those of all earlier ones */
+  async advance(progress: Partial<Pick<RestoreJob, 'steps' | 'replayedTs'>> = {}): Promise<Ts> {
+    this.#change(progress)
+    return (await this.#send('advance')).ts as Ts
+  }
+
+  /** Gives the keyspace its name, and opens it. */
+  async finish(): Promise<void> {
+    await this.#send('finish')
+  }
+
+  #change(fields: Partial<RestoreJob>): void {
+    this.record = { ...this.record, job: { ...this.record.job, ...fields } }
+  }
+
+  async #send(action: string, id = this.id, config = {}): Promise<Responses['RestoreKeyspace']> {
+    try {
+      return await this.#link.callPd('RestoreKeyspace', { action, id, restore: JSON.stringify(this.record), config })
+    } catch (cause) {
+      if (!(cause instanceof PdRefusedError)) throw cause
+      const reason =
+        cause.error.kind === 'Unimplemented'
+          ? "the target's release cannot keep a keyspace closed while it is restored: upgrade every node"
+          : errorText(cause.error)
+      throw new BackupError('TargetMismatch', reason, { cause })
+    }
+  }
+}

@@ -1,0 +1,44 @@
+/** Placement rules name key ranges, and so a keyspace's number. A keyspace that is restored under another number gets copies of them. */
+import { toHex } from '../../common/encoding/bytes.js'
+import { keyspaceRanges } from '../../meta/keyspaces.js'
+import type { PdClient } from '../../pd/api.js'
+import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
+
+const suffixOf = (id: number): string => `-keyspace-${id}`
+const hexRanges = (id: number): (readonly [string, string])[] =>
+  keyspaceRanges(id).map(({ start, end }) => [toHex(start).toUpperCase(), toHex(end).toUpperCase()])
+
+const rulesOf = async (pd: PdClient): Promise<RuleJson[]> =>
+  (JSON.parse(await pd.getPlacement()) as BundleJson[]).flatMap(({ rules }) => rules)
+
+/** The rules that apply to keys of one keyspace, cut to it and moved to the other. One that covers the other already needs no copy. */
+export function copiedRules(rules: readonly RuleJson[], fromId: number, toId: number): RuleJson[] {
+  return hexRanges(fromId).flatMap(([start, end], at) => {
+    const [toStart, toEnd] = hexRanges(toId)[at]!
+    const moved = (key: string): string => toStart.substring(0, 8) + key.substring(8)
+    return rules.flatMap(rule => {
+      const [from, to] = [rule.start_key, rule.end_key || 'G']
+      if (from >= end || to <= start || (from <= toStart && to >= toEnd)) return []
+      return {
+        ...rule,
+        id: `${rule.id.replace(/-keyspace-\d+-(raw|txn)$/, '')}${suffixOf(toId)}-${at === 0 ? 'raw' : 'txn'}`,
+        start_key: from <= start ? toStart : moved(from),
+        end_key: to >= end ? toEnd : moved(to),
+      }
+    })
+  })
+}
+
+/** Call it before rows are written, while PD can move the regions cheaply. @returns the number of rules */
+export async function copyPlacement(pd: PdClient, fromId: number, toId: number): Promise<number> {
+  const copies = copiedRules(await rulesOf(pd), fromId, toId)
+  if (copies.length > 0) await pd.setPlacement(JSON.stringify(copies))
+  return copies.length
+}
+
+export async function dropCopiedPlacement(pd: PdClient, id: number): Promise<void> {
+  const changes = (await rulesOf(pd))
+    .filter(rule => rule.id.replace(/-(raw|txn)$/, '').endsWith(suffixOf(id)))
+    .map(rule => ({ action: 'del', group_id: rule.group_id, id: rule.id }))
+  if (changes.length > 0) await pd.setPlacement(JSON.stringify(changes))
+}

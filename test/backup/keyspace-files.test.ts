@@ -1,0 +1,92 @@
+/** The commands that restore one keyspace, with stores that download and convert the files themselves. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { restoreKeyspace } from '../../src/backup/keyspace/restore.js'
+import { DirectoryStorage } from '../../src/backup/storage/directory.js'
+import { startCluster } from '../../src/server/cluster.js'
+import { patienceMs } from '../../src/verify/waiting.js'
+import { folder, karst } from '../cli/kit.js'
+import { useSteadyClock } from '../steady-clock.js'
+import { onCluster } from './kit.js'
+
+useSteadyClock()
+const cluster = await startCluster({ stores: 1, dataDir: folder(t) })
+t.teardown(() => cluster.close())
+const { pd } = cluster.client()
+const run = (...args: string[]) => karst([...args, '--pd', cluster.pdAddresses[0]!])
+const numberOf = async (name: string): Promise<number> => (await pd.listKeyspaces({ name })).keyspaces[0]!.id
+
+async function rowsOf(name: string): Promise<string[]> {
+  const client = cluster.client({ keyspace: await numberOf(name), timeoutMs: patienceMs })
+  const rows = await client.snapshot().scan().toArray()
+  for await (const row of client.raw.scan({ prefix: '' })) rows.push(row)
+  return rows.map(({ key, value }) => `${String(Buffer.from(key))}=${String(Buffer.from(value))}`)
+}
+
+async function create(name: string) {
+  const { keyspace } = await pd.changeKeyspace({ action: 'create', name })
+  const client = cluster.client({ keyspace: keyspace.id, timeoutMs: patienceMs })
+  await client.transact(txn => {
+    for (const key of ['a', 'gone', 'm', 'z']) txn.put(key, key === 'm' ? name.repeat(1_000) : name)
+  })
+  for (const key of ['raw-a', 'raw-z']) await client.raw.put(key, name)
+  return client
+}
+
+await t.test('stores move a chain of backups to another number, and check it by their digests', async t => {
+  const [client, location] = [await create('chain'), folder(t)]
+  t.match(await run('backup', 'create', location, '--hold', '1h'), { code: 0 })
+  await client.transact(txn => {
+    txn.delete('gone')
+    txn.put('new', 'v')
+  })
+  t.match(await run('backup', 'create', location, '--incremental', '--hold', '1h'), { code: 0 })
+  const storage = new DirectoryStorage(location)
+  const toId = (await numberOf('chain')) + 1
+  const scans: string[] = []
+  const restored = await onCluster(cluster, async link => {
+    // Each file then spans two regions.
+    for (const text of [`r\0\0${String.fromCharCode(toId)}raw-m`, `x\0\0${String.fromCharCode(toId)}h`]) {
+      const key = encodeBytes(utf8(text))
+      await link.call('SplitRegion', 'idempotentWrite', key, context => ({ context, keys: [key] }))
+    }
+    const forRestore = link.forRestore.bind(link)
+    link.forRestore = restoreRun => {
+      const fenced = forRestore(restoreRun)
+      const call = fenced.call.bind(fenced)
+      fenced.call = (name, ...rest) => {
+        if (['KvScan', 'RawExport', 'StageRows'].includes(name)) scans.push(name)
+        return call(name, ...rest)
+      }
+      return fenced
+    }
+    const options = { concurrency: 2, bytesPerSecond: 0, withMetadata: true }
+    return await restoreKeyspace(link, storage, { ...options, keyspace: 'chain', as: 'chain-copy' })
+  })
+  t.match(restored, { keyspace: { id: toId }, keys: 6, warnings: { length: 0 } })
+  t.same(scans, [], 'the full backup has not passed through the command')
+  t.same(await rowsOf('chain-copy'), await rowsOf('chain'))
+  t.match(await run('backup', 'create', location, '--incremental'), { code: 0 }, 'the chain goes on')
+})
+
+await t.test('--replace prints how to undo it, with an encrypted location', async t => {
+  const [client, location] = [await create('shop'), folder(t)]
+  const keyFile = join(folder(t), 'key')
+  writeFileSync(keyFile, 'ab'.repeat(32), { mode: 0o600 })
+  const backup = (command: string, ...args: string[]) =>
+    run('backup', command, location, '--key-file', keyFile, ...args)
+  t.match(await backup('create'), { code: 0 })
+  const saved = await rowsOf('shop')
+  await client.transact(txn => txn.put('a', 'mistake'))
+  const mistaken = await rowsOf('shop')
+  t.match(await backup('restore', '--replace'), { code: 2, err: /need --keyspace/ })
+  t.match(await backup('abandon', '--keyspace', 'shop'), { code: 1, err: /"shop" has no unfinished restore/ })
+  const { code, out } = await backup('restore', '--keyspace', 'shop', '--replace')
+  t.equal(code, 0)
+  t.same(await rowsOf('shop'), saved)
+  t.match(await run(.../to undo this: +karst (.*)/.exec(out)![1]!.split(' ')), { code: 0 })
+  t.same(await rowsOf('shop'), mistaken)
+})

@@ -1,0 +1,62 @@
+/** A replay for a target in which the last write wins, on logs whose files overlap in time. */
+import t from 'tap'
+import { Destructions } from '../../src/backup/log/destructions.js'
+import { LogFolder } from '../../src/backup/log/log-folder.js'
+import { replayInOrder } from '../../src/backup/log/ordered-replay.js'
+import { fromUtf8, textKey, utf8 } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import type { Ts } from '../../src/common/ids.js'
+import { logCodec } from '../../src/engine/log-codec.js'
+import type { LoggedChange } from '../../src/logbackup/format/entries.js'
+import { keyspaceRanges } from '../../src/meta/keyspaces.js'
+import { storageOf } from '../../src/sim/disaster/backup.js'
+import type { Bucket } from '../../src/sim/log-backup/bucket.js'
+import { SimRandom } from '../../src/sim/random.js'
+import { rounds } from '../long.js'
+import { seed } from '../seed.js'
+import { LogMaker } from './log-kit.js'
+
+const [baseTs, toTs] = [1_000n as Ts, 1_090n as Ts]
+
+t.test('the newest change of each key is written last, in any number of passes and after any interruption', async t => {
+  const random = new SimRandom(seed, 'ordered replay')
+  for (let round = 0; round < rounds(12, 200); round++) {
+    const files = new Map<string, Uint8Array>()
+    const maker = new LogMaker('', '1', baseTs, files)
+    const changes = Array.from({ length: 100 }, (_, at): LoggedChange => {
+      const key = encodeBytes(utf8(`x\0\0${random.pick(['\x01', '\x01', '\x02'])!}${random.below(12)}`))
+      const [commitTs, isDelete] = [(baseTs + BigInt(at + 1)) as Ts, random.chance(0.3)]
+      return { key, startTs: baseTs, commitTs, isDelete, value: utf8(isDelete ? '' : String(at)) }
+    })
+    const lateness = random.pick([5, 30, 200])!
+    const arrived = changes
+      .map((change, at) => ({ change, order: at + random.below(lateness) }))
+      .sort((left, right) => left.order - right.order)
+    while (arrived.length > 0)
+      await maker.flush(
+        1 + random.below(3),
+        arrived.splice(0, 10).map(({ change }) => change),
+      )
+    maker.checkpoint((baseTs + 100n) as Ts)
+    const log = new LogFolder(storageOf({ files } as Bucket), maker.name, logCodec)
+    const { files: list } = await log.select((await log.readCheckpoint()).checkpoint!, baseTs, toTs)
+    const apply = (rows: Map<string, string>, some: readonly LoggedChange[]): Map<string, string> =>
+      some.reduce((all, { key, value }) => all.set(textKey(key), fromUtf8(value)), rows)
+    const rows = new Map<string, string>()
+    let savedTs = baseTs
+    const replay = (writesLeft: number): Promise<number> =>
+      replayInOrder({ log, files: list, baseTs: savedTs, toTs }, new Destructions([]), keyspaceRanges(1)[1], {
+        limits: { bytes: 1, changes: 1, files: 1 },
+        rememberedMax: random.pick([2, 5, 1_000])!,
+        write: some => {
+          apply(rows, some)
+          return --writesLeft === 0 ? Promise.reject(new Error('killed')) : Promise.resolve()
+        },
+        onRound: ({ doneTs }) => Promise.resolve(void (savedTs = doneTs)),
+      })
+    if (round % 2 === 1) await replay(1 + random.below(15)).catch(String)
+    await replay(Infinity)
+    const wanted = changes.filter(({ key, commitTs }) => key[3] === 1 && commitTs <= toTs)
+    t.strictSame([...rows].sort(), [...apply(new Map(), wanted)].sort())
+  }
+})
