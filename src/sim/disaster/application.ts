@@ -17,6 +17,10 @@ const rules = {
 const prefix = 'order/'
 const definition = { name: 'orders', columns: { id: 'text' }, primaryKey: ['id'] } as const
 
+/** The orders that a keyspace has now, sorted. */
+export const ordersIn = async (client: KarstClient): Promise<string[]> =>
+  (await client.snapshot().scan({ prefix }).toArray()).map(({ value }) => fromUtf8(value)).sort()
+
 export class Application {
   /** Whether the keyspace has begun a new history since the consumer saved its position. */
   mayBeRefused = false

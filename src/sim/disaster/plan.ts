@@ -52,8 +52,8 @@ export function drawDisasterPlan(random: SimRandom): DisasterPlan {
   return { cluster, feed, disasters, flushIntervalMs: random.pick([500, 2_000])! }
 }
 
-/** These seeds run the drill of tenants.ts, which draws its own disasters. */
-export const hasTenants = (seed: number): boolean => seed % 4 === 0
+/** These seeds run the drill of tenants.ts, which draws its own disasters. The odd ones are cluster seeds that end with a drill. */
+export const hasTenants = (seed: number): boolean => seed % 4 === 0 || seed % 32 === 31
 
 /** Its consumers pause for long, so GC is off. */
 export const tenantsPlan = (cluster: ClusterPlan): ClusterPlan => ({

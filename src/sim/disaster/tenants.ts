@@ -1,15 +1,18 @@
 /**
  * The drill with tenants. An operator changes keyspaces and grants beside a continuous backup, while applications write, take locks and
- * save watch positions. The cluster may suffer a disaster. Then a second site is deployed, and restores the backup.
+ * save watch positions. The cluster may suffer a disaster, and a tenant may go back in time.
+ * Then a second site is deployed, and restores the backup.
  *
  * The steps run one after another, amid random faults, so the state between two of them is known exactly.
  */
 import { BackupError } from '../../backup/errors.js'
 import { removeKeyspace } from '../../backup/remove-keyspace.js'
 import type { Ts } from '../../common/ids.js'
+import { restoreModes } from '../../meta/keyspace-restores.js'
 import { OracleFailure } from '../failure.js'
 import type { SimRandom } from '../random.js'
-import { Application } from './application.js'
+import { Application, ordersIn } from './application.js'
+import { KeyspaceRestores } from './keyspace-restore.js'
 import { declareCopy } from './procedures.js'
 import { Site } from './site.js'
 import type { DisasterWorld } from './world.js'
@@ -18,10 +21,14 @@ const file = 'sim/disaster/tenants.ts'
 const rules = {
   registry: 'keyspaces and grants are those of the restored point',
   restores: 'an intact location is restored',
+  copy: 'a copy has the rows of its point',
   latest: 'a restore of the latest point loses nothing or fails',
 } as const
 const names = ['blog', 'mail', 'shop'] as const
 const steps = ['write', 'write', 'lock', 'lock', 'lock', 'consume', 'withdraw', 'disable', 'recreate'] as const
+
+/** The keyspaces that a restore leaves beside a tenant's. One that is being restored must be a tombstone. */
+const sideKeyspace = /^\w+-(copy\d+ enabled|(copy\d+-)?restoring-\d+ tombstone|replaced-\d+ disabled)$/
 
 interface Tenant {
   readonly id: number
@@ -39,6 +46,8 @@ export class TenantDrill {
   readonly #openWorld: () => DisasterWorld
   readonly #applications = new Map<string, Application>(names.map(name => [name, new Application(name)]))
   readonly #orders: string[] = []
+  /** The numbers that have handed their name and grants to a restored keyspace. */
+  readonly #replaced = new Set<number>()
   #tenants: Tenants = new Map()
   /** The bases of the newest log, and points that it can restore. */
   #bases: { readonly name: string; readonly tenants: Tenants }[] = []
@@ -60,6 +69,7 @@ export class TenantDrill {
     await this.#check(this.#site, this.#tenants)
     if (this.#random.chance(0.3)) await this.#takeBase()
     await this.#work(3 + this.#random.below(5))
+    await this.#restoreKeyspaces()
     await this.#site.catchUp()
     await this.#moveSite()
   }
@@ -79,8 +89,8 @@ export class TenantDrill {
     this.#tenants = new Map(this.#tenants).set(name, { ...this.#tenants.get(name)!, ...change })
   }
 
-  /** Takes random steps, amid faults for the first seconds. */
-  async #work(count: number): Promise<void> {
+  /** Starts random faults for some seconds. @returns a function that ends them */
+  #disturb(): () => void {
     const { world } = this.#site
     const heal = (): void => {
       world.isHealed = true
@@ -89,6 +99,19 @@ export class TenantDrill {
     world.isHealed = false
     world.nemesis.start()
     world.scheduler.after(this.#random.between(1_000, 6_000), heal)
+    return heal
+  }
+
+  async #markPoint(): Promise<void> {
+    const { world } = this.#site
+    // A one-phase commit can have the timestamp that PD issues next.
+    await world.now()
+    this.#points.push({ ts: await world.now(), tenants: this.#tenants })
+  }
+
+  /** Takes random steps, amid faults for the first seconds. */
+  async #work(count: number): Promise<void> {
+    const heal = this.#disturb()
     for (let left = count; left > 0; left--) {
       const name = this.#random.pick(names)!
       const tenant = this.#tenants.get(name)
@@ -96,11 +119,62 @@ export class TenantDrill {
         tenant === undefined ? 'create' : tenant.isEnabled ? this.#random.pick(steps)! : 'recreate',
         name,
       )
-      // A one-phase commit can have the timestamp that PD issues next.
-      await world.now()
-      this.#points.push({ ts: await world.now(), tenants: this.#tenants })
+      await this.#markPoint()
     }
     heal()
+  }
+
+  async #restoreKeyspaces(): Promise<void> {
+    const random = this.#site.world.random.fork('keyspace-restores')
+    const count = random.pick([0, 1, 1, 2])!
+    if (count === 0) return
+    const restores = new KeyspaceRestores(this.#site, random)
+    for (let at = 0; at < count; at++) await this.#restoreKeyspace(restores, random, at)
+    await this.#check(this.#site, this.#tenants)
+  }
+
+  /** Restores a tenant's earlier state: as a copy, in place of the present one, or after its removal. */
+  async #restoreKeyspace(restores: KeyspaceRestores, random: SimRandom, at: number): Promise<void> {
+    const site = this.#site
+    const point = random.pick(this.#points.filter(({ tenants }) => tenants.size > 0))!
+    const [keyspace, { orders }] = random.pick([...point.tenants])!
+    const mode = random.pick([...restoreModes, 'replace'] as const)!
+    const name = mode === 'copy' ? `${keyspace}-copy${at}` : keyspace
+    const before = this.#tenants.get(keyspace)!
+    await site.catchUp()
+    if (mode === 'fill') await this.#remove(keyspace)
+    const allowed = new Map([...this.#tenants].map(([own, tenant]) => [own, [tenant.orders]]))
+    allowed.set(name, [orders, ...(mode === 'replace' ? [before.orders] : [])])
+    const meanwhile = async (): Promise<void> => {
+      if (mode === 'fill' || !(await site.keyspaces()).some(line => line.startsWith(`${keyspace} enabled`))) return
+      await (random.chance(0.5) ? this.#markPoint() : this.#takeBase())
+    }
+    const heal = this.#disturb()
+    const id = await restores.run({ mode, keyspace, name, pointTs: point.ts, allowed, meanwhile })
+    heal()
+    if (id === undefined) {
+      // PD may have failed between closing the original and the exchange. `abandon` then says how to open it.
+      if (before.isEnabled)
+        await site.operate('keyspace enable', ({ pd }) => pd.changeKeyspace({ action: 'enabled', name: keyspace }))
+    } else if (mode === 'copy') {
+      const found = await site.use(name, ordersIn)
+      if (found.join() !== orders.toSorted().join())
+        throw new OracleFailure(rules.copy, file, `${name} has ${found.join()}, and not ${orders.join()}`)
+    } else {
+      if (mode === 'replace') this.#replaced.add(before.id)
+      this.#change(keyspace, { id, orders, isEnabled: true, isGranted: mode === 'replace' && before.isGranted })
+      this.#applications.get(keyspace)!.mayBeRefused = true
+      await this.#take('write', keyspace)
+    }
+    await this.#markPoint()
+  }
+
+  async #remove(name: string): Promise<void> {
+    await this.#take('disable', name)
+    await this.#site.operate('keyspace remove', async link => {
+      for (const keyspace of (await link.pd.listKeyspaces({ name })).keyspaces)
+        await removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 })
+    })
   }
 
   async #take(step: (typeof steps)[number] | 'create', name: string): Promise<void> {
@@ -130,11 +204,7 @@ export class TenantDrill {
         await site.operate('keyspace disable', ({ pd }) => pd.changeKeyspace({ action: 'disabled', name }))
         return this.#change(name, { isEnabled: false })
       case 'recreate':
-        await this.#take('disable', name)
-        await site.operate('keyspace remove', async link => {
-          for (const keyspace of (await link.pd.listKeyspaces({ name })).keyspaces)
-            await removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 })
-        })
+        await this.#remove(name)
         application.mayBeRefused = true
         return await this.#take('create', name)
     }
@@ -183,7 +253,8 @@ export class TenantDrill {
     }
     if (this.#bases.length === 1) await this.#restoreWithoutBase(target)
     for (const [name, tenant] of await this.#restore(target)) {
-      const isKept = tenant.isGranted && latest.get(name)!.id === tenant.id && latest.get(name)!.isGranted
+      const isSame = latest.get(name)!.id === tenant.id || this.#replaced.has(tenant.id)
+      const isKept = tenant.isGranted && isSame && latest.get(name)!.isGranted
       expected.set(name, { ...tenant, isGranted: isKept || expected.has(name) })
     }
     // A restore that undoes a mistake leaves the old cluster running, so positions from there can be later than the restore.
@@ -226,7 +297,7 @@ export class TenantDrill {
   }
 
   async #check(site: Site, tenants: Tenants): Promise<void> {
-    const found = await site.keyspaces()
+    const found = (await site.keyspaces()).filter(line => !sideKeyspace.test(line))
     for (const [name, { isEnabled, orders }] of tenants) {
       if (isEnabled && found.some(line => line.startsWith(`${name} enabled`)))
         await site.use(name, client => this.#applications.get(name)!.check(client, orders, this.#orders))

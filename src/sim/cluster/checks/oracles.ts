@@ -127,14 +127,16 @@ export class ClusterOracles {
   }
 
   onLog(disk: SimDisk, ops: readonly LogOp[], isPd: boolean): void {
+    // `beforeIngest` audits the replicas also while the other checks are off.
+    for (const op of isPd ? [] : ops)
+      if (op.kind === 'entries')
+        for (const { index } of op.entries.filter(isIngest)) this.audit.onIngestEntry(op.regionId, index)
     if (!this.isOn) return
     ;(isPd ? this.pdSafety : this.safety).onLog(disk.name, ops, disk.log)
     if (isPd) return
     this.#removals.onLog(ops)
     this.#changes.onLog(ops, this.view.nowMs())
     for (const op of ops) {
-      if (op.kind === 'entries')
-        for (const { index } of op.entries.filter(isIngest)) this.audit.onIngestEntry(op.regionId, index)
       const record = op.kind === 'state' && op.stateKind === LogStateKind.Region ? decodeLogRecord(op.bytes) : undefined
       const isRemoved =
         record?.state === 'applying' && ops.some(one => one.kind === 'remove' && one.regionId === op.regionId)
