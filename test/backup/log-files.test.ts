@@ -358,6 +358,9 @@ await t.test('every point of a log with several groups is found, also before a g
   const storage = await longLog(620, 99, 620)
   for (const second of [100, 199, 200, 301, 620])
     t.match(await survey(storage, at(second)), { files: 2 * (second - 99) })
+  t.match(await summaryOf((await longLog(1_300, 1, 1_300)).without(/\/2-0000000250-.*log/)), {
+    toTs: String(at(249.999)),
+  })
   const harmed = storage.without(/meta\/1-00000003\//)
   t.match(await summaryOf(harmed), { status: 'damaged', toTs: String(at(298)) })
   t.match(await survey(harmed, at(298)), { files: 2 * 199 })

@@ -57,6 +57,22 @@ t.test('each file is written once, under failures, restarts, new PD leaders and 
   }),
 )
 
+t.test('PD begins no further checkpoint while one cannot be written', t =>
+  withLog(t, {}, async (c, mounts) => {
+    const { log } = mounts
+    await log.start(c)
+    mounts.beforeWrite = path => {
+      if (path.endsWith('.json')) throw new Error('the test refuses checkpoints')
+    }
+    await c.sleep(500)
+    for (const key of ['a', 'b', 'c']) await Promise.all([put(c, key), c.sleep(4_000)])
+    t.equal((await taskOf(c)).publication!.number, log.checkpoint!.number! + 1)
+    mounts.beforeWrite = undefined
+    await log.catchUp(c)
+    t.same(Object.keys(await log.rows()), ['a', 'b', 'c'])
+  }),
+)
+
 t.test('the log goes on without its old files, and waits while all are gone', t =>
   withLog(t, {}, async (c, { log }) => {
     await log.start(c, directory)

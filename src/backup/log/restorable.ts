@@ -41,8 +41,9 @@ export interface Restorable {
 export async function restorableOf({ folder, checkpoint, bases }: BasedLog): Promise<Restorable> {
   const data = new DataFiles(folder)
   const doubtful: string[] = []
+  const groupsAtOnce = Math.ceil(storesAtOnce / checkpoint.heads.length)
   await inLanes(headsOf(checkpoint).values(), storesAtOnce, async head => {
-    if (!(await isWhole(head, bases[0]!.ts, data))) doubtful.push(head.name)
+    if (!(await isWhole(head, bases[0]!.ts, data, groupsAtOnce))) doubtful.push(head.name)
   })
   const heads = checkpoint.heads.filter(name => doubtful.includes(name))
   const intervals: Interval[] = []
@@ -87,12 +88,8 @@ class DataFiles {
 
   async #isListed({ storeId, sequence }: MetaFile): Promise<boolean> {
     const group = groupOf(sequence)
-    if (this.#lastGroups.get(storeId)?.group !== group) {
-      const sequences = new Set<number>()
-      for await (const name of this.folder.files('data', groupFolder(storeId, group)))
-        sequences.add(placeOf(name)?.sequence ?? 0)
-      this.#lastGroups.set(storeId, { group, sequences })
-    }
+    if (this.#lastGroups.get(storeId)?.group !== group)
+      this.#lastGroups.set(storeId, { group, sequences: await sequencesIn(this.folder, storeId, group) })
     if (this.#lastGroups.get(storeId)!.sequences.has(sequence)) return true
     return (await (this.#ungrouped ??= this.#listUngrouped())).get(storeId)?.has(sequence) === true
   }
@@ -108,23 +105,47 @@ class DataFiles {
   }
 }
 
-/** Whether a chain has all its files after the base in their groups, with their data. It holds the names of one group. */
-async function isWhole(head: MetaFile, baseTs: Ts, data: DataFiles): Promise<boolean> {
-  if (reachOf(head) <= baseTs) return true
+async function sequencesIn(folder: LogFolder, storeId: number, group: number): Promise<Set<number>> {
+  const sequences = new Set<number>()
+  for await (const name of folder.files('data', groupFolder(storeId, group)))
+    sequences.add(placeOf(name)?.sequence ?? 0)
+  return sequences
+}
+
+async function filesByLink(folder: LogFolder, storeId: number, group: number): Promise<Map<string, MetaFile>> {
   const byLink = new Map<string, MetaFile>()
-  for (let { sequence, hash } = head; ; sequence--) {
-    if (byLink.size === 0 || groupOf(sequence) !== groupOf(sequence + 1)) {
-      byLink.clear()
-      for await (const name of data.folder.files('meta', groupFolder(head.storeId, groupOf(sequence)))) {
-        const listed = parseMetaName(name)
-        if (listed !== undefined) byLink.set(`${listed.sequence}-${listed.hash}`, listed)
-      }
-    }
-    const file = byLink.get(`${sequence}-${hash}`)
-    if (file === undefined || (file.maxTs > baseTs && (await data.problemOf(file)) !== undefined)) return false
-    if (file.earlierMaxTs <= baseTs) return true
-    hash = file.previousHash
+  for await (const name of folder.files('meta', groupFolder(storeId, group))) {
+    const file = parseMetaName(name)
+    if (file !== undefined) byLink.set(`${file.sequence}-${file.hash}`, file)
   }
+  return byLink
+}
+
+/**
+ * Whether a chain has all its files after the base in their groups, with their data. It goes back from the head.
+ * @param groupsAtOnce  the most that it lists at a time. It starts with one, so that it lists little before the base.
+ */
+async function isWhole(head: MetaFile, baseTs: Ts, data: DataFiles, groupsAtOnce: number): Promise<boolean> {
+  if (reachOf(head) <= baseTs) return true
+  const [{ folder }, { storeId }] = [data, head]
+  for (let { sequence, hash } = head; sequence > 0; ) {
+    const last = groupOf(sequence)
+    const count = Math.min(groupsAtOnce, last + 1, 1 + Math.floor((groupOf(head.sequence) - last) / 8))
+    const groups = await Promise.all(
+      Array.from({ length: count }, (_, at) =>
+        Promise.all([filesByLink(folder, storeId, last - at), sequencesIn(folder, storeId, last - at)]),
+      ),
+    )
+    for (; sequence > 0 && groupOf(sequence) > last - count; sequence--) {
+      const [files, withData] = groups[last - groupOf(sequence)]!
+      const file = files.get(`${sequence}-${hash}`)
+      if (file === undefined) return false
+      if (file.maxTs > baseTs && !withData.has(sequence) && (await data.problemOf(file)) !== undefined) return false
+      if (file.earlierMaxTs <= baseTs) return true
+      hash = file.previousHash
+    }
+  }
+  return false
 }
 
 /** @returns undefined if the chain has all files of the interval. `lastTs` is the last point that needs no missing file. */
