@@ -55,7 +55,7 @@ const tsOf = ({ ts }: Summary): Ts => BigInt(ts!) as Ts
 export async function prune(storage: BackupStorage, options: PruneOptions): Promise<Pruned> {
   const { keepMs, isDryRun, nowMs = Date.now() } = options
   await checkOneCluster(storage)
-  const backups = await listForPrune(storage, composeTs(Math.max(0, Math.floor(nowMs - keepMs)), 0))
+  const backups = await listForPrune(storage, nowMs - keepMs)
   const logs = await readLogs(storage, backups)
   const complete = backups.filter(({ status }) => status === 'complete')
   if (complete.length === 0)
@@ -113,15 +113,16 @@ export async function prune(storage: BackupStorage, options: PruneOptions): Prom
 
 /**
  * Lists the files of only those backups that decide what is deleted: the newest, and those that may be before the period.
- * @param latestCutTs  the period starts here or earlier
+ * @param latestCutMs  the period starts here or earlier
  */
-async function listForPrune(storage: BackupStorage, latestCutTs: Ts): Promise<Summary[]> {
+async function listForPrune(storage: BackupStorage, latestCutMs: number): Promise<Summary[]> {
   const newest = await chainOf(storage, undefined).catch((error: unknown) => {
     if (!(error instanceof BackupError) || error.code.startsWith('Storage')) throw error
     return []
   })
-  const isChecked = (name: string): boolean =>
-    name <= nameOf(latestCutTs) || newest.some(({ folder }) => folder.name === name)
+  const newestMs = physicalOf(BigInt(newest.at(-1)?.manifest.ts ?? 0) as Ts)
+  const lastOld = nameOf(composeTs(Math.max(0, Math.floor(Math.min(latestCutMs, newestMs))), 0))
+  const isChecked = (name: string): boolean => name <= lastOld || newest.some(({ folder }) => folder.name === name)
   const backups = await listBackups(storage, isChecked)
   const complete = backups.findLast(({ status }) => status === 'complete')
   return complete === undefined || isChecked(complete.name) ? backups : await listBackups(storage)

@@ -37,11 +37,14 @@ export interface Restorable {
   readonly problem: BackupError | undefined
 }
 
+/** With fewer stores than this, each chain's groups are listed several at a time. */
+const groupLanes = 8
+
 /** A missing file costs the points from there to the next base. It lists older files only if a `.meta` file is missing. */
 export async function restorableOf({ folder, checkpoint, bases }: BasedLog): Promise<Restorable> {
   const data = new DataFiles(folder)
   const doubtful: string[] = []
-  const groupsAtOnce = Math.ceil(storesAtOnce / checkpoint.heads.length)
+  const groupsAtOnce = Math.ceil(groupLanes / checkpoint.heads.length)
   await inLanes(headsOf(checkpoint).values(), storesAtOnce, async head => {
     if (!(await isWhole(head, bases[0]!.ts, data, groupsAtOnce))) doubtful.push(head.name)
   })
