@@ -3,6 +3,7 @@ import { toWireKey } from '../../../src/client/arguments.js'
 import type { KarstClient } from '../../../src/client/client.js'
 import { toTxnKey } from '../../../src/client/txn/keys.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
+import { horizonLeadMsMax } from '../../../src/store/api.js'
 import { LockLister, ObservedClient } from '../observed-client.js'
 import type { SimCluster } from '../sim-cluster.js'
 import { TxnWorld } from '../txn-kit.js'
@@ -74,6 +75,8 @@ class Run implements Model {
   #values = 0
   /** The locks of a crashed client may still delay calls. */
   #isUnsettled = false
+  /** After a restart, a new leader may hold back every client's writes until the horizon of the last one has passed. */
+  #horizonEndsAtMs = 0
 
   constructor(
     world: TxnWorld,
@@ -113,7 +116,8 @@ class Run implements Model {
       this.#clients[depth] = new ObservedClient(this.cluster, this.#program.client)
     const session = new Session(this, this.#clients[depth]!)
     if (depth === 0 && this.#isUnsettled) this.#isUnsettled = (await this.locks.list()).length > 0
-    if (depth > 0 || this.#isUnsettled || session.observed.hasLostStore) session.disturb()
+    const isHeldBack = this.cluster.nowMs < this.#horizonEndsAtMs
+    if (depth > 0 || this.#isUnsettled || isHeldBack || session.observed.hasLostStore) session.disturb()
     if (step.step === 'raw') await runRaw(session, step.ops)
     else if (step.step === 'snapshot') await runSnapshot(session, step)
     else if (step.step === 'watch') await runWatch(session, step)
@@ -163,6 +167,7 @@ class Run implements Model {
         this.cluster.killStore(index)
         await this.cluster.startStore(index)
         await this.locks.list()
+        this.#horizonEndsAtMs = this.cluster.nowMs + 2 * horizonLeadMsMax
       }
     }
   }
