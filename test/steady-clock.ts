@@ -4,6 +4,7 @@
  * Native code keeps the real time, so this is not for tests that wait for RocksDB's files to tell what has expired.
  */
 import { addon, logWaitsMs } from '../src/engine/native.js'
+import { realTime } from '../src/runtime/process/real-time.js'
 
 const tickMs = 2
 /** What counts of the time between two readings of the clock. */
@@ -71,7 +72,9 @@ export function useSteadyClock(): void {
   performance.now = nowMs
   Date.now = () => Math.floor(wallBaseMs + nowMs())
   addon.bootTimeMs = () => bootBaseMs + nowMs()
-  Object.assign(globalThis, { setTimeout: setSteadyTimeout, clearTimeout: clearSteadyTimeout, fetch: fetchOnce })
+  const timers = { setTimeout: setSteadyTimeout, clearTimeout: clearSteadyTimeout }
+  Object.assign(globalThis, timers, { fetch: fetchOnce })
+  Object.assign(realTime, timers, { monotonicMs: nowMs, wallMs: Date.now })
   setInterval(() => {
     isDiskLate = logWaitsMs() > diskMsMax
     nowMs()

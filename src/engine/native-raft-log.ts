@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers'
 import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
 import { logIndex } from '../common/ids.js'

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers'
 import { assert } from '../common/assert.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers'
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'

@@ -27,6 +27,8 @@ import { StartupError } from '../runtime/process/startup-error.js'
 import { MemoryLogDisk, MemoryStoreDisk, openLogOnDisk, openStoreOnDisk } from '../datadir/storage.js'
 import type { StoreFaults } from './process/store-faults.js'
 import { StoreNode } from './store/store-node.js'
+import type { Isolation } from '../client/txn/txn-options.js'
+import { realTime } from '../runtime/process/real-time.js'
 
 export interface ClusterOptions {
   /** The number of stores. Default 3. With 0, only PD starts. */
@@ -77,6 +79,7 @@ export interface ClientSettings {
   readonly allowV1Keys?: boolean
   readonly timeoutMs?: number
   readonly readFrom?: ReadFrom
+  readonly isolation?: Isolation
   readonly labels?: Labels
   /** The client's TLS files. Default: the nodes' certificate, if the cluster has TLS. */
   readonly tls?: TlsOptions
@@ -203,7 +206,7 @@ class LocalCluster implements Cluster {
     let timer: NodeJS.Timeout | undefined
     let step = 'PD has not started'
     const late = new Promise<never>((_resolve, reject) => {
-      timer = setTimeout(
+      timer = realTime.setTimeout(
         () => {
           reject(
             new StartupError(
@@ -228,7 +231,7 @@ class LocalCluster implements Cluster {
       )
     }
     await Promise.race([run(), late]).finally(() => {
-      clearTimeout(timer)
+      realTime.clearTimeout(timer!)
     })
   }
 

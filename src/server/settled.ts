@@ -1,6 +1,7 @@
 import type { PdClient } from '../pd/api.js'
 import type { RegionRoute } from '../wire/messages.js'
 import { StartupError } from '../runtime/process/startup-error.js'
+import { realTime } from '../runtime/process/real-time.js'
 
 const checkMs = 20
 const featureChecksMax = 100
@@ -13,12 +14,12 @@ function isSettled({ region, leader }: RegionRoute, replicas: number): boolean {
 /** Resolves when every region has a leader and at least `replicas` voters, and no change of members is under way.
  *  @throws StartupError('notSettled') */
 export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: number): Promise<void> {
-  const deadlineMs = performance.now() + timeoutMs
+  const deadlineMs = realTime.monotonicMs() + timeoutMs
   for (;;) {
     const routes = await pd.scanRegions(new Uint8Array(0), new Uint8Array(0), 0)
     const unsettled = routes.filter(route => !isSettled(route, replicas)).length
     if (routes.length > 0 && unsettled === 0) return
-    if (performance.now() > deadlineMs) {
+    if (realTime.monotonicMs() > deadlineMs) {
       throw new StartupError(
         'notSettled',
         routes.length === 0
@@ -26,8 +27,8 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
           : `${unsettled} of ${routes.length} regions have no leader or too few replicas after ${timeoutMs} ms`,
       )
     }
-    await new Promise(resolve => {
-      setTimeout(resolve, checkMs)
+    await new Promise<void>(resolve => {
+      realTime.setTimeout(resolve, checkMs)
     })
   }
 }
@@ -38,7 +39,7 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
  */
 export async function untilFeatures(areEnabled: () => boolean): Promise<void> {
   for (let checks = 0; checks < featureChecksMax && !areEnabled(); checks++)
-    await new Promise(resolve => {
-      setTimeout(resolve, checkMs)
+    await new Promise<void>(resolve => {
+      realTime.setTimeout(resolve, checkMs)
     })
 }

@@ -1,3 +1,4 @@
+import { realTime } from '../runtime/process/real-time.js'
 import { StoppedInMidst } from './failure.js'
 import { GlobalsGuard } from './guard.js'
 import type { Scheduler } from './scheduler.js'
@@ -52,8 +53,7 @@ export function drive(options: {
   readonly guard?: Pick<GlobalsGuard, 'run'>
 }): Promise<void> {
   const { scheduler, until, hasPromises, afterEvent, isOver, guard = new GlobalsGuard() } = options
-  const later = setImmediate
-  const realMs = performance.now.bind(performance)
+  const { setImmediate: later, monotonicMs: realMs } = realTime
   return new Promise((resolve, reject) => {
     const slice = (): void => {
       const isFast = !hasPromises || drainsMicrotasks()

@@ -28,6 +28,7 @@ import { openClientEnv } from './client-env.js'
 import { clientTracing } from './client-tracing.js'
 import { exposition } from '../../runtime/metrics/exposition.js'
 import type { LogSink } from '../../runtime/process/logging.js'
+import { realTime } from '../../runtime/process/real-time.js'
 import { processWarnings } from './process-warnings.js'
 
 export interface ConnectionOptions {
@@ -106,7 +107,7 @@ export function openConnection(options: ConnectionOptions): Connection {
   const close = (): void => {
     channels.close()
     // Pending requests need an event-loop turn to learn that their channel is closed.
-    setImmediate(() => setImmediate(node.close))
+    realTime.setImmediate(() => realTime.setImmediate(node.close))
   }
   const client = makeClient()
   return {

@@ -1,8 +1,10 @@
+import { performance } from 'node:perf_hooks'
 import { loadAddon } from '#first-use'
 import type { Clock } from '../../common/env.js'
 import type { Addon } from '../../engine/native.js'
 import { busyClock } from './busy-clock.js'
 import { competesForCores } from './shared-cores.js'
+import { realTime } from './real-time.js'
 
 let loaded: Addon | undefined
 
@@ -14,7 +16,7 @@ export function bootClock(): Clock {
   const native = addon()
   return {
     monotonicMs: () => native.bootTimeMs(),
-    wallMs: Date.now,
+    wallMs: realTime.wallMs,
     cpuMs: () => native.threadCpuMs(),
     busyMs: busyClock(),
     activeMs: () => performance.eventLoopUtilization().active,

@@ -1,3 +1,4 @@
+import { performance } from 'node:perf_hooks'
 import { usableCores } from './cpu-limit.js'
 
 /** A CPU quota can change while the process runs. It is read again after this long, unless the process is nearly idle. */

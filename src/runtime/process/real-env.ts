@@ -1,9 +1,10 @@
 import { InFlightSet } from '../../common/flow/in-flight.js'
 import { randomBytes } from 'node:crypto'
-import { createHistogram } from 'node:perf_hooks'
+import { createHistogram, performance } from 'node:perf_hooks'
 import type { Clock, Env, LogFields, LogLevel, Network, Random, Timer } from '../../common/env.js'
 import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from './logging.js'
+import { realTime } from './real-time.js'
 
 export interface RealEnvOptions {
   readonly name: string
@@ -49,8 +50,8 @@ export class RealEnv implements Env {
   constructor(options: RealEnvOptions) {
     this.name = options.name
     this.clock = options.clock ?? {
-      monotonicMs: () => performance.now(),
-      wallMs: Date.now,
+      monotonicMs: () => realTime.monotonicMs(),
+      wallMs: realTime.wallMs,
       activeMs: () => performance.eventLoopUtilization().active,
     }
     this.random = new SeededRandom()
@@ -66,7 +67,7 @@ export class RealEnv implements Env {
     const stepMs = isRough ? coarse.find(({ fromMs }) => delayMs >= fromMs)?.stepMs : undefined
     const dueMs = stepMs === undefined ? exactMs : Math.ceil((exactMs - earlyMsMax) / stepMs) * stepMs
     const wait = (leftMs: number): NodeJS.Timeout => {
-      const armed = setTimeout(
+      const armed = realTime.setTimeout(
         () => {
           this.#timers.delete(armed)
           // Node counts whole milliseconds, so a timer can fire up to 1 ms early, and long delays are capped. Wait for the rest.
@@ -87,7 +88,7 @@ export class RealEnv implements Env {
     return {
       cancel: () => {
         this.#timers.delete(timeout)
-        clearTimeout(timeout)
+        realTime.clearTimeout(timeout)
       },
     }
   }
@@ -95,7 +96,7 @@ export class RealEnv implements Env {
   /** All calls deferred in a turn share one setImmediate, which runs after all I/O of this poll has been handled. */
   defer(run: () => void): void {
     if (this.#isDead) return
-    if (this.#deferred.push(run) === 1 && !this.#isRunning) setImmediate(this.#runDeferred)
+    if (this.#deferred.push(run) === 1 && !this.#isRunning) realTime.setImmediate(this.#runDeferred)
   }
 
   /**
@@ -110,7 +111,7 @@ export class RealEnv implements Env {
       if (this.#deferred.length > 0 && this.clock.monotonicMs() - startMs < longRoundMs) this.#runRound()
     } finally {
       this.#isRunning = false
-      if (this.#deferred.length > 0) setImmediate(this.#runDeferred)
+      if (this.#deferred.length > 0) realTime.setImmediate(this.#runDeferred)
     }
   }
 
@@ -135,7 +136,7 @@ export class RealEnv implements Env {
   close(): void {
     this.#isDead = true
     this.#deferred = []
-    for (const timeout of this.#timers) clearTimeout(timeout)
+    for (const timeout of this.#timers) realTime.clearTimeout(timeout)
     this.#timers.clear()
   }
 }

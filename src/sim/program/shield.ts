@@ -1,6 +1,6 @@
 import { createHook } from 'node:async_hooks'
 import { syncBuiltinESMExports } from 'node:module'
-import { Script } from 'node:vm'
+import { createContext, Script } from 'node:vm'
 import { StoppedInMidst } from '../failure.js'
 import type { Leak } from '../guard.js'
 import { GlobalsGuard } from '../guard.js'
@@ -12,8 +12,7 @@ export class Escape extends Error {
 }
 
 const stackLinesMax = 60
-const sliceName = Symbol.for('karst.sim.slice')
-const callSlice = new Script(`globalThis[Symbol.for('karst.sim.slice')]()`)
+const callSlice = new Script('slice()')
 
 /** The types of Node's own async resources that leave the thread: timers, sockets, files, processes and the thread pool. */
 const leavesThread = /^(Timeout|Immediate|[A-Z0-9_]+)$/
@@ -38,6 +37,8 @@ export class Shield {
   readonly #printing = [process.stdout, process.stderr].map(
     stream => (stream as { readonly _handle?: unknown })._handle,
   )
+  /** The globals of `callSlice`. Under Jest, `globalThis` is not that of the main context. */
+  readonly #context = createContext({})
   #isInside = false
 
   /** @param onRejection  called for each unhandled rejection */
@@ -78,16 +79,14 @@ export class Shield {
 
   /** Runs the slice inside a vm script, because only a script can be interrupted by a timeout. */
   #runBounded(slice: () => void): void {
-    Object.defineProperty(globalThis, sliceName, { value: slice, configurable: true })
+    this.#context['slice'] = slice
     try {
-      callSlice.runInThisContext({ timeout: this.stuckMs })
+      callSlice.runInContext(this.#context, { timeout: this.stuckMs })
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
       throw new StoppedInMidst(
         `it blocked the thread for ${this.stuckMs} ms of real time (stuckMs): check for an endless loop`,
       )
-    } finally {
-      Reflect.deleteProperty(globalThis, sliceName)
     }
   }
 
@@ -99,13 +98,13 @@ export class Shield {
     this.#report(`${what} was started: the simulation does not wait for it, so a replay would differ`, false)
   }
 
-  /** Ignores calls from the console, because a test runner's console may read the clock. */
+  /** Ignores a test runner's own calls: its console may read the clock, and Jest's stack traces use `Math.random`. */
   #report(what: string, mayThrow: boolean): void {
     const { stackTraceLimit } = Error
     Error.stackTraceLimit = stackLinesMax
     const escape = new Escape(what)
     Error.stackTraceLimit = stackTraceLimit
-    if (escape.stack?.includes('node:internal/console') === true) return
+    if (/node:internal\/console|\.prepareStackTrace /.test(escape.stack ?? '')) return
     this.escape ??= escape
     if (mayThrow) throw escape
   }
