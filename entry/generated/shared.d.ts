@@ -11,7 +11,6 @@ interface KeyRange {
  * for long-lived data: one view keeps the whole buffer alive.
  */
 declare class ByteSlab {
-    #private;
     /** @param slabBytes  at least `pieceBytesMax` */
     constructor(slabBytes?: number, pieceBytesMax?: number);
     /** @returns zeroed bytes that no other caller receives */
@@ -51,7 +50,6 @@ interface OptionNames {
     readonly writes?: boolean;
 }
 declare class Warnings {
-    #private;
     constructor(sink?: WarningSink);
     /** The same warnings for the calls of a fenced transaction, which may repeat the fences that it enforces. */
     fenced(fences: unknown): Warnings;
@@ -261,7 +259,7 @@ declare const codecs: {
 };
 
 /** A registered symbol, so that keys which were defined with `karst-client` also work with the client of `karst/sim`. */
-declare const family: unique symbol;
+declare const family: 'karst.family';
 /** A key of a family that was defined with `withValues`. Reads of it return a `V`, and writes take an `In`. */
 type ValueKey<K extends Uint8Array, V, In = V> = K & {
     readonly [family]: {
@@ -312,7 +310,6 @@ interface ValueRow<K, V> {
 }
 /** The keys in [start, end), whose values share a codec. */
 declare class ValueFamily {
-    #private;
     readonly codec: ValueCodec<unknown>;
     readonly start: Uint8Array;
     readonly end: Uint8Array;
@@ -328,7 +325,7 @@ declare class ValueFamily {
 /** A key or a value. A string is encoded as UTF-8. */
 type Bytes = string | Uint8Array;
 /** Marks a typed key as raw or transactional, so that the compiler rejects it in the other API. It has no effect at run time. */
-declare const owner: unique symbol;
+declare const owner: 'karst.owner';
 type RawKey = Uint8Array & {
     readonly [owner]: 'raw';
 };
@@ -369,7 +366,7 @@ type Priority$1 = 'low' | 'normal' | 'high';
  */
 type ReadFrom = 'leader' | 'follower' | 'nearest';
 
-declare const brand: unique symbol;
+declare const brand: 'karst.brand';
 type Branded<Name extends string> = number & {
     readonly [brand]: Name;
 };
@@ -591,7 +588,6 @@ interface Bounds$1 {
 }
 /** The grants of one certificate name at one time. */
 declare class Tenant {
-    #private;
     readonly name: string;
     readonly keyspaces: ReadonlyMap<number, GrantAccess>;
     /** Set while the node does not know the grants yet: why the tenant should try again. */
@@ -640,7 +636,6 @@ interface Denial {
 }
 /** A client whose certificate was verified. */
 declare class Identity {
-    #private;
     readonly commonName: string;
     readonly standing: Role | 'tenant';
     /** A tenant counts as read-only for quotas, but no role check admits it: only a tenant rule does. */
@@ -884,7 +879,6 @@ interface Waterfall {
 }
 /** Times one request. The request is in exactly one stage at a time, and may return to an earlier one. */
 declare class RequestTrace {
-    #private;
     /** The time spent in each stage, excluding the current visit. */
     readonly spentMs: number[];
     /** When the current stage began, in monotonic time. Initialized as a number so that V8 updates it in place. */
@@ -4761,6 +4755,8 @@ interface RpcChannel {
     readonly isResolving?: boolean;
     /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
     readonly isSilent?: boolean;
+    /** This process was suspended, and the connection has shown no sign of life since. */
+    readonly isUnproven?: boolean;
     /** When the server last confirmed a segment of a large request, in monotonic time. */
     readonly bulkAtMs?: number;
     /** The round-trip time of the path, without queues; 0 until it has been measured. */
@@ -4970,7 +4966,6 @@ interface PdClient {
  * more than ten listeners as a leak. A client and all its channels share one instance.
  */
 declare class AbortWatch {
-    #private;
     /** The number of signals that calls in progress use. */
     get size(): number;
     add(signal: AbortSignal, listener: () => void): void;
@@ -4983,7 +4978,6 @@ type OpenTunnel = (via: string, target: string) => RpcChannel;
 
 /** One client's counters, by Prometheus series name. A series appears with its first event. */
 declare class Counts {
-    #private;
     add(series: string): void;
     metrics(): Record<string, number>;
 }
@@ -5000,7 +4994,6 @@ interface WaitingCall {
  * timer. Most calls of a large burst wait, and a timer for each would cost about as much as sending it.
  */
 declare class CallDeadlines {
-    #private;
     /** @param onClose  the callbacks that run when the client is closed, which stops its timers */
     constructor(env: Env, onClose: Set<() => void>);
     add(call: WaitingCall): void;
@@ -5019,7 +5012,6 @@ interface RouteOwner {
  * The cache may *pack* a route into strings at any time, and its next use unpacks it. So compare peers by their ids.
  */
 declare class Route {
-    #private;
     readonly regionId: RegionId;
     /** The region's bounds, with one character for each byte. */
     readonly start: string;
@@ -5066,7 +5058,6 @@ declare class Route {
  * Invariant: of two overlapping regions, only the one with the newer epoch version is kept.
  */
 declare class RegionCache implements RouteOwner {
-    #private;
     /** @param bytesMax  by `bytesOfRoute`. Above it the oldest routes are evicted, which only costs lookups. */
     constructor(bytesMax?: number);
     get size(): number;
@@ -5116,7 +5107,6 @@ interface Search {
 }
 /** Looks up routes in the cache, then in PD. Concurrent misses share a few requests to PD. */
 declare class RouteFinder {
-    #private;
     /** @param local  looks a route up in the stores of the client's zone */
     constructor(pd: PdClient, cache: RegionCache, local: (place: Place) => Promise<RegionRoute | undefined>, counts: Counts);
     find(place: Place): Route | undefined;
@@ -5332,7 +5322,6 @@ type State = {
     readonly atMs: number;
 };
 declare class WindowSize {
-    #private;
     readonly least: number;
     limit: number;
     /** The response time to expect, while the window is narrowed. */
@@ -5363,7 +5352,6 @@ declare class WindowSize {
  */
 
 declare class Lane {
-    #private;
     readonly size: WindowSize;
     inFlight: number;
     constructor(env: Env, inFlightMax: number, targetMsMax: number);
@@ -5410,7 +5398,6 @@ interface LaneChoice extends TimeLimit {
  * reads change to another while only writes are slow.
  */
 declare class StoreWindow {
-    #private;
     constructor(env: Env);
     get inFlight(): number;
     get isFull(): boolean;
@@ -5447,7 +5434,6 @@ interface StorePoolOptions {
 }
 /** One channel per store. Addresses are fetched from PD at the start, and again when a store is unknown or has moved. */
 declare class StorePool {
-    #private;
     /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
     readonly onClose: Set<() => void>;
     constructor(options: StorePoolOptions);
@@ -5491,7 +5477,6 @@ declare class StorePool {
 
 /** Gets routes and time for stale reads from the stores that share the client's location, which works without PD. */
 declare class LocalStores {
-    #private;
     constructor(pool: StorePool);
     /** Finds a route through the local stores; undefined if none of them has a replica there. */
     route({ key, isBefore }: Place): Promise<RegionRoute | undefined>;
@@ -5504,7 +5489,6 @@ declare class LocalStores {
  * the responses. They share one timer, because under overload most calls end here.
  */
 declare class Refusals {
-    #private;
     /** @param onClose  the callbacks that run when the client is closed, which stops its timers */
     constructor(env: Env, onClose: Set<() => void>);
     /** @param isNew  the call has not waited before, so nothing else ends it at its deadline */
@@ -5513,7 +5497,6 @@ declare class Refusals {
 
 /** A histogram of one client's back-off delays for each cause of a retry. */
 declare class RetryPauses {
-    #private;
     add(cause: string, pauseMs: number): void;
     metrics(): Record<string, number>;
 }
@@ -5525,7 +5508,6 @@ declare class RetryPauses {
  * "just before" means depends on the distance and the disks, so it is measured.
  */
 declare class ResponseTime {
-    #private;
     observe(ms: number): void;
     /** The least time that must be left to send a request. It is at most a quarter of the call's limit, so a short limit still works. */
     marginMs(limitMs: number): number;
@@ -5630,7 +5612,6 @@ interface CallParts {
 
 /** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */
 declare class Gate {
-    #private;
     /** @param version  the check is repeated whenever this changes */
     constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>, version?: () => number);
     get isOpen(): boolean;
@@ -5642,7 +5623,6 @@ declare class Gate {
 
 /** Sends each request to the region that contains its key. */
 declare class Router {
-    #private;
     constructor(parts: CallParts, isClosed?: () => boolean, gate?: Gate);
     /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
     until(isClosed: () => boolean): Router;
@@ -5703,7 +5683,6 @@ interface ScanShape {
  * scan with `Uint8Array.from(value)`.
  */
 declare class RawScan<R = Row> implements AsyncIterable<R> {
-    #private;
     constructor(router: Router, shape: ScanShape, settings: CallSettings, warnings: Warnings);
     /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
     toArray(): Promise<R[]>;
@@ -5774,7 +5753,6 @@ type WithValues$1 = ScanOptions & {
  * - Undetermined: the write may have been applied.
  */
 declare class RawClient {
-    #private;
     constructor(router: Router, keyspace: number, timeoutMs: number, warnings?: Warnings);
     /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
     static overSharedSpace(raw: RawClient): RawClient;
@@ -5913,7 +5891,6 @@ declare const backoffKinds: {
 type BackoffKind = keyof typeof backoffKinds;
 /** The back-off state of one request. It has no deadline: the caller compares each delay with the time that is left. */
 declare class Backoff {
-    #private;
     constructor(random: Random, retries?: RetryPauses);
     /** How often `nextMs` was called for this kind. */
     times(kind: BackoffKind): number;
@@ -5979,7 +5956,6 @@ interface TxnParts {
 }
 /** Sends transactional requests to the regions of their keys, within a deadline. */
 declare class TxnCalls {
-    #private;
     readonly env: Env;
     readonly router: Router;
     constructor(parts: TxnParts);
@@ -6021,6 +5997,11 @@ declare class TxnCalls {
     history(keyspace: number, deadline: Deadline): Promise<History>;
     /** The GC safe point. No store has collected versions above it. */
     safePoint(deadline: Deadline): Promise<Ts>;
+    /**
+     * Resolves once the requests that were just started have reached their sockets, which is at the end of the event-loop iteration. A call
+     * that leaves cleanup to the background ends with this, because its process may exit or be frozen as soon as the call settles.
+     */
+    flushed(): Promise<void>;
     /** See Waits.within. */
     within<T>(work: Promise<T>, deadline: Deadline, obstacle: string): Promise<T>;
     backoff(): Backoff;
@@ -6057,7 +6038,6 @@ interface Attempt {
  * that are taking locks. If a task fails, the next client that meets the lock resolves it.
  */
 declare class Background {
-    #private;
     constructor(tasksMax?: number);
     get isIdle(): boolean;
     /** The task limit is reached, so a caller that adds a task now should wait for that task. */
@@ -6127,7 +6107,6 @@ interface LockAttempts {
 }
 /** Sends heartbeats for transactions that hold locks, and rolls back idle ones. One timer serves all of them. */
 declare class Keeper {
-    #private;
     constructor(calls: TxnCalls);
     get size(): number;
     /**
@@ -6165,7 +6144,6 @@ type WithValues = TxnScanOptions & {
 };
 /** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */
 declare class TxnScan<R = Row> implements AsyncIterable<R> {
-    #private;
     /** @param onRow  called for each row that an iterator returns */
     constructor(open: () => AsyncGenerator<Row[], void, undefined>, warnings: Warnings, { limit, keysOnly }: ScanSettings, family: ValueFamily | undefined, onRow?: () => void);
     /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
@@ -6186,7 +6164,6 @@ interface Passes {
  * transaction whose primary lock has expired is rolled back.
  */
 declare class LockResolver {
-    #private;
     constructor(calls: TxnCalls, background: Background);
     /** Handles the locks that a read met. Retry the read when it resolves. @throws the first error that is not a lock */
     pass(errors: readonly KeyError[], passes: Passes, deadline: Deadline, backoff: Backoff): Promise<void>;
@@ -6235,7 +6212,6 @@ interface OwnScan {
 
 /** All keys are wire keys. */
 declare class PlainReads {
-    #private;
     /** @param isOwn  whether the transaction has written or locked the key, so that no read of it is stale */
     constructor(warnings: Warnings, isOwn: (key: Uint8Array) => boolean);
     onRead(key: Uint8Array): void;
@@ -6255,7 +6231,6 @@ declare class PlainReads {
  * otherwise read all the rows that it has deleted again in each iteration. Valid only while all reads use one snapshot.
  */
 declare class ScanStarts {
-    #private;
     /** The transaction now sees a row at this wire key. */
     onRow(key: Uint8Array): void;
     /** @returns the scan without the keys that are known to hold no row, and a callback for its first row */
@@ -6290,7 +6265,6 @@ interface TakenLock {
 }
 /** A transaction's buffered writes and locks, which reads see on top of the snapshot. */
 declare class WriteBuffer {
-    #private;
     get scanStarts(): ScanStarts;
     get(key: Uint8Array): Entry$1 | undefined;
     /** All entries, in insertion order. */
@@ -6318,7 +6292,6 @@ interface CheckedReads {
 }
 /** What a serializable transaction has read from its snapshot: wire keys, present or absent, and ranges of them. */
 declare class ReadSet {
-    #private;
     constructor(bytesMax?: number);
     addKey(key: Uint8Array): void;
     addRange(start: Uint8Array, end: Uint8Array): void;
@@ -6373,7 +6346,6 @@ interface Page {
 }
 /** Reads the data committed at a timestamp, resolving the locks in the way. It takes wire keys. */
 declare class SnapshotReads implements Passes {
-    #private;
     readonly calls: TxnCalls;
     readonly ts: Ts;
     resolved: readonly Ts[];
@@ -6393,7 +6365,6 @@ declare class SnapshotReads implements Passes {
 
 /** Chooses the timestamps of stale reads: PD's last timestamp, plus the monotonic time since, minus `agoMs`. It reads no wall clock. */
 declare class StaleTime {
-    #private;
     constructor(calls: TxnCalls);
     ago(agoMs: number, deadline: Deadline): Promise<Ts>;
 }
@@ -6579,7 +6550,6 @@ interface SnapshotOptions {
  * does not see the keys of `client.raw`.
  */
 declare class Snapshot {
-    #private;
     /** @param ts  the snapshot's timestamp; if undefined, the first read chooses it */
     constructor(context: TxnContext, ts: Ts | undefined, options?: SnapshotOptions);
     static accessOf(snapshot: Snapshot): ReadAccess;
@@ -6624,7 +6594,6 @@ interface TxnServices extends TxnContext {
  * use `isolation: 'serializable'`, or call `getForUpdate` or `lock` on the keys that must not change.
  */
 declare class Transaction {
-    #private;
     /** The number of this attempt in `transact`, from 1. */
     readonly attempt: number;
     /** @param options  validated, and not shared with the caller */
@@ -6715,7 +6684,6 @@ declare class Transaction {
 
 /** One GC barrier at PD for all watches of a client: old versions stay until the slowest watch has delivered them. */
 declare class WatchBarrier {
-    #private;
     constructor(env: Env, pd: PdClient);
     /** Resolves when PD has the current state, or cannot be reached. undefined: no request is in flight. */
     get updating(): Promise<void> | undefined;
@@ -6726,7 +6694,6 @@ declare class WatchBarrier {
 
 /** Deals with the transactions that hold watches back, for all watches of a client. */
 declare class WatchBlockers {
-    #private;
     constructor(calls: TxnCalls, resolver: LockResolver);
     /**
      * Resolves the locks that finished and expired transactions have in a region, and pushes live ones above the present. What fails is
@@ -6763,7 +6730,6 @@ interface Batch {
  * from its own cursor after a leader change or a split. Its changes are held until the other regions catch up.
  */
 declare class WatchFeed {
-    #private;
     /** Set for a feed whose watches began at different times. It ends at any ingest after its cursor, which some may have passed. */
     isShared: boolean;
     /** @param range  wire keys */
@@ -6782,7 +6748,6 @@ interface Received {
 }
 /** The batches that one consumer has not taken yet. It is polled instead of awaited, because each batch may go to many listeners. */
 declare class Listener {
-    #private;
     readonly from: Ts;
     readonly leave: () => void;
     /** The last batch taken, and the last one that had changes. */
@@ -6857,7 +6822,6 @@ type ValueWatchOptions<V, In = V> = Omit<WatchOptions, 'prefix' | 'start' | 'end
 type ValueWatch<V, In = V> = Watch<Change<V, ValueKey<TxnKey, V, In>>>;
 /** What the watches of one client share. */
 declare class WatchFeeds {
-    #private;
     readonly context: TxnContext & {
         readonly background: Background;
     };
@@ -6880,7 +6844,6 @@ type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>;
  * writes by an unsafe recovery or a start from a copy of its folders, or `from` is a position of another history.
  */
 declare class Watch<C = Change> implements AsyncIterable<C> {
-    #private;
     constructor(feeds: WatchFeeds, options: WatchOptions);
     /** @internal Makes a watch that has not been iterated deliver what `decode` returns for each change. */
     static decoding<T>(watch: Watch, decode: ChangeDecoder<T>, checkStart?: StartCheck): Watch<T>;
@@ -6913,7 +6876,6 @@ declare class Watch<C = Change> implements AsyncIterable<C> {
  */
 
 declare class Places {
-    #private;
     constructor(env: Env);
     /** @returns false if no place was free within `waitMs`, or the call has left. @throws LimitExceededError */
     take(call: object, waitMs: number): Promise<boolean>;
@@ -6942,7 +6904,6 @@ interface QueueState {
     readonly entries: ReadonlyMap<bigint, Entry>;
 }
 declare class QueueView {
-    #private;
     /** The view includes the commits up to this timestamp. 0: nothing was read yet. */
     ts: bigint;
     holder: Holder | undefined;
@@ -6973,7 +6934,6 @@ declare class QueueView {
 }
 
 declare class LockQueue {
-    #private;
     readonly name: string;
     readonly services: TxnServices;
     readonly view: QueueView;
@@ -7006,7 +6966,6 @@ declare class LockQueue {
 }
 
 declare class Contender {
-    #private;
     /** 0 until the lock is granted. */
     token: bigint;
     /** @param onEnd  called once, when the contender has stopped */
@@ -7032,7 +6991,6 @@ declare class Contender {
  * `fence` of each transaction that needs it: `client.transact(body, { fence: lock })`.
  */
 declare class Lock implements Fence {
-    #private;
     readonly name: string;
     /** The fencing token. Each holder of a lock has a higher one than all earlier holders. */
     readonly token: bigint;
@@ -7069,7 +7027,6 @@ interface AcquireOptions extends TryLockOptions {
     readonly waitMs?: number;
 }
 declare class Locks {
-    #private;
     readonly services: TxnServices;
     constructor(services: TxnServices, feeds: WatchFeeds);
     lock(name: string, options?: AcquireOptions): Promise<Lock>;
@@ -7099,7 +7056,6 @@ interface Leader extends Fence {
 }
 /** The lock that the winner of an election holds. */
 declare class Leadership extends Lock {
-    #private;
     /** @internal */
     constructor(contender: Contender);
     /** The announced value. */
@@ -7121,7 +7077,6 @@ interface LeaderWatch extends AsyncIterableIterator<Leader | undefined> {
 }
 /** A leader election. It shares its name, its queue and its tokens with the lock of that name. */
 declare class Election {
-    #private;
     readonly name: string;
     /** @internal */
     constructor(locks: Locks, name: string);
@@ -7159,7 +7114,6 @@ interface LargeTxnOptions extends ReadOptions, FenceOption {
  * of that key wait or get a write conflict. A flush waits for the locks of other transactions.
  */
 declare class LargeTransaction {
-    #private;
     constructor(services: TxnServices, options: LargeTxnOptions, onEnd?: OnTxnEnd);
     get isOpen(): boolean;
     /** @throws the error that ended the transaction, which may come from an earlier write */
@@ -7246,9 +7200,10 @@ interface ClientParts {
     /** Where requests and transactions are published. Default: nowhere. */
     readonly tracing?: Tracing | undefined;
 }
+/** A promise that never rejects, so a program need not handle it. It also fits where a program of 0.7.0 has declared `void`. */
+type Closing = Promise<void> & void;
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 declare class KarstClient {
-    #private;
     /** The key-value API without transactions. */
     readonly raw: RawClient;
     /** Direct access to PD: timestamps, region routes and administration. */
@@ -7335,8 +7290,10 @@ declare class KarstClient {
     /**
      * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
      * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
+     *
+     * @returns a promise that resolves once the client has released its locks, or given up. Await it before the process exits
      */
-    close(): void;
+    close(): Closing;
     /** For `using`: calls `close`. */
     [Symbol.dispose](): void;
     /** For `await using`: calls `close`, and waits for the commits and rollbacks that it lets finish. */

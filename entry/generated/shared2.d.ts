@@ -45,7 +45,6 @@ type Head<T extends readonly unknown[]> = T extends readonly [infer First, ...in
  *   for await (const { key, value } of txn.scan(seats.range('A'))) seats.parse(key)   // ['A', 12]
  */
 declare class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
-    #private;
     constructor(name: string, elements: Elements<T>);
     /**
      * Returns the same keys with a codec for their values. Writes of those keys take typed values, and gets, scans and watches return them:
@@ -285,7 +284,6 @@ interface Layout extends Schema {
 
 /** One per `Table`. Of a table that is not alterable, it only checks that the catalog still has it. */
 declare class TableVersions {
-    #private;
     /** The layout that `openTable` found. All later ones share its columns. */
     readonly opened: Layout;
     /** The layout at the highest timestamp at which this object has read one. */
@@ -339,8 +337,6 @@ interface BatchOptions {
  * @returns false if there is no such table
  */
 declare function dropTable(client: KarstClient, name: string, options?: BatchOptions): Promise<boolean>;
-
-/** The errors of tables that can change. */
 
 /** The values of some columns of a row, by name. */
 type NamedValues = Readonly<Record<string, Value>>;
@@ -415,7 +411,6 @@ type Term = Typed & ({
 
 /** One per table, because a callback may use the columns that an earlier one received. */
 declare class BuiltConditions {
-    #private;
     constructor(warnings: Warnings);
     add(term: Term): void;
     /**
@@ -452,7 +447,6 @@ declare class Aggregate<T> {
 declare const count: () => Aggregate<number>;
 /** A value of type T that the stores compute for each row. */
 declare class Expr<T> {
-    #private;
     readonly term: Term;
     /** Carries the value type for the compiler; it has no value at run time. */
     readonly valueType?: T;
@@ -604,7 +598,6 @@ interface Groups<Row, Keys> {
     aggregate<Shape extends Aggregates>(build: (row: Fields<Row>) => Shape): AggregateQuery<Flat<Keys & Computed<Shape>>>;
 }
 declare class Query<Row> extends QueryRows<Row> {
-    #private;
     static of<Row>(versions: TableVersions, built: BuiltConditions, txn: Transaction | undefined, access: () => ReadAccess): Query<Row>;
     /** Keeps the rows for which the condition is true: `where(row => row.price.gt(5))`. Further calls add to it. */
     where(build: (row: Fields<Row>) => Condition): Query<Row>;
@@ -661,7 +654,6 @@ interface IndexInfo {
 }
 /** Typed rows with indexes, stored among the transactional keys. `openTable` returns one. */
 declare class Table<Row, Key extends keyof Row> {
-    #private;
     constructor(client: KarstClient, versions: TableVersions);
     get name(): string;
     /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. */

@@ -31,6 +31,12 @@ async function emitDeclarations(folder) {
   await run('tsc', process.execPath, [createRequire(import.meta.url).resolve('typescript/bin/tsc'), '-p', project], packageRoot)
 }
 
+/**
+ * Private fields and unique symbols would make the types of `karst-client` differ from those of `karst/sim`, although their values work
+ * together. @param {string} code
+ */
+const structural = code => code.replace(/^ *#private;\n/gm, '').replace(/^(declare const (\w+)): unique symbol;/gm, "$1: 'karst.$2';")
+
 /** Keeps only what the entry points reach. @param {string} folder @returns {Promise<Map<string, string>>} text by file name */
 async function bundleDeclarations(folder) {
   const input = Object.fromEntries(entries.map(name => [name, join(folder, `${entryPoints[name]}.d.ts`)]))
@@ -40,7 +46,7 @@ async function bundleDeclarations(folder) {
     onwarn: (warning, print) => { if (!warning.message.includes('private shared type exports')) print(warning) },
   })
   const { output } = await bundle.generate({ chunkFileNames: 'shared.d.ts', minifyInternalExports: false, hoistTransitiveImports: false })
-  return new Map(output.map(file => [file.fileName, `${banner}\n${'code' in file ? file.code : ''}`]))
+  return new Map(output.map(file => [file.fileName, `${banner}\n${'code' in file ? structural(file.code) : ''}`]))
 }
 
 /** Of everything that the check reads. */

@@ -1,3 +1,4 @@
+import { ignore } from '../common/assert.js'
 import type { Env } from '../common/env.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import type { Labels } from '../meta/labels.js'
@@ -89,6 +90,9 @@ export interface ClientParts {
   readonly tracing?: Tracing | undefined
 }
 
+/** A promise that never rejects, so a program need not handle it. It also fits where a program of 0.7.0 has declared `void`. */
+export type Closing = Promise<void> & void
+
 export const defaultTimeoutMs = 10_000
 
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
@@ -107,7 +111,7 @@ export class KarstClient {
   readonly #gate: Gate | undefined
   readonly #onClose: (() => void) | undefined
   #isClosed = false
-  #closing: Promise<void> | undefined
+  #closing = Promise.resolve()
 
   constructor(parts: ClientParts, options: ClientOptions = {}) {
     const { env, pd, openChannel, openTunnel, prefersStoreTimestamps, tracing } = parts
@@ -299,16 +303,19 @@ export class KarstClient {
   /**
    * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
    * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
+   *
+   * @returns a promise that resolves once the client has released its locks, or given up. Await it before the process exits
    */
-  close(): void {
-    if (this.#isClosed) return
+  close(): Closing {
+    if (this.#isClosed) return this.#closing as Closing
     this.#isClosed = true
     const cleanup = this.#txn.close()
     if (cleanup === undefined) this.#leave()
     else
-      this.#closing = cleanup.then(() => {
-        this.#leave()
-      })
+      this.#closing = cleanup
+        .then(() => this.#leave())
+        .catch((error: unknown) => ignore(error, 'most programs do not await close()'))
+    return this.#closing as Closing
   }
 
   /** For `using`: calls `close`. */
@@ -317,9 +324,8 @@ export class KarstClient {
   }
 
   /** For `await using`: calls `close`, and waits for the commits and rollbacks that it lets finish. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.close()
-    await this.#closing
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   #leave(): void {

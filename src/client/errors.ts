@@ -1,5 +1,6 @@
 import { fromUtf8, toHex } from '../common/encoding/bytes.js'
 import { errorJson } from '../common/error-json.js'
+import { shareClasses } from './copies.js'
 import { typedKeyText } from './values/tuple-encoding.js'
 
 /**
@@ -258,3 +259,23 @@ export class ClosedError extends KarstError {
     super('Closed', 'the client is closed')
   }
 }
+
+shareClasses({
+  KarstError,
+  UndeterminedError,
+  TimeoutError,
+  OverloadedError,
+  AbortedError,
+  LimitExceededError,
+  InvalidArgumentError,
+  InvalidValueError,
+  MissedIngestError,
+  PartialWriteError,
+  PdUnreachableError,
+  TooOldError,
+  ClusterMismatchError,
+  UnsupportedError,
+  PermissionDeniedError,
+  RefusedError,
+  ClosedError,
+})

@@ -20,3 +20,34 @@ t.test('open transactions do not keep a process alive, and release their locks i
   t.same(await once(child, 'exit'), [0, null])
   await t.resolves(cluster.client().begin({ pessimistic: true }).getForUpdate('left open', { waitMs: 5_000 }))
 })
+
+t.test(
+  'a process that exits right after a commit and after close() leaves nothing locked, even under fake timers',
+  async t => {
+    const cluster = await startCluster({ stores: 1 })
+    t.teardown(() => cluster.close())
+    const library = new URL('../../src/index.js', import.meta.url).href
+    const run = async (body: string): Promise<void> => {
+      const program = `
+      import { mock } from 'node:test'
+      import { connect } from ${JSON.stringify(library)}
+      mock.timers?.enable()
+      const client = await connect(${JSON.stringify(cluster.pdAddresses[0])})
+      ${body}
+      process.exit(0)`
+      const child = spawn(process.execPath, ['--no-warnings', '--input-type=module', '-e', program], {
+        stdio: 'inherit',
+      })
+      t.same(await once(child, 'exit'), [0, null])
+    }
+    const client = cluster.client()
+    await run(`await client.transact(txn => txn.put('committed', 'yes'), { onePc: false, lockTtlMs: 600_000 })`)
+    t.ok(await client.snapshot().get('committed'))
+    await run(`
+    await client.election('leader').campaign('me', { ttlMs: 600_000 })
+    await client.begin({ pessimistic: true, lockTtlMs: 600_000 }).lock(['row'])
+    await client.close()`)
+    t.equal(await client.election('leader').leader(), undefined)
+    await t.resolves(client.begin({ pessimistic: true }).lock(['row'], { waitMs: 0 }))
+  },
+)

@@ -1,3 +1,4 @@
+import { shareClasses } from '../copies.js'
 import { KarstError } from '../errors.js'
 
 /**
@@ -25,3 +26,5 @@ export class LockBusyError extends KarstError {
     super('LockBusy', `lock ${JSON.stringify(lockName)} was not free within ${waitMs} ms: try again, or raise waitMs`)
   }
 }
+
+shareClasses({ LockLostError, LockBusyError })

@@ -245,7 +245,9 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
       return this.#wait('regionMiss', 'the region has no voters')
     }
     const channel = pool.ready(peer.storeId)
-    if (channel !== undefined) this.#send(channel, route, peer)
+    // A write that cannot be repeated would end undetermined on a dead connection, so a ping goes first.
+    const isUsable = channel !== undefined && (this.#settings.kind !== 'write' || channel.isUnproven !== true)
+    if (isUsable) this.#send(channel, route, peer)
     else this.#connect(route, peer)
   }
 

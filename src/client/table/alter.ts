@@ -8,7 +8,8 @@
  *   dropIndex   move its id to the dropped ones ─▶ delete its keys ─▶ forget the id
  *   dropTable   mark the record ─▶ delete the table's keys ─▶ delete the record
  */
-import type { KarstClient } from '../client.js'
+import { KarstClient } from '../client.js'
+import { foreignFunction, shareFunction } from '../copies.js'
 import { InvalidArgumentError } from '../errors.js'
 import { backfill, droppedMeanwhile } from './backfill.js'
 import { Batches } from './batches.js'
@@ -109,6 +110,8 @@ export async function dropIndex(batches: Batches, schema: Schema, name: string):
  * @returns false if there is no such table
  */
 export async function dropTable(client: KarstClient, name: string, options?: BatchOptions): Promise<boolean> {
+  const foreign = foreignFunction(client, 'dropTable', dropTable)
+  if (foreign !== undefined) return await foreign(client, name, options)
   checkName(name, 'a table')
   const batches = new Batches(client, 'dropTable', options)
   const id = await batches.transact(async txn => {
@@ -132,3 +135,5 @@ export async function dropTable(client: KarstClient, name: string, options?: Bat
   })
   return true
 }
+
+shareFunction(KarstClient.prototype, 'dropTable', dropTable)

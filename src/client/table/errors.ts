@@ -1,4 +1,5 @@
 /** The errors of tables that can change. */
+import { shareClasses } from '../copies.js'
 import { KarstError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import { describe } from './values.js'
@@ -52,3 +53,5 @@ export class IndexBuildError extends KarstError {
     super('IndexBuild', `index ${index} was not added to table ${table}: ${reason}`)
   }
 }
+
+shareClasses({ TableChangedError, TableDroppedError, IndexBuildError })

@@ -1,4 +1,5 @@
 /** The typed expressions that `where`, `select` and `aggregate` build. */
+import { shareClasses } from '../copies.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { BuiltConditions } from './built-conditions.js'
 import { prefixEnd } from './keys.js'
@@ -195,3 +196,5 @@ function computed(operator: string, operation: string, { term }: Numeric, other:
   const args = operandsOf(checkType(term, numeric, operation), [other], operation)
   return typedCall(operator, args[0]!.type, args)
 }
+
+shareClasses({ Aggregate })

@@ -1,6 +1,7 @@
 /** Changes rows together with their index entries. A change is checked in full before any of it is buffered. */
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
+import { shareClasses } from '../copies.js'
 import { LimitExceededError } from '../errors.js'
 import { checkPut } from '../txn/entry-size.js'
 import { KeyExistsError } from '../txn/errors.js'
@@ -155,3 +156,5 @@ export class RowWrites {
     return new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(key))
   }
 }
+
+shareClasses({ DuplicateRowError })

@@ -1,5 +1,6 @@
 import { inCaller } from '../caller-stack.js'
-import type { KarstClient } from '../client.js'
+import { KarstClient } from '../client.js'
+import { foreignFunction, shareFunction } from '../copies.js'
 import { InvalidArgumentError } from '../errors.js'
 import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
@@ -62,6 +63,8 @@ export async function openTable<const Columns extends ColumnSpecs, const Key ext
   definition: TableDefinition<Columns, Key>,
   options: ReadOptions = {},
 ): Promise<Table<RowOf<Columns>, Key>> {
+  const foreign = foreignFunction(client, 'openTable', openTable)
+  if (foreign !== undefined) return await foreign(client, definition, options)
   const access = Snapshot.accessOf(client.snapshot())
   const { warnings, keyspace } = access
   const declared = checkDefinition(definition as unknown as TableDefinition, warnings)
@@ -72,6 +75,8 @@ export async function openTable<const Columns extends ColumnSpecs, const Key ext
   })
   return new Table(client, new TableVersions(registered, await access.reads(known), keyspace, client))
 }
+
+shareFunction(KarstClient.prototype, 'openTable', openTable)
 
 /** An index as the table has it now. */
 export interface IndexInfo {

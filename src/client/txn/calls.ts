@@ -301,6 +301,15 @@ export class TxnCalls {
     }
   }
 
+  /**
+   * Resolves once the requests that were just started have reached their sockets, which is at the end of the event-loop iteration. A call
+   * that leaves cleanup to the background ends with this, because its process may exit or be frozen as soon as the call settles.
+   */
+  flushed(): Promise<void> {
+    // A closed client runs no deferred calls.
+    return new Promise(resolve => (this.router.pool.isClosed ? resolve() : this.env.defer(resolve)))
+  }
+
   /** See Waits.within. */
   within<T>(work: Promise<T>, deadline: Deadline, obstacle: string): Promise<T> {
     return this.#waits.within(work, deadline, obstacle)

@@ -406,7 +406,7 @@ export class Committer {
     }
   }
 
-  /** Commits the remaining keys in the background. It waits for that only if too many background tasks are running. */
+  /** Commits the remaining keys in the background. It waits for the responses only if too many background tasks are running. */
   async #commitLater(keys: readonly Uint8Array[], commitTs: Ts): Promise<void> {
     if (keys.length === 0) return
     const { startTs } = this.#plan
@@ -423,7 +423,7 @@ export class Committer {
         this.#afterwards(),
       ),
     )
-    if (isAwaited) await done
+    await (isAwaited ? done : this.#calls.flushed())
   }
 
   /** The deadline for background cleanup. Reusing a short commit timeout would leave locks behind. */

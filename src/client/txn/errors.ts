@@ -2,6 +2,7 @@ import { copyBytes, fromHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
+import { shareClasses } from '../copies.js'
 import { InvalidArgumentError, KarstError, keyText, UndeterminedError } from '../errors.js'
 
 /** A copy of a wire key without its prefix, which the caller may keep and change. */
@@ -190,3 +191,14 @@ export function txnErrorOf(error: KeyError, startTs: Ts): KarstError {
       return new KarstError('Refused', `the store returned ${error.kind}`)
   }
 }
+
+shareClasses({
+  RetryableTxnError,
+  WriteConflictError,
+  DeadlockError,
+  TxnLostError,
+  LockTimeoutError,
+  KeyExistsError,
+  TxnEndedError,
+  CommitUndeterminedError,
+})

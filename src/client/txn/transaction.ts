@@ -466,7 +466,10 @@ export class Transaction {
         wait,
       )
     } catch (error) {
-      if (error instanceof DeadlockError || error instanceof TxnLostError) this.#interrupt('rolled back', error)
+      if (error instanceof DeadlockError || error instanceof TxnLostError) {
+        this.#interrupt('rolled back', error)
+        await this.#services.calls.flushed()
+      }
       throw error instanceof TxnEndedError ? (this.#attempt.interruption ?? error) : error
     }
     for (const lock of taken) this.#buffer.locked(lock)
@@ -567,6 +570,7 @@ export class Transaction {
         if (this.#options.fence !== undefined) await checkFenceAt(this.#services, this.#options.fence, deadline)
         this.#attempt.commitTs = this.#timestamps.startTs ?? tsZero
         void this.#leave('committed')
+        if (this.#locks !== undefined) await this.#services.calls.flushed()
         return this.#timestamps.startTs ?? tsZero
       }
       if (this.#counters?.conflict !== undefined) throw this.#counters.conflict
@@ -577,6 +581,7 @@ export class Transaction {
       this.#checkInterrupted()
       const commitTs = (this.#attempt.commitTs = await this.#commit(startTs, isFresh, deadline))
       void this.#leave('committed', [])
+      if (this.#requested.size > 0) await this.#services.calls.flushed()
       return commitTs
     } catch (error) {
       const isUndetermined = (this.#attempt.mayBeCommitted = error instanceof CommitUndeterminedError)
@@ -585,6 +590,7 @@ export class Transaction {
         .filter(entry => entry.op !== undefined)
         .map(({ key }) => key)
       void this.#leave(isUndetermined ? 'undetermined' : 'rolled back', undefined, error)
+      await this.#services.calls.flushed()
       throw error
     }
   }

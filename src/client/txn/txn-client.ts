@@ -131,6 +131,8 @@ export class TxnClient {
         : tracePromise(channel!, message, () => transact(this.#services, body, own, message)))
       return withCommitTs ? committed : committed.value
     } catch (error) {
+      // The rollback goes on in the background.
+      await this.#services.calls.flushed()
       throw withCallerStack(error)
     }
   }

@@ -10,6 +10,8 @@
 import { clientFields } from '../../client/client.js'
 import type { ClientOptions } from '../../client/client.js'
 import { InvalidArgumentError } from '../../client/errors.js'
+// A program's own `openTable`, from `karst-client`, passes the clients of this copy on to this copy's.
+import '../../client/table/index.js'
 import { v1Keyspace, v1KeyspaceWarning } from '../../client/v1-keyspace.js'
 import { optionNames } from '../../client/warnings.js'
 import { processWarnings } from '../../client/connect/process-warnings.js'

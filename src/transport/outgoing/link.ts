@@ -62,6 +62,8 @@ const pongKind = rowOf('Ping').kind | responseBit
 const pingsTrackedMax = 256
 /** The path is slow if this many receipts arrive ahead of one late ping. A single one may follow a pause of the server. */
 const lateReceiptsMin = 2
+/** A tick that is this late, by either clock, shows that the process was suspended. */
+const suspendedMs = 5_000
 
 /**
  * One outgoing connection: its handshake, keep-alive pings and protocol errors. A link never redials; its owner creates a new one.
@@ -90,6 +92,9 @@ export class Link implements ConnectionHandler {
   #isPingLate = false
   #isPinged = false
   #silentTicks = 0
+  #tickAtMs = 0
+  #tickAtWallMs = 0
+  #wasSuspended = false
   #pings: FrameWriter | undefined
   /** When the unanswered pings were sent, oldest first. */
   readonly #pingTimes: number[] = []
@@ -129,6 +134,21 @@ export class Link implements ConnectionHandler {
   /** On a long path, a ping is not late until it has taken longer than the distance explains. */
   get isSilent(): boolean {
     return (this.#silentTicks > 0 || this.#isPingLate) && !this.#hasReceived && this.#isBacklogged()
+  }
+
+  /** This process was suspended, and has received nothing since. The other side may have closed the connection long ago. */
+  get isUnproven(): boolean {
+    const { clock } = this.#env
+    return (
+      this.#wasSuspended ||
+      clock.monotonicMs() - this.#tickAtMs > suspendedMs ||
+      clock.wallMs() - this.#tickAtWallMs > suspendedMs
+    )
+  }
+
+  #noteTick(): void {
+    this.#tickAtMs = this.#env.clock.monotonicMs()
+    this.#tickAtWallMs = this.#env.clock.wallMs()
   }
 
   /** @returns false if the connection is lost, in which case onDown follows */
@@ -185,6 +205,7 @@ export class Link implements ConnectionHandler {
   /** Input that arrives ahead of a late pong shows a backlog that is moving. */
   #onInput(): void {
     this.#hasReceived = true
+    this.#wasSuspended = false
     if (this.#pingTimes.length > 0 && this.#isBacklogged()) this.progressAtMs = this.#env.clock.monotonicMs()
   }
 
@@ -271,6 +292,7 @@ export class Link implements ConnectionHandler {
       this.send(w.view())
     }
     this.#state = 'ready'
+    this.#noteTick()
     this.#readyAtMs = this.progressAtMs = this.#env.clock.monotonicMs()
     this.#path.addRtt(this.#readyAtMs - this.#greetedAtMs)
     this.#path.connections++
@@ -312,6 +334,8 @@ export class Link implements ConnectionHandler {
   /** Counts intervals instead of elapsed time, so that a local pause of a minute is one silent interval and not sixty. */
   readonly #tick = (): void => {
     if (this.#state !== 'ready') return
+    this.#wasSuspended = this.isUnproven
+    this.#noteTick()
     const isDraining = this.#isDraining()
     this.#silentTicks = this.#hasReceived || !this.#isPinged || isDraining ? 0 : this.#silentTicks + 1
     this.#hasReceived = this.#isPingLate = false

@@ -136,6 +136,10 @@ class Channel implements RpcChannel, LinkOwner {
     return this.#link?.isSilent === true && this.#calls.size > 0
   }
 
+  get isUnproven(): boolean {
+    return this.#link?.isUnproven === true
+  }
+
   get bulkAtMs(): number {
     return this.#link?.segments?.movedAtMs ?? -Infinity
   }
