@@ -33,6 +33,8 @@ interface Pending {
 
 /** The fraction of reads that miss the cache. They take about as long as a flush. */
 const coldReadChance = 0.2
+/** A read starts again after each miss. Without a limit, one of a thousand keys would take longer than its client waits. */
+const coldReadsInRowMax = 64
 const slowReadMsMax = 3_000
 /** The probability that a record is in the files that a compaction processes. */
 const compactedChance = 0.8
@@ -251,8 +253,15 @@ export class SimDisk {
   openEngine(env: SimEnv): MemEngine {
     const stallMs = (): number => Math.max(0, this.stalledUntil - env.node.world.scheduler.now)
     const inlineBytesMax = (): number => (this.#isStalled(env) ? -1 : this.quality.inlineBytesMax)
+    let missesInRow = 0
     const deferRead = (run: () => void): void => {
-      if (this.#hungReads === undefined) return env.post(this.#readMs(env), run)
+      const misses = missesInRow + 1
+      const resume = (): void => {
+        missesInRow = misses
+        run()
+        missesInRow = 0
+      }
+      if (this.#hungReads === undefined) return env.post(this.#readMs(env), resume)
       this.#hungReads.push(() => {
         deferRead(run)
       })
@@ -267,7 +276,7 @@ export class SimDisk {
       get inlineBytesMax() {
         return inlineBytesMax()
       },
-      isCold: () => this.#random.chance(coldReadChance) || this.#areReadsSlow(env),
+      isCold: () => (missesInRow < coldReadsInRowMax && this.#random.chance(coldReadChance)) || this.#areReadsSlow(env),
       versions: versionRules,
       onPut: (cf: Cf, key: Uint8Array, value: Uint8Array) => {
         this.onPut?.(cf, key, value)
