@@ -183,7 +183,7 @@ await t.test("a refusal is reported at once, with the server's reason", async t 
       })
     }
   }
-  t.equal(server.seen.length, 12 + 2, 'and a write that is forbidden reads the object')
+  t.equal(server.seen.length, 12 + 1, 'and a write that is forbidden reads the object')
   server.fault = () => ({ status: 404, body: '<html>Not Found</html>' })
   await t.rejects(
     storage.read('a/file'),

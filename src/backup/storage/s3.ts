@@ -34,6 +34,7 @@ export interface S3Options extends ClientOptions {
 const deletes = { batch: 1_000, lanes: 32 } as const
 /** The statuses with which servers refuse to replace or delete an object. */
 const protectedStatuses = [400, 403, 405, 409, 412]
+const credentialCodes = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'ExpiredToken', 'InvalidToken']
 
 const commandAdvice = {
   unavailable: 'Run the command again later, or raise --timeout',
@@ -105,6 +106,8 @@ function* uploading(bytes: Uint8Array, moved: (position: number) => void): Itera
 
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
 const statusBehind = (error: unknown): number => statusOf((error as Error).cause) ?? 0
+const mayBeProtected = (error: unknown): boolean =>
+  protectedStatuses.includes(statusBehind(error)) && !credentialCodes.includes(((error as Error).cause as Error).name)
 
 function reasonOf(error: unknown): string {
   const { name, message, code } = error as NodeJS.ErrnoException
@@ -211,7 +214,7 @@ export class S3Storage implements BackupStorage {
       if (isConditional && status === notImplementedStatus) this.#supports.conditions = false
       if (isConditional && [400, notImplementedStatus].includes(status)) return await this.write(path, body, signal)
       // The response to an earlier attempt may have been lost.
-      if (!protectedStatuses.includes(status) || !(await this.#holds(path, body, signal))) throw error
+      if (!mayBeProtected(error) || !(await this.#holds(path, body, signal))) throw error
     }
   }
 
@@ -380,7 +383,7 @@ export class S3Storage implements BackupStorage {
       command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
       return this.#client.send(command, attempts)
     }).catch((error: BackupError) => {
-      if (!protectedStatuses.includes(statusBehind(error))) throw error
+      if (!mayBeProtected(error)) throw error
       refuse(error)
     })
   }
