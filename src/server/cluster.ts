@@ -3,6 +3,7 @@ import { ignore } from '../common/assert.js'
 import type { ReadFrom } from '../client/arguments.js'
 import { clientFields } from '../client/client.js'
 import type { KarstClient } from '../client/client.js'
+import type { Isolation } from '../client/txn/txn-options.js'
 import { optionNames } from '../client/warnings.js'
 import type { Labels } from '../meta/labels.js'
 import type { Knobs } from '../common/knobs.js'
@@ -78,6 +79,7 @@ export interface ClientSettings {
   /** As in `connect`. Without it, the requests of a client for keyspace 16777214 fail if that holds keys of API V1. */
   readonly allowV1Keys?: boolean
   readonly timeoutMs?: number
+  readonly isolation?: Isolation
   readonly readFrom?: ReadFrom
   readonly isolation?: Isolation
   readonly labels?: Labels

@@ -291,7 +291,54 @@ test("rivals that read each other's keys all commit, and hot keys do not starve 
   await Promise.all(writers)
 })
 
+test('a scan over many hot keys does not starve', async t => {
+  const state = { isOver: false }
+  const writers = Array.from({ length: 20 }, async (_, at) => {
+    while (!state.isOver) await Promise.all([set(`warm/${at}`, 'new'), pause(250)])
+  })
+  const reading = client.transact(async txn => {
+    await txn.scan({ prefix: 'warm/' }).toArray()
+    await pause(300)
+    txn.put('warm', '')
+  })
+  t.equal(await outcomeOf(reading), committed)
+  state.isOver = true
+  await Promise.all(writers)
+})
+
+test('a query with many ranges or long bounds is checked, and its retry does not lock the definition', async t => {
+  const table = await openTable(client, {
+    name: 'rooms',
+    columns: { id: 'integer', name: 'text' },
+    primaryKey: ['id'],
+    indexes: { byName: { columns: ['name'] } },
+    alterable: true,
+  })
+  const insert = (id: number, name: string): Promise<void> => rival.transact(txn => table.insert(txn, { id, name }))
+  const named = (txn: Transaction, name: string) => table.query(txn).where(row => row.name.eq(name))
+  const long = (txn: Transaction) => named(txn, 'x'.repeat(8_000)).toArray()
+  t.equal(await race(long, () => insert(1, 'a')), committed)
+
+  const ids = Array.from({ length: 1_000 }, (_, at) => 10 + 2 * at)
+  const listed = (txn: Transaction) =>
+    table
+      .query(txn)
+      .where(row => row.id.in(ids))
+      .toArray()
+  t.equal(await race(listed, () => insert(11, 'between')), committed)
+  t.equal(await race(listed, () => insert(ids.at(-1)!, 'last')), conflict)
+
+  await client.transact(async txn => {
+    await named(txn, 'a').toArray()
+    if (txn.attempt === 1) await rival.transact(other => table.upsert(other, { id: 1, name: 'a' }))
+    else t.equal(await outcomeOf(table.dropIndex('byName', { timeoutMs: 500 })), committed)
+    txn.put('out/rooms', '')
+    if (txn.attempt === 2) await txn.rollback()
+  })
+})
+
 test('what cannot be serializable is refused', async t => {
+  t.throws(() => rival.beginLarge({ isolation: 'serialisable' as never }), { name: 'InvalidArgumentError' })
   const refused = { name: 'InvalidArgumentError', message: /cannot be serializable: pass isolation: 'snapshot'/ }
   t.throws(() => client.begin({ causal: true }), refused)
   t.throws(() => client.beginLarge(), refused)

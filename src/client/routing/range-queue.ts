@@ -29,11 +29,11 @@ export class RangeQueue {
   }
 
   /** The next ranges, cut to the region that holds `place`, and as many as fit into a request. They are in key order. */
-  within({ startKey, endKey }: Region): KeyRange[] {
+  within({ startKey, endKey }: Region, rangesMax = requestRangesMax): KeyRange[] {
     const part: KeyRange[] = []
     for (
       let at = this.#next, bytes = 0;
-      at < this.#ranges.length && part.length < requestRangesMax && bytes < requestBoundBytesMax;
+      at < this.#ranges.length && part.length < rangesMax && bytes < requestBoundBytesMax;
       at++
     ) {
       let { start, end } = this.#ranges[at]!

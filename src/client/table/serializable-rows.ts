@@ -20,7 +20,7 @@ export function serializableRows(sources: Sources, readSet: ReadSet, read: (sour
   const { layout, aggregation, orderBy, limit } = statement
   // Once an index is dropped, writers no longer maintain it, and its ranges would not show their changes.
   if (layout.isAlterable && path.order.index !== undefined)
-    readSet.addKey(wireKeyOf(run.keyspace, catalogKey(layout.name)))
+    readSet.addShared(wireKeyOf(run.keyspace, catalogKey(layout.name)))
   const direction = path.direction ?? (orderBy.length === 0 && limit < Infinity ? 'asc' : undefined)
   if (aggregation === undefined && direction !== undefined) return orderedRows(sources, direction, readSet, read)
   for (const { start, end } of path.ranges)

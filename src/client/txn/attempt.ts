@@ -22,6 +22,6 @@ export interface Attempt {
   commitTs?: bigint
   /** The wire keys of a commit that failed. */
   written?: readonly Uint8Array[]
-  /** The wire keys that a serializable commit has checked one by one. */
+  /** The wire keys that a serializable commit has checked one by one, and that a retry may lock. */
   checked?: readonly Uint8Array[]
 }

@@ -62,7 +62,7 @@ function withReadCheck(context: TxnContext, txn: Committing, readSet: ReadSet): 
   const { startTs, checks } = txn
   const readTs = txn.timestamps.readTs ?? startTs
   const reads = readSet.unprotected(txn.buffer, readTs)
-  txn.attempt.checked = reads.keys
+  txn.attempt.checked = reads.keys.filter(key => !readSet.isShared(key))
   if (reads.keys.length + reads.ranges.length === 0) return checks
   return [...(checks ?? []), readCheck(context, { ...reads, startTs, readTs })]
 }

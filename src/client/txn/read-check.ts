@@ -24,8 +24,10 @@ export interface ReadsToCheck extends CheckedReads {
 
 /** How long the check waits for a younger transaction that it cannot push. It yields to an older one at once, so waits form no cycle. */
 const waitMsMax = 1_000
-/** The regions whose ranges are checked at once. */
-const regionsAtOnce = 32
+/** A store checks this many ranges for one request, so more are cut into parts. */
+const partRangesMax = 64
+/** The parts that are checked at once. */
+const partsAtOnce = 32
 /** The most transactions whose locks a request passes. Earlier ones are checked again if they are met again. */
 const passedMax = 4_096
 
@@ -98,12 +100,17 @@ class ReadCheck {
     const all = this.reads.ranges.map(({ start, end }) => ({ start: engineKeyOf(start), end: engineKeyOf(end) }))
     const parts: KeyRange[][] = []
     for (const queue = new RangeQueue(all, false); !queue.isEmpty; queue.drop(parts.at(-1)!))
-      parts.push(queue.within((await calls.router.locate(queue.place, calls.settings('read', this.deadline))).region))
+      parts.push(
+        queue.within(
+          (await calls.router.locate(queue.place, calls.settings('read', this.deadline))).region,
+          partRangesMax,
+        ),
+      )
     const left = parts.values()
     const work = async (): Promise<void> => {
       for (const part of left) await this.#checkPart(part)
     }
-    await Promise.all(Array.from({ length: Math.min(regionsAtOnce, parts.length) }, work))
+    await Promise.all(Array.from({ length: Math.min(partsAtOnce, parts.length) }, work))
   }
 
   /** Checks ranges of engine keys page by page, however their regions split and merge meanwhile. */
@@ -140,7 +147,8 @@ class ReadCheck {
   /** Resolves once the lock's transaction is rolled back, or certain to commit outside (readTs, commitTs]. The status check pushes it. */
   async #outlast(lock: LockInfo): Promise<void> {
     const { calls, resolver } = this.parts
-    const untilMs = calls.nowMs + waitMsMax
+    // A conflict is retried, and a timeout is not.
+    const untilMs = Math.min(calls.nowMs + waitMsMax, calls.beforeCommit(this.deadline).atMs)
     for (let backoff: Backoff | undefined; ; ) {
       const status = await resolver.status(lock, this.commitTs, this.deadline)
       if ('commitTs' in status) {

@@ -1,6 +1,7 @@
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Row } from '../../common/encoding/rows.js'
 import type { Ts } from '../../common/ids.js'
+import { limits } from '../../common/flow/limits.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
 import type { OwnScan } from './own-writes.js'
@@ -31,6 +32,7 @@ function bytesOf(text: string): Uint8Array {
 export class ReadSet {
   readonly #bytesMax: number
   readonly #keys = new Set<string>()
+  readonly #shared = new Set<string>()
   #spans: Span[] = []
   #bytes = 0
 
@@ -43,6 +45,16 @@ export class ReadSet {
     if (this.#keys.has(name)) return
     this.#keys.add(name)
     this.#grow(name.length)
+  }
+
+  /** Adds a key that many transactions read and hardly any writes, such as a table's definition. A retry must not lock it. */
+  addShared(key: Uint8Array): void {
+    this.#shared.add(textKey(key))
+    this.addKey(key)
+  }
+
+  isShared(key: Uint8Array): boolean {
+    return this.#shared.size > 0 && this.#shared.has(textKey(key))
   }
 
   addRange(start: Uint8Array, end: Uint8Array): void {
@@ -87,8 +99,9 @@ export class ReadSet {
 
   #addSpan(start: string, end: string): void {
     if (start >= end) return
-    this.#spans.push({ start, end })
-    this.#grow(start.length + end.length)
+    const span = withShortBounds(start, end)
+    this.#spans.push(span)
+    this.#grow(span.start.length + span.end.length)
   }
 
   #grow(bytes: number): void {
@@ -99,6 +112,15 @@ export class ReadSet {
     this.#spans = spans
     this.#bytes = sizeOf(spans)
   }
+}
+
+/** A query's bound may be longer than any key, which a store refuses. The result holds the span. */
+function withShortBounds(start: string, end: string): Span {
+  const { keyBytesMax } = limits
+  if (end.length <= keyBytesMax) return { start: start.slice(0, keyBytesMax), end }
+  let last = keyBytesMax - 1
+  while (end[last] === '\xff') last--
+  return { start: start.slice(0, keyBytesMax), end: end.slice(0, last) + String.fromCharCode(end.charCodeAt(last) + 1) }
 }
 
 const sizeOf = (spans: readonly Span[]): number =>

@@ -19,6 +19,8 @@ const transactMsDefault = 30_000
 const graceMs = 25
 /** After its first conflict, a transaction with more keys than this locks only the key that conflicted. */
 const contendedMax = 16
+/** The keys of its ranges that a serializable transaction locks after they have caused conflicts. */
+const hotInRangesMax = 1_024
 
 /** The retry loop of `client.transact`. It resolves only if the transaction committed or the body ended it itself. */
 export async function transact<T>(
@@ -114,7 +116,7 @@ function hotReadsAfter(
   checked: readonly Uint8Array[],
   earlier: readonly Uint8Array[],
 ): readonly Uint8Array[] {
-  if (range !== undefined) return [...earlier, conflict].slice(-Math.max(contendedMax, earlier.length))
+  if (range !== undefined) return [...earlier, conflict].slice(-Math.max(hotInRangesMax, earlier.length))
   return [...earlier, ...(checked.length > contendedMax ? [conflict] : checked)]
 }
 

@@ -30,7 +30,7 @@ import { StaleTime } from './stale-time.js'
 import { transact } from './transact.js'
 import { Transaction } from './transaction.js'
 import type { TxnServices } from './transaction.js'
-import { checkLifetime, notSerializable, toTxnOptions, txnNames } from './txn-options.js'
+import { checkIsolation, checkLifetime, notSerializable, toTxnOptions, txnNames } from './txn-options.js'
 import type { AddOptions, Isolation, TransactOptions, TxnOptions } from './txn-options.js'
 import { WatchBarrier } from './watch-barrier.js'
 import { Watch, WatchFeeds, watchFields } from './watch.js'
@@ -106,6 +106,7 @@ export class TxnClient {
     this.#services.warnings.checkOptions(largeNames, options)
     checkLifetime(options)
     const { flushBytes, isolation = this.#services.isolation } = options
+    checkIsolation(isolation)
     if (isolation === 'serializable') throw notSerializable('a large transaction')
     if (flushBytes !== undefined && (!Number.isInteger(flushBytes) || flushBytes < 1 || flushBytes > flushBytesMax)) {
       throw new InvalidArgumentError(`flushBytes must be a whole number from 1 to ${flushBytesMax}`)
