@@ -10,6 +10,18 @@ export interface Owner {
   teardown(end: () => unknown): void
 }
 
+/** Runs `work`, and then all its teardown functions, also after a failure. It throws the first error. */
+export async function withOwner<T>(work: (owner: Owner) => Promise<T>): Promise<T> {
+  const [ends, errors]: [(() => unknown)[], unknown[]] = [[], []]
+  const result = await work({ teardown: end => ends.push(end) }).catch((error: unknown) => errors.push(error))
+  while (ends.length > 0)
+    await Promise.resolve()
+      .then(ends.pop())
+      .catch((error: unknown) => errors.push(error))
+  if (errors.length > 0) throw errors[0]
+  return result as T
+}
+
 export interface Service {
   readonly pid: number
   /** The first line of standard output. */

@@ -5,15 +5,12 @@ import { Command } from 'commander'
 import { describe, machineFacts } from '../harness/machine.js'
 import { parse } from '../harness/options.js'
 import { asTable } from '../harness/report.js'
-import { codecs, load, regionCache } from './codecs.js'
 import { engine, logFigures } from './engine.js'
 import { measureCase, sink, type MicroFigure } from './micro-case.js'
-import { raft } from './raft.js'
 import { records } from './records.js'
-import { txn } from './txn.js'
 import { wire } from './wire.js'
 
-const suites = [codecs, wire, raft, txn, records, regionCache, load, engine]
+const suites = [wire, records, engine]
 const names = [...suites.map(suite => suite.name), 'raft-log']
 
 interface Flags {

@@ -26,12 +26,9 @@ export const programs = {
     usual: { path: 'bin/karst.mjs', args: ['bench'], setUp: ['--runtime'] },
     named: {
       'backup-model': { path: 'dist/bench/backup-model/main.js' },
-      dashboard: { path: 'dist/bench/dashboard/main.js', setUp: ['--browser'] },
+      dashboard: { path: 'dist/bench/dashboard/screenshots.js', setUp: ['--browser'] },
       figures: { path: 'dist/bench/figures/main.js', setUp: ['--pinned'] },
       micro: { path: 'dist/bench/micro/main.js' },
-      'pd-http': { path: 'dist/bench/scenarios/pd-http.js' },
-      snapshots: { path: 'dist/bench/scenarios/snapshot-cost.js' },
-      trickle: { path: 'dist/bench/scenarios/trickle.js' },
     },
   },
   compat: {

@@ -1,4 +1,4 @@
-/** The dashboard of a playground under load, in Chromium. The test waits without time limits; speed is measured by `npm run bench -- dashboard`. */
+/** The dashboard of a playground under load, in Chromium. The test waits without time limits. */
 import { deepStrictEqual } from 'node:assert'
 import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
