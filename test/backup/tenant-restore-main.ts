@@ -5,11 +5,14 @@
  * The cluster runs in this process, with RocksDB and default settings. The commands run in processes of their own.
  */
 import assert from 'node:assert/strict'
+import { fork } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { ingestFile } from '../../src/backup/ingest-file.js'
@@ -35,17 +38,33 @@ const { values: flags } = parseArgs({
 })
 const [valueBytes, rowsPerFile, closedMsMax, accounts] = [1_000, 16_384, 15_000, 8]
 const rowCount = Math.ceil(parseBytes(flags.size)! / 1_024)
+
+interface SiteCheck {
+  readonly name: string
+  readonly location: string
+  readonly noise: Buffer
+  readonly ts: string
+  readonly versions: Versions
+}
+const given = process.send === undefined ? undefined : ((await once(process, 'message'))[0] as SiteCheck)
+if (given !== undefined) process.disconnect()
+
 const root = mkdtempSync(join(tmpdir(), 'karst-tenant-restore-'))
-const location = join(root, 'location')
+const location = given?.location ?? join(root, 'location')
 const ca = new TestAuthority(root).create()
 const [node, tls] = [ca.issue('node'), { shop: ca.issue('shop'), bank: ca.issue('bank') }]
 const startedMs = performance.now()
-const say = (text: string): void =>
-  console.log(`${((performance.now() - startedMs) / 1_000).toFixed(0).padStart(4)} s  ${text}`)
+/** Prints the time since the start, and the CPU time of this process. */
+function say(text: string): void {
+  const { user, system } = process.cpuUsage()
+  const [seconds, cpu] = [(performance.now() - startedMs) / 1e3, (user + system) / 1e6].map(time => time.toFixed(0))
+  console.log(`${seconds!.padStart(4)} s (${cpu!} s CPU)  ${text}`)
+}
 
 /** The version of each row of `shop`. A negative one is deleted. */
 type Versions = Int32Array
-const noise = randomBytes((8 << 20) + valueBytes)
+/** Values are parts of this hex text, so they compress to about half. */
+const noise = given?.noise ?? Buffer.from(randomBytes((4 << 20) + valueBytes).toString('hex'))
 const keyOf = (row: number): string => `row/${String(row).padStart(12, '0')}`
 function valueOf(row: number, version: number): Buffer {
   const at = (row * 1_009 + version * 7_919) % (8 << 20)
@@ -229,19 +248,33 @@ async function replaceTenant(site: Site) {
   return { before, after }
 }
 
+async function checkSite({ name, ts, versions }: SiteCheck): Promise<void> {
+  const target = await openCluster(name, 1)
+  try {
+    await target.run('backup', 'restore', location, '--to', ts)
+    await compare(target, versions, `the site ${name} the replacement`)
+  } finally {
+    await target.cluster.close()
+  }
+}
+
+/** Each site is checked by a copy of this program, so that two cores are used. */
+async function checkInChild(check: SiteCheck): Promise<void> {
+  const child = fork(fileURLToPath(import.meta.url), process.argv.slice(2), { serialization: 'advanced' })
+  child.send(check)
+  assert.deepEqual(await once(child, 'exit'), [0, null], `the site ${check.name} the replacement`)
+}
+
 try {
-  const source = await openCluster('source', Number(flags.stores))
-  const points = await replaceTenant(source).finally(() => source.cluster.close())
-  rmSync(join(root, 'source'), { recursive: true })
-  for (const [name, { ts, versions }] of Object.entries(points)) {
-    const target = await openCluster(name, 1)
-    try {
-      await target.run('backup', 'restore', location, '--to', ts)
-      await compare(target, versions, `the site ${name} the replacement`)
-    } finally {
-      await target.cluster.close()
-    }
-    rmSync(join(root, name), { recursive: true })
+  if (given !== undefined) await checkSite(given)
+  else {
+    const source = await openCluster('source', Number(flags.stores))
+    const points = await replaceTenant(source).finally(() => source.cluster.close())
+    rmSync(join(root, 'source'), { recursive: true })
+    const checks = Object.entries(points).map(([name, point]) => checkInChild({ name, location, noise, ...point }))
+    await Promise.allSettled(checks)
+    await Promise.all(checks)
+    say('passed')
   }
 } finally {
   rmSync(root, { recursive: true, force: true })

@@ -4,7 +4,7 @@ import t from 'tap'
 import { drawDisasterPlan, hasTenants } from '../../src/sim/disaster/plan.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { runTwice } from '../../src/sim/run.js'
-import { isLong } from '../long.js'
+import { isLong, longOnly } from '../long.js'
 import { mustPass } from './runs.js'
 
 const seeds = Array.from({ length: 40 }, (_, at) => at + 1).filter(seed => !hasTenants(seed))
@@ -25,6 +25,13 @@ t.test('tenants get their own rows and grants on a second site', async t => {
   for (const seed of isLong ? [4, 8, 12, 16, 20, 24] : [4]) {
     const { faults, operations } = await mustPass(t, 'disaster', seed, false, true)
     t.same([faults.site, operations.ok], [1, 1])
+  }
+})
+
+t.test('a keyspace is restored by commands that are killed, run twice at once, or abandoned', async t => {
+  for (const [seed, fault] of [[88, 'restoreTwice'] as const, ...longOnly([40, 'restoreAbandoned'] as const)]) {
+    const { faults } = await mustPass(t, 'disaster', seed, false, true)
+    t.ok(faults.restoreInterrupted && faults[fault], `seed ${seed} has ${fault}`)
   }
 })
 
