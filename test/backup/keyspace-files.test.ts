@@ -38,6 +38,7 @@ async function create(name: string) {
 
 await t.test('stores move a chain of backups to another number, and check it by their digests', async t => {
   const [client, location] = [await create('chain'), folder(t)]
+  await cluster.client().transact(txn => txn.put('key', 'default'))
   t.match(await run('backup', 'create', location, '--hold', '1h'), { code: 0 })
   await client.transact(txn => {
     txn.delete('gone')
@@ -69,6 +70,8 @@ await t.test('stores move a chain of backups to another number, and check it by 
   t.match(restored, { keyspace: { id: toId }, keys: 6, warnings: { length: 0 } })
   t.same(scans, [], 'the full backup has not passed through the command')
   t.same(await rowsOf('chain-copy'), await rowsOf('chain'))
+  t.match(await run('backup', 'restore', location, '--keyspace', 'DEFAULT', '--as', 'zero'), { code: 0 })
+  t.same(await rowsOf('zero'), ['key=default'])
   t.match(await run('backup', 'create', location, '--incremental'), { code: 0 }, 'the chain goes on')
 })
 

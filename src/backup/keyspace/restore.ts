@@ -154,14 +154,19 @@ class KeyspaceRestore {
     return { ...(await this.#describe(written)), isResumed: earlier !== undefined }
   }
 
+  get #isOwnCluster(): boolean {
+    return String(this.link.pd.clusterId) === this.#job.clusterId
+  }
+
   async #begin(): Promise<void> {
     const { link, source } = this
-    const { mode, hasLog } = this.#job
+    const { mode } = this.#job
     const target = await fetchRegistry(link)
-    const holder = mode === 'copy' ? undefined : keyspacesOf(target).byName(this.#claim.record.name)
-    if (holder !== undefined && holder.id !== 0 && holder.state !== 'tombstone') {
-      if (mode === 'replace' || hasLog) await checkNotTidb(link, holder.id, holder.name)
-      if (mode === 'fill') await closeEmpty(link, holder)
+    const present = keyspacesOf(target).byName(source.keyspace.name)
+    if (present !== undefined && present.state !== 'tombstone') {
+      // The restored rows are checked too, but that is after all the work.
+      if (mode === 'replace' || (mode === 'copy' && this.#isOwnCluster)) await checkNotTidb(link, present.id, present.name)
+      if (mode === 'fill') await closeEmpty(link, present)
     }
     await this.#claim.begin(mode === 'fill' ? wantedNumber(source, target) : 0, source.keyspace.config)
   }
@@ -171,8 +176,7 @@ class KeyspaceRestore {
     await checkNoFeed(link, claim.id)
     // The original's rules also bind a copy. If it was removed here, its rules are still there.
     const present = keyspacesOf(await fetchRegistry(link)).byName(source.keyspace.name)
-    const isOwn = String(link.pd.clusterId) === source.backup.manifest.clusterId
-    const ruledId = present?.id ?? (isOwn ? source.keyspace.id : claim.id)
+    const ruledId = present?.id ?? (this.#isOwnCluster ? source.keyspace.id : claim.id)
     const copies = ruledId === claim.id ? 0 : await copyPlacement(link.pd, ruledId, claim.id)
     if (copies > 0)
       this.#warnings.push(`${copies} placement rules of keyspace ${ruledId} were copied to keyspace ${claim.id}`)
