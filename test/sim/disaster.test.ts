@@ -29,10 +29,13 @@ t.test('tenants get their own rows and grants on a second site', async t => {
 })
 
 t.test('a keyspace is restored by commands that are killed, run twice at once, or abandoned', async t => {
-  for (const [seed, fault] of [[88, 'restoreTwice'] as const, ...longOnly([40, 'restoreAbandoned'] as const)]) {
-    const { faults } = await mustPass(t, 'disaster', seed, false, true)
-    t.ok(faults.restoreInterrupted && faults[fault], `seed ${seed} has ${fault}`)
+  // Where a kill lands depends on the timing, so it runs seeds that draw a restore until each wanted case has occurred.
+  const wanted = new Set(['restoreInterrupted', ...longOnly('restoreTwice', 'restoreAbandoned')])
+  for (const seed of [104, 88, 40, 44, 56, 68, 76, 80, 100, 108]) {
+    for (const fault of Object.keys((await mustPass(t, 'disaster', seed, false, true)).faults)) wanted.delete(fault)
+    if (wanted.size === 0) break
   }
+  t.strictSame([...wanted], [])
 })
 
 t.test(

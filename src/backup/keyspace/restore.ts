@@ -165,7 +165,8 @@ class KeyspaceRestore {
     const present = keyspacesOf(target).byName(source.keyspace.name)
     if (present !== undefined && present.state !== 'tombstone') {
       // The restored rows are checked too, but that is after all the work.
-      if (mode === 'replace' || (mode === 'copy' && this.#isOwnCluster)) await checkNotTidb(link, present.id, present.name)
+      if (mode === 'replace' || (mode === 'copy' && this.#isOwnCluster))
+        await checkNotTidb(link, present.id, present.name)
       if (mode === 'fill') await closeEmpty(link, present)
     }
     await this.#claim.begin(mode === 'fill' ? wantedNumber(source, target) : 0, source.keyspace.config)
