@@ -31,7 +31,7 @@ t.test('tenants get their own rows and grants on a second site', async t => {
 t.test('a keyspace is restored by commands that are killed, run twice at once, or abandoned', async t => {
   // Where a kill lands depends on the timing, so it runs seeds that draw a restore until each wanted case has occurred.
   const wanted = new Set(['restoreInterrupted', ...longOnly('restoreTwice', 'restoreAbandoned')])
-  for (const seed of [104, 88, 40, 44, 56, 68, 76, 80, 100, 108]) {
+  for (const seed of [88, 56, 159, 76, 223, 72, 44, 100, 104, 108]) {
     for (const fault of Object.keys((await mustPass(t, 'disaster', seed, false, true)).faults)) wanted.delete(fault)
     if (wanted.size === 0) break
   }

@@ -45,12 +45,15 @@ export interface RestorePlan {
 export class KeyspaceRestores {
   readonly #site: Site
   readonly #random: SimRandom
+  /** The number of reads depends on the timing, and must not change the operator's choices. */
+  readonly #readerRandom: SimRandom
   readonly #reader: SimNode
   readonly #command: SimNode
 
   constructor(site: Site, random: SimRandom) {
     this.#site = site
     this.#random = random
+    this.#readerRandom = random.fork('reader')
     this.#reader = site.world.addGuest('reader')
     this.#command = site.world.addGuest('restore')
   }
@@ -90,7 +93,7 @@ export class KeyspaceRestores {
       const hasClaimed = world.pdHosts.some(
         ({ pd }) => pd !== undefined && unfinishedRestores(pd.state.registry).length > 0,
       )
-      if (left > 1 || !hasClaimed || random.chance(0.7)) this.#command.kill('kill -9')
+      if (left > 1 || !hasClaimed || random.chance(0.4)) this.#command.kill('kill -9')
       else world.note('restoreTwice')
       if ((await site.operate('ctl status', finishedId)) !== undefined) break
       world.note(hasClaimed ? 'restoreInterrupted' : 'restoreKilledEarly')
@@ -128,9 +131,9 @@ export class KeyspaceRestores {
   async #read({ allowed }: RestorePlan, { pd }: KarstClient, env: SimEnv): Promise<void> {
     const clients = new Map<number, KarstClient>()
     for (;;) {
-      await pause(env, this.#random.exponential(60))
+      await pause(env, this.#readerRandom.exponential(60))
       try {
-        const { id, name } = this.#random.pick((await pd.listKeyspaces({})).keyspaces)!
+        const { id, name } = this.#readerRandom.pick((await pd.listKeyspaces({})).keyspaces)!
         const states = allowed.get(name.replace(/-(restoring|replaced)-\d+$/, ''))
         if (states === undefined) continue
         if (!clients.has(id))
