@@ -21,23 +21,25 @@ function leaderZone({ world, stores }: SimCluster): string | undefined {
 }
 
 /** Runs `body` with a client that has its routes and connections. */
-export async function underLoad(
+export async function underLoad<Value>(
   { requestMs, zone, timeoutMs, ...options }: LoadOptions,
-  body: (client: KarstClient, cluster: SimCluster) => Promise<void>,
-): Promise<void> {
+  body: (client: KarstClient, cluster: SimCluster) => Promise<Value>,
+): Promise<Value> {
   const cluster = await SimCluster.start(options)
   const { stackTraceLimit } = Error
   // Thousands of calls may fail, and tap maps every frame of their errors to its source.
   Error.stackTraceLimit = 0
   try {
+    let value!: Value
     await cluster.run(async () => {
       const settings = { pdTimeoutMs: 10_000, ...(timeoutMs !== undefined && { timeoutMs }) }
       const client = connectFrom(cluster.machine(zone ?? leaderZone(cluster)), cluster.world.pdAddresses, settings)
       await client.raw.put('k', 'v', { timeoutMs: 10_000 })
       await client.transact(txn => txn.get('k'), { timeoutMs: 10_000 })
       for (const host of cluster.world.storeHosts) host.costs = { runMs: requestMs, readMs: 0 }
-      await body(client, cluster)
+      value = await body(client, cluster)
     })
+    return value
   } finally {
     Error.stackTraceLimit = stackTraceLimit
   }

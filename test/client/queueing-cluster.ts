@@ -201,3 +201,20 @@ export interface Outcome {
   readonly endMs: number
   readonly error: KarstError | undefined
 }
+
+export function clusterOf(costMs: number, reports?: WaitCause): QueueingCluster {
+  const cluster = new QueueingCluster()
+  for (const store of cluster.stores) Object.assign(store, { costMs: () => costMs, reports })
+  return cluster
+}
+
+export const failures = (outcomes: readonly Outcome[]): Outcome[] => outcomes.filter(({ error }) => error !== undefined)
+export const transfer = (client: KarstClient): Promise<void> =>
+  client.transact(
+    async txn => {
+      await txn.batchGet(['a', 'z'])
+      txn.put('a', '1')
+      txn.put('z', '1')
+    },
+    { withinMs: 3_000 },
+  )

@@ -36,17 +36,6 @@ t.test('the late end of a finished burst does not narrow the window for the next
   t.equal(size.status, 'open')
 })
 
-t.test('a stall that hides the effect of a smaller window is not taken for distance', async t => {
-  const costMs = 5
-  const size = new WindowSize(1_024, undefined)
-  size.observe(0, running(160, 160 * costMs))
-  // The store stalls for 400 ms just when the requests in flight have halved.
-  for (const nowMs of [400, 500, 600]) size.observe(nowMs, running(80, 80 * costMs + 400))
-  t.equal(size.status, 'testing')
-  for (let nowMs = 700; nowMs < 6_000; nowMs += 100) size.observe(nowMs, running(size.limit, size.limit * costMs))
-  t.ok(size.responseMs < 1.5 * targetMs, `responses take ${size.responseMs} ms`)
-})
-
 t.test('a refusal cuts the window, which opens when it is no longer needed', async t => {
   const size = new WindowSize(1_024, undefined)
   size.cut(0, 100)

@@ -1,0 +1,15 @@
+import { clusterLoads } from './cluster-loads.js'
+import type { Loads } from './load.js'
+import { requestLoads } from './request-loads.js'
+import { streamLoads } from './stream-loads.js'
+import { transactionLoads } from './transaction-loads.js'
+import { windowLoads } from './window-loads.js'
+
+/** All loads, by their sender. */
+export const table: Record<string, Loads> = {
+  'single requests': requestLoads,
+  "client-go's streams": streamLoads,
+  "client-go's transactions": transactionLoads,
+  "karst's client": windowLoads,
+  "karst's client, on a cluster": clusterLoads,
+}
