@@ -5,19 +5,21 @@
  * runs next. Under overload, every request is then served just after its client has given up. So requests run at once only for a slice of
  * each event-loop iteration. The rest wait here, which is cheap, and the event loop keeps reading its sockets and serving Raft.
  *
- * Keyspaces and resource groups get the working time by their weights, and within each, connections take turns. As in CoDel, a long
- * wait alone is no overload: a burst, a pause or a closed loop causes one too, and then requests wait for as long as their deadlines
- * allow. A share is overloaded when the wait stays long and the queue does not stop growing. Its requests then wait only briefly, so that
- * those that do run are still of use, and the oldest are refused. A refused request has not begun, so its outcome is never unknown.
+ * Keyspaces and resource groups get the working time by their weights, and within each, connections take turns. Requests wait for as long
+ * as their deadlines allow, unless their share is overloaded. They then wait only briefly, so that those that do run are still of use,
+ * and the oldest are refused. A refused request has not begun, so its outcome is never unknown. The rules are in the folder `admission`.
  */
+import { assert } from '../assert.js'
 import type { Env, Timer } from '../env.js'
 import { knob, knobValues } from '../knobs.js'
 import type { KnobValues } from '../knobs.js'
+import { admissionLimits } from './admission/limits.js'
+import { lastStartMs } from './admission/ticket.js'
+import type { Ticket } from './admission/ticket.js'
 import { backgroundClaim, urgencyWeights } from './claim.js'
 import type { Priority } from './priority.js'
 import type { BacklogCounts, Placement, Refusal } from './waiting-request.js'
 import { WaitingShare } from './waiting-share.js'
-import type { Ticket } from './waiting-share.js'
 import { WorkClock } from './work-clock.js'
 
 const knobs = {
@@ -29,37 +31,10 @@ const knobs = {
   batchRequests: knob('admission.batch-requests', { usual: 8, least: 1 }),
 }
 
-export const admissionLimits = {
-  /** The longest wait in an overloaded share. */
-  overloadedWaitMs: { background: 100, new: 250, continuing: 1_000, finishing: Infinity, exempt: Infinity },
-  /** A request that could not finish in time is refused. It is taken to need at most this, and a quarter of its time limit. */
-  reserveMsMax: 1_000,
-  /** A request that has waited this long before it is dispatched is part of a backlog. */
-  lagMs: 20,
-  /** Waits are checked this often, and overload is decided once in a period. */
-  sweepMs: 10,
-  periodMs: 250,
-  /** The requests that may wait in one share. Their memory counts against the limits of their protocol. */
-  waitingMax: 65_536,
-  /** Keyspaces and groups beyond this number wait in one share. */
-  sharesMax: 256,
-} as const
-
+const { floodSlice, saturated, slowBatchMs } = admissionLimits
 const overflowShare = -2
 /** The least that a request counts for, in ms. It bounds a slice if the clock stands still. */
 const requestMsMin = 0.001
-/** After a batch that took this long, the clock is read after each request. */
-const slowBatchMs = 0.5
-/**
- * The event loop is saturated if an iteration takes this long. It then starts only this many requests that add to a backlog. A backlog
- * with another cause, such as a slow disk, leaves the iterations short, and so delays no request here.
- */
-const saturated = { iterationMs: 50, requests: 4 } as const
-/**
- * Reading a flood can make iterations long, and a fixed slice would then leave next to nothing for any share. So the slice grows to this
- * part of the time since the last one. Of that time, no more counts than the flood's requests can have taken.
- */
-const floodSlice = { fraction: 1 / 3, readMsMax: 0.01, msMax: 25 } as const
 
 export const expired: Refusal = { ok: false, error: { kind: 'DeadlineExceeded' } }
 
@@ -154,7 +129,7 @@ export class AdmissionQueue {
   /** Queues a request. If it could not wait long enough, it is refused before this returns. */
   add(ticket: Ticket): void {
     const share = this.#shareOf(ticket)
-    if (share.refusesRetry(ticket)) {
+    if (share.detector.refusesRetry(ticket)) {
       this.refused[ticket.priority]++
       return ticket.refuse(this.#busy(admissionLimits.overloadedWaitMs.new))
     }
@@ -177,11 +152,11 @@ export class AdmissionQueue {
   hasOverload(key: Ticket['share']): boolean {
     if (!this.isOverloaded || key === backgroundClaim.share) return this.isOverloaded
     const share = this.#existing(key)
-    return share !== undefined && (share.isOverloaded || this.#parentOf(share)?.isOverloaded === true)
+    return share !== undefined && (share.detector.isOverloaded || this.#parentOf(share)?.detector.isOverloaded === true)
   }
 
   report({ share, priority }: Placement, counts: BacklogCounts): void {
-    this.#existing(share)?.report(counts)
+    this.#existing(share)?.detector.report(counts)
     this.refused[priority] += counts.refused
     this.#flooded += Math.max(0, counts.heldChange + counts.refused)
   }
@@ -258,7 +233,7 @@ export class AdmissionQueue {
       const ticket = share.shift()
       const waitMs = nowMs - ticket.arrivedAtMs
       this.#length--
-      if (waitMs >= lastStartMs(ticket) || share.refusesInTurn(ticket)) this.#refuse(ticket, waitMs)
+      if (waitMs >= lastStartMs(ticket) || share.detector.refusesInTurn(ticket)) this.#refuse(ticket, waitMs)
       else this.#run(ticket)
     } while (++count < most && this.#advanceMs === 0 && share.length > 0 && this.#isBlocked?.() !== true)
     return count
@@ -288,8 +263,10 @@ export class AdmissionQueue {
     this.#periodFromMs = this.#sweptAtMs
     if (this.#isSlowPeriod) this.slowPeriods++
     this.#isSlowPeriod = false
-    for (const [key, share] of this.#shares) if (!share.endPeriod()) this.#shares.delete(key)
-    this.isOverloaded = [...this.#shares.values()].some(share => share.isOverloaded)
+    for (const [key, share] of this.#shares) if (!share.detector.endPeriod(share.length)) this.#shares.delete(key)
+    const shares = [...this.#shares.values()]
+    assert(shares.reduce((sum, { length }) => sum + length, 0) === this.#length, 'every waiting request is in a share')
+    this.isOverloaded = shares.some(({ detector }) => detector.isOverloaded)
   }
 
   /** Refuses the requests that have waited too long. */
@@ -332,7 +309,3 @@ export class AdmissionQueue {
     return this.#refusal.result
   }
 }
-
-/** The wait after which a request is no longer started. */
-const lastStartMs = ({ timeoutMs, waitMsMax, reserveMs = Infinity }: Ticket): number =>
-  Math.min(waitMsMax, timeoutMs - Math.min(reserveMs, timeoutMs / 4, admissionLimits.reserveMsMax))

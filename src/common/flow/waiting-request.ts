@@ -38,6 +38,8 @@ export interface WaitingRequest {
   readonly remote: string
   readonly identity: Identity | undefined
   readonly isKvproto: boolean
+  /** Whether it belongs to the transactional API. It matters only on karst's protocol. */
+  readonly isTransactional?: boolean
   /** Only for `EarlyAdmission`: whether its transaction has been served before. That is decided on arrival, before it is held. */
   readonly isStarted?: boolean
   readonly hints: { read(withGroup: boolean): ReadHints } | undefined

@@ -1,5 +1,6 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
+import type { LaneBounds } from '../../common/flow/admission/lane-bounds.js'
 import { limits } from '../../common/flow/limits.js'
 import { encodeResponses, undeclaredResponse, visitCommands } from './batch-message.js'
 import type { CommandId, CommandResponse, CommandVisitor, UnparsedCommand } from './batch-message.js'
@@ -13,7 +14,6 @@ import { batchedCommands } from '../methods.js'
 import type { Command } from '../methods.js'
 import { methodDenial } from '../tenant-rules.js'
 import { requestBytesMaxOf } from './large-requests.js'
-import type { CommandLane } from './command-lane.js'
 import { CommandQueue } from './command-queue.js'
 import type { CommandOwner, QueuePorts } from './command-queue.js'
 import type { FastPath } from './fast-path.js'
@@ -211,7 +211,7 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     this.admitted.enter(command)
   }
 
-  onAdmitted(command: UnparsedCommand, lane: CommandLane): void {
+  onAdmitted(command: UnparsedCommand, lane: LaneBounds): void {
     if (!this.#isOver()) this.#run(command, lane)
   }
 
@@ -233,7 +233,7 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
   }
 
   // Hot path: measure changes with client-go raw get.
-  #run({ id, bytes, arrivedAtMs }: UnparsedCommand, lane: CommandLane | undefined): void {
+  #run({ id, bytes, arrivedAtMs }: UnparsedCommand, lane: LaneBounds | undefined): void {
     const window = lane === undefined ? this.#direct : this.admitted
     const call = this.#stream
     const claim = call.claim()

@@ -5,22 +5,23 @@
  * client, which sends each command just before its deadline. The store would see short waits and do only useless work, and commits would
  * wait behind it. So the store keeps reading, and both waiting and refusing have to cost far less than a cached read.
  *
- * Commands are sorted into lanes (command-lane.ts). A lane has a few commands in the admission queue, which decides whose turn it is,
- * and holds the others as bytes. While its share is overloaded, it takes only as many as it can start in time. The others are refused
- * on arrival, and only their ids are kept. A command is checked and parsed when its turn comes.
+ * Commands are sorted into lanes, which only store their bytes. A lane has a few commands in the admission queue, which decides whose turn
+ * it is. `LaneBounds` decides how many more it takes. The others are refused on arrival, and only their ids are kept. A command is checked
+ * and parsed when its turn comes.
  */
 import type { Clock } from '../../common/env.js'
+import { LaneBounds } from '../../common/flow/admission/lane-bounds.js'
 import type { EarlyAdmission, Refusal } from '../../common/flow/waiting-request.js'
 import type { RegionId } from '../../common/ids.js'
 import { BatchedRequest } from '../../kvproto/generated/field-numbers.js'
 import type { CallContext } from '../grpc/call.js'
 import type { UnparsedCommand } from './batch-message.js'
 import { CommandHead } from './command-head.js'
-import { CommandLane, queuedMax } from './command-lane.js'
 import { delimited } from './fast-reader.js'
+import { HeldCommands } from './held-commands.js'
 import type { BlockMemory } from './held-commands.js'
 import { CommandHints, plainHints } from './load-hints.js'
-import { RefusalResponses } from './refusal-responses.js'
+import { earlyRefusalOf, RefusalResponses } from './refusal-responses.js'
 import type { RunningRequests } from './running-requests.js'
 import { timeoutMsOf } from './store-calls.js'
 
@@ -40,16 +41,24 @@ export interface CommandOwner {
   readonly isCongested: boolean
   /** The command enters the admission queue. One of the next two methods follows, possibly at once. */
   onQueued(command: UnparsedCommand): void
-  /** Runs the command, and then calls the lane's `onFinished`. */
-  onAdmitted(command: UnparsedCommand, lane: CommandLane): void
+  /** Runs the command, and then calls `lane.onFinished`. */
+  onAdmitted(command: UnparsedCommand, lane: LaneBounds): void
   onRefused(command: UnparsedCommand, response: Uint8Array): void
   onRefusedEarly(id: number, response: Uint8Array): void
 }
 
+/** The waiting commands of one stream that have the same kind, share and priority. */
+interface CommandLane {
+  readonly held: HeldCommands
+  readonly bounds: LaneBounds
+  /** The response to a command beyond its bounds. */
+  readonly refusal: Uint8Array
+  /** Its commands belong to transactions that have been served before. */
+  readonly isStarted: boolean
+}
+
 /** The commands that a lane moves into the admission queue in one turn. */
 const turnCommands = 16
-/** While a full lane's commands wait less than this, a pause delays them less than client-go's shortest back-off would. */
-const pausedWaitMsMax = 1_000
 const commitTag = delimited(BatchedRequest.Commit)
 /** A command that would need a further lane, or is larger than this, is parsed before it waits. */
 const lanesMax = 256
@@ -97,11 +106,6 @@ export class CommandQueue implements BlockMemory {
     return this.#isFull
   }
 
-  /** Lanes may soon overflow, or have just done so. */
-  get #isMemoryLow(): boolean {
-    return this.#ports.running.heldFraction > 1 / 2
-  }
-
   takeMemory(bytes: number): boolean {
     if (!this.#ports.running.hold(this.#call, bytes)) return false
     this.#heldBytes += bytes
@@ -138,7 +142,7 @@ export class CommandQueue implements BlockMemory {
    * @returns false: it takes the usual way
    */
   add(bytes: Uint8Array, start: number, end: number, id: number, arrivedAtMs: number, isBusy: boolean): boolean {
-    const { admission } = this.#ports
+    const { admission, running } = this.#ports
     if (bytes[start] === commitTag) this.#hasTransactions = true
     const mustWait = isBusy || this.isHolding || admission.isBacklogged(false)
     if (!(mustWait || admission.isBacklogged(true)) || end - start > commandBytesMax) return false
@@ -150,9 +154,11 @@ export class CommandQueue implements BlockMemory {
     const isRaw = head.row.api === 'raw'
     if (!isRaw) this.#hasTransactions = true
     else if (head.hasHints) this.#hasRawHints = true
-    if (head.isRetry && !lane.isOverloaded && this.#isMemoryLow) lane.repeated++
-    if (this.#overflows(lane, arrivedAtMs)) this.#refuseEarly(lane, id)
-    else if (!lane.refuses()) this.#append(lane, { id, arrivedAtMs, bytes: bytes.subarray(start, end) })
+    const { held, bounds } = lane
+    if (head.isRetry) bounds.onRetry(running.heldFraction)
+    if (running.isFullFor(held.bytes) && !bounds.mayPause(this.#hasTransactions, arrivedAtMs))
+      this.#refuseEarly(lane, id)
+    else if (!bounds.refuses()) this.#append(lane, { id, arrivedAtMs, bytes: bytes.subarray(start, end) })
     else {
       this.#refuseEarly(lane, id)
       if (isRaw && !this.#hasRawHints && !('pairs' in head.row.keys) && this.#fullLanes.length < fullLanesMax)
@@ -161,21 +167,12 @@ export class CommandQueue implements BlockMemory {
     return true
   }
 
-  /**
-   * Whether to refuse a command for lack of memory, before the stream has to pause. A pause would delay commits, and would hide whether
-   * the client is a closed loop or sends a flood.
-   */
-  #overflows({ held }: CommandLane, nowMs: number): boolean {
-    if (!this.#ports.running.isFullFor(held.bytes)) return false
-    return this.#hasTransactions || nowMs - held.oldestAtMs > pausedWaitMsMax
-  }
-
   /** `#head` must be that of the command. */
   #append(lane: CommandLane, command: UnparsedCommand & { readonly id: number }): void {
-    if (lane.held.length === 0 && lane.mayQueue && this.#mayQueue()) return this.#enqueue(lane, command)
+    if (lane.held.length === 0 && lane.bounds.mayQueue && this.#mayQueue()) return this.#enqueue(lane, command)
     if (!lane.held.push(command.id, command.arrivedAtMs, command.bytes)) return this.#refuseEarly(lane, command.id)
     if (lane.held.length === 1) this.#holding.push(lane)
-    lane.heldChange++
+    lane.bounds.heldChange++
   }
 
   /** A redirection is sent at once. A tenant waits only in its own keyspaces, so that it cannot fill the share of another. */
@@ -209,29 +206,31 @@ export class CommandQueue implements BlockMemory {
     const lanes = this.#lanes
     let lane = lanes.get(key)
     if (lane === undefined) {
-      if (lanes.size >= lanesMax) for (const [old, { length }] of lanes) if (length === 0) lanes.delete(old)
+      if (lanes.size >= lanesMax) for (const [old, { bounds }] of lanes) if (bounds.length === 0) lanes.delete(old)
       if (lanes.size >= lanesMax) return undefined
-      lanes.set(key, (lane = new CommandLane(this.#clock, this, row, (key & 1) === 1)))
+      const held = new HeldCommands(this)
+      const bounds = new LaneBounds(this.#clock, held, row.api === 'raw' && row.writes)
+      lanes.set(key, (lane = { held, bounds, refusal: earlyRefusalOf(row), isStarted: (key & 1) === 1 }))
     }
     if (this.#lastLane !== undefined) this.#report(this.#lastLane)
-    lane.measure(nowMs)
+    lane.bounds.measure(nowMs)
     this.#checkOverload(lane)
     this.#lastKey = key
     return (this.#lastLane = lane)
   }
 
-  #checkOverload(lane: CommandLane): void {
-    lane.isOverloaded = lane.placement !== undefined && this.#ports.admission.isOverloaded(lane.placement)
+  #checkOverload({ bounds }: CommandLane): void {
+    bounds.isOverloaded = bounds.placement !== undefined && this.#ports.admission.isOverloaded(bounds.placement)
   }
 
-  #report(lane: CommandLane): void {
-    if (lane.placement === undefined || (lane.heldChange === 0 && lane.refused + lane.repeated === 0)) return
-    this.#ports.admission.report(lane.placement, lane)
-    lane.heldChange = lane.refused = lane.repeated = 0
+  #report({ bounds }: CommandLane): void {
+    if (bounds.placement === undefined || (bounds.heldChange === 0 && bounds.refused + bounds.repeated === 0)) return
+    this.#ports.admission.report(bounds.placement, bounds)
+    bounds.heldChange = bounds.refused = bounds.repeated = 0
   }
 
   #refuseEarly(lane: CommandLane, id: number): void {
-    lane.refused++
+    lane.bounds.refused++
     this.#owner.onRefusedEarly(id, lane.refusal)
   }
 
@@ -263,19 +262,17 @@ export class CommandQueue implements BlockMemory {
     }
   }
 
-  /** When an overload begins, the lane has far too many commands. The oldest are refused. */
   #advanceLane(lane: CommandLane): void {
     const { held } = lane
     const before = held.length
     this.#checkOverload(lane)
-    while (lane.isOverloaded && lane.space < 0 && held.length > 0 && !this.#owner.isCongested)
-      this.#refuseEarly(lane, held.drop())
-    for (let left = turnCommands; left > 0 && held.length > 0 && lane.mayQueue && this.#mayQueue(); left--) {
+    while (lane.bounds.hasExcess && !this.#owner.isCongested) this.#refuseEarly(lane, held.drop())
+    for (let left = turnCommands; left > 0 && held.length > 0 && lane.bounds.mayQueue && this.#mayQueue(); left--) {
       const command = held.shift()
       this.#head.read(command.bytes, 0, command.bytes.length)
       this.#enqueue(lane, command)
     }
-    lane.heldChange -= before - held.length
+    lane.bounds.heldChange -= before - held.length
     this.#report(lane)
   }
 
@@ -302,28 +299,22 @@ export class CommandQueue implements BlockMemory {
       bytes: command.bytes.length,
       run: (): void => {
         running.leave(request)
-        lane.onStarted()
-        this.#owner.onAdmitted(command, lane)
-        this.#onLeft(lane)
+        lane.bounds.onStarted()
+        this.#owner.onAdmitted(command, lane.bounds)
+        if (lane.bounds.onLeft()) this.advance()
       },
       refuse: ({ error }: Refusal): void => {
         running.leave(request)
         this.#owner.onRefused(command, this.#refusals.of(row, error))
-        this.#onLeft(lane)
+        if (lane.bounds.onLeft()) this.advance()
       },
     }
     this.#owner.onQueued(command)
     if (!running.enter(request)) return this.#owner.onRefused(command, lane.refusal)
-    lane.queued++
-    const isFirst = lane.placement === undefined
-    lane.placement = admission.enqueue(request, head.isScan)
+    lane.bounds.queued++
+    const isFirst = lane.bounds.placement === undefined
+    lane.bounds.placement = admission.enqueue(request, head.isScan)
     if (isFirst) this.#checkOverload(lane)
-  }
-
-  #onLeft(lane: CommandLane): void {
-    if (lane.length === 1) lane.measure(this.#clock.monotonicMs())
-    lane.queued--
-    if (lane.held.length > 0 && 2 * lane.queued <= queuedMax) this.advance()
   }
 
   /** Drops the held commands. */

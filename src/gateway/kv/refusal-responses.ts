@@ -1,5 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
-import { admissionLimits } from '../../common/flow/admission-queue.js'
+import { admissionLimits } from '../../common/flow/admission/limits.js'
 import type { Command } from '../methods.js'
 import { encodedResponse } from './batch-message.js'
 import { lateOut, regionErrorOut } from './region-errors.js'

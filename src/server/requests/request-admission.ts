@@ -5,9 +5,13 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { extend } from '../../common/extend.js'
 import { AdmissionQueue, expired } from '../../common/flow/admission-queue.js'
-import { backgroundClaim, waitingShareOf } from '../../common/flow/claim.js'
+import { admissionLimits } from '../../common/flow/admission/limits.js'
+import { SlowWrites } from '../../common/flow/admission/slow-writes.js'
+import { asHeartbeat, ticketOf } from '../../common/flow/admission/ticket.js'
+import type { History, Ticket } from '../../common/flow/admission/ticket.js'
+import { TransactionAges } from '../../common/flow/admission/transaction-ages.js'
+import { backgroundClaim } from '../../common/flow/claim.js'
 import type { Claim } from '../../common/flow/claim.js'
-import type { Priority } from '../../common/flow/priority.js'
 import { transactionMsOf } from '../../common/flow/waiting-request.js'
 import type {
   BacklogCounts,
@@ -17,7 +21,6 @@ import type {
   Refusal,
   WaitingRequest,
 } from '../../common/flow/waiting-request.js'
-import type { Ticket } from '../../common/flow/waiting-share.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
 import type { Coprocessor, CoprocessorRequest, CoprocessorResult } from '../../coprocessor/api.js'
@@ -25,39 +28,15 @@ import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
 import { keyAt, keyFieldsOf } from '../../wire/request-keys.js'
 import { rowOf } from '../../wire/requests.js'
+import type { NamedRow } from '../../wire/requests.js'
 import { CallLimits, extendAttempt, extendTtl, limitMsOf, readyAtOf } from './call-limits.js'
 import { QueuedLocks } from './queued-locks.js'
-import { SlowWrites } from './slow-writes.js'
-import { TransactionAges } from './transaction-ages.js'
-
-/** TiKV's clients send a fixed time limit of 20 s or more, and not the deadline of their caller, who rarely waits that long. */
-const kvprotoPatienceMs = 1_000
-/**
- * Until V8 has compiled the code for waiting requests, a store is about ten times slower, and even reading a burst takes seconds. So the
- * first requests that wait have more patience. Transactions do not, because one that is started late may end undetermined.
- */
-const warmUp = { requests: 10_000, patienceMs: 3_000 } as const
-/** A caller that still retries a transaction of this age has a long deadline, or none. */
-const patientMs = 5_000
-/**
- * The longer transactions wait, the more heartbeats they send. If those passed the queue, a store would end up serving nothing else. In
- * a share of their own, a few run at once, and many get a quarter of their keyspace's time.
- */
-const asHeartbeat = (ticket: Ticket): Ticket => ({
-  ...ticket,
-  share: `heartbeats/${ticket.share}`,
-  weight: ticket.weight / 4,
-  // A heartbeat's time limit is its lock's TTL. Limits of different magnitude take turns, so a short one is not stuck behind long ones.
-  client: `${ticket.client}/${Math.ceil(Math.log2(ticket.timeoutMs))}`,
-  priority: 'finishing',
-  patienceMs: Infinity,
-})
 
 /** What a store knows and PD does not. */
 export interface AdmissionPorts {
   readonly control?: () => ResourceControl
   readonly leads?: (regionId: RegionId) => boolean
-  /** See `warmUp`. */
+  /** See `admissionLimits.warmUp`. */
   readonly startsCold?: boolean
 }
 
@@ -71,12 +50,6 @@ interface Admitted {
   readonly isFirstLock?: boolean
   lockTtl?: bigint
   adviseLockTtl?: bigint
-}
-
-/** What admission knows about one kind of request. */
-interface Kind {
-  readonly priority: Priority
-  readonly writes: boolean
 }
 
 const hasWaited = ({ hints }: RpcHandlerContext): boolean => hints?.isAdmitted === true || hints?.hasStarted === true
@@ -94,10 +67,8 @@ export class RequestAdmission implements EarlyAdmission {
   readonly #workers: AdmissionQueue
   readonly #queues: readonly AdmissionQueue[]
   #areWorkersBusy = (): boolean => false
-  readonly #rawWrites: SlowWrites
-  readonly #prewrites: SlowWrites
+  readonly #history: History
   readonly #locks = new QueuedLocks()
-  readonly #ages = new TransactionAges()
   #polled = { slowPeriods: 0, refused: 0 }
 
   constructor(env: Env, ports: AdmissionPorts = {}) {
@@ -105,8 +76,12 @@ export class RequestAdmission implements EarlyAdmission {
     this.#ports = ports
     this.#loop = new AdmissionQueue(env)
     this.#workers = new AdmissionQueue(env, () => this.#areWorkersBusy())
-    this.#rawWrites = new SlowWrites(env.clock, () => this.#loop.isActive)
-    this.#prewrites = new SlowWrites(env.clock, () => this.#loop.isActive)
+    this.#history = {
+      ages: new TransactionAges(),
+      rawWrites: new SlowWrites(env.clock),
+      prewrites: new SlowWrites(env.clock),
+      isWarmingUp: () => ports.startsCold === true && this.#loop.queued < admissionLimits.warmUp.requests,
+    }
     this.#queues = [this.#loop, this.#workers]
   }
 
@@ -115,8 +90,9 @@ export class RequestAdmission implements EarlyAdmission {
     const row = rowOf(name)
     const isRawWrite = row.writes && row.priority === 'new' && row.api === 'raw'
     const isTransactional = row.api === 'txn'
-    const timer = isRawWrite ? this.#rawWrites : name === 'KvPrewrite' ? this.#prewrites : undefined
-    const handler = timer?.timed(given) ?? given
+    const { rawWrites, prewrites } = this.#history
+    const writes = isRawWrite ? rawWrites : name === 'KvPrewrite' ? prewrites : undefined
+    const handler = writes === undefined ? given : this.#timed(writes, given)
     if (name === 'KvPessimisticRollback')
       return (request, respond, rpc) => {
         this.#locks.start((request as Requests[typeof name]).startTs)
@@ -150,7 +126,6 @@ export class RequestAdmission implements EarlyAdmission {
       const ticket = this.#ticket(
         waitingOf(row, admitted, keyOf(request), rpc, ends),
         limits.reserveMsOf(admitted.context),
-        isTransactional,
       )
       loop.add(isKeepAlive ? asHeartbeat(ticket) : ticket)
     }
@@ -158,8 +133,9 @@ export class RequestAdmission implements EarlyAdmission {
       // TiKV's clients send heartbeats only for transactions that last many seconds.
       if (isKeepAlive && rpc.protocol === 'kvproto') return handler(request, respond, rpc)
       const admitted = request as Admitted
+      // The queue decides on these even if the event loop has time for their handlers, which are the smaller part of their work.
       const mustQueue = isRawWrite
-        ? this.#rawWrites.isSlow(admitted.context!.regionId)
+        ? rawWrites.isSlow(admitted.context!.regionId)
         : isTransactional && rpc.protocol === 'kvproto' && this.#rationsTransactions(admitted)
       if ((!mustQueue && loop.mayRun(readyAtOf(rpc), limitMsOf(admitted.context))) || this.#passes(admitted, rpc))
         handler(request, respond, rpc)
@@ -167,9 +143,22 @@ export class RequestAdmission implements EarlyAdmission {
     }
   }
 
-  /** Whether the queue decides on each new transaction of TiKV's clients, even if the event loop has time for its first request. */
   #rationsTransactions({ context }: Admitted): boolean {
-    return this.#loop.isOverloaded || (context !== undefined && this.#prewrites.hasBeenSlow(context.regionId))
+    return this.#loop.isOverloaded || (context !== undefined && this.#history.prewrites.hasBeenSlow(context.regionId))
+  }
+
+  /** Writes are timed only while requests wait. */
+  #timed(writes: SlowWrites, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
+    return (request, respond, rpc) => {
+      if (!this.#loop.isActive) return handler(request, respond, rpc)
+      const { regionId } = (request as Admitted).context!
+      if (!writes.begin(regionId)) return handler(request, respond, rpc)
+      const finish: typeof respond = result => {
+        writes.end(regionId)
+        respond(result)
+      }
+      handler(request, finish, rpc)
+    }
   }
 
   /**
@@ -245,7 +234,7 @@ export class RequestAdmission implements EarlyAdmission {
   }
 
   isOld(request: DatedRequest): boolean {
-    return this.#ages.isOld(request)
+    return this.#history.ages.isOld(request)
   }
 
   enqueue(request: WaitingRequest, isScan: boolean): Placement {
@@ -271,55 +260,12 @@ export class RequestAdmission implements EarlyAdmission {
       )
   }
 
-  // Hot path: measure changes with bench overload --open-loop --client go.
-  #ticket(request: WaitingRequest, reserveMs?: number, isTransactional = false): Ticket {
+  #ticket(request: WaitingRequest, reserveMs?: number): Ticket {
     const control = this.#ports.control?.() ?? noResourceControl
     const hints = trustedHints(control, request)
-    const { priority, keyspace, regionId, timeoutMs } = request
-    const claim = priority === 'background' ? backgroundClaim : claimOf(control, keyspace, hints, request.urgency)
-    const isLow = claim.urgency === 'low'
-    // The lanes of a BatchCommands stream bound their own writes in progress.
-    const isFromLane = request.isStarted !== undefined
-    const wasServed = request.isStarted ?? (hints !== undefined && this.#ages.isOld(request) && !hints.isRetry)
-    const isStarted = wasServed || claim.urgency === 'high'
-    const isFirst = priority === 'new' && !isStarted
-    // Only requests of TiKV's clients have a `startMs`. karst's client limits its transactions itself.
-    const beginsTransaction = isFirst && request.startMs !== 0
-    // A client that sends its call's limit narrows its window itself. Earlier ones send only an attempt's limit for a transaction's
-    // requests, and retry each refusal. For both, the store steps in only when requests are about to fail.
-    const isPatient = reserveMs !== undefined || isTransactional
-    const isWarmingUp = this.#ports.startsCold === true && this.#loop.queued < warmUp.requests
-    const thresholdMs = request.writes ? 0 : (hints?.busyThresholdMs ?? 0)
-    return {
-      priority: isLow || claim === backgroundClaim ? 'background' : isStarted ? 'continuing' : priority,
-      share: waitingShareOf(claim),
-      weight: claim.weight,
-      yieldsTo: isLow ? claim.share : undefined,
-      client: request.remote,
-      arrivedAtMs: request.arrivedAtMs,
-      timeoutMs,
-      reserveMs,
-      patienceMs: request.isKvproto
-        ? Math.min(
-            timeoutMs / 4,
-            isWarmingUp && isFromLane && request.startMs === 0 ? warmUp.patienceMs : kvprotoPatienceMs,
-          )
-        : timeoutMs * (isPatient ? 0.75 : 0.25),
-      waitMsMax: thresholdMs > 0 ? thresholdMs : Infinity,
-      isBehind:
-        isFirst && request.writes && !isFromLane && regionId !== undefined
-          ? () => this.#rawWrites.isSlow(regionId)
-          : undefined,
-      addsToBacklog:
-        beginsTransaction && regionId !== undefined ? () => this.#prewrites.hasBeenSlow(regionId) : undefined,
-      // The other parts of a repeated prewrite may already hold locks.
-      isLateRetry:
-        beginsTransaction && !request.writes && hints?.isRetry === true && this.#ages.ageMsOf(request) < patientMs,
-      reportsBacklog: isFromLane,
-      run: request.run,
-      refuse: request.refuse,
-      next: undefined,
-    }
+    const { priority, keyspace, urgency } = request
+    const claim = priority === 'background' ? backgroundClaim : claimOf(control, keyspace, hints, urgency)
+    return ticketOf(this.#history, request, claim, hints, reserveMs)
   }
 
   /** The sign of overload since the last call. A client that adapts its window is never refused, so a standing queue counts too. */
@@ -357,7 +303,7 @@ const continues = ({ context, isFirstLock, mutations, forUpdateTs }: Admitted): 
   context?.extras?.continues === true || isFirstLock === false || (mutations !== undefined && (forUpdateTs ?? 0n) > 0n)
 
 function waitingOf(
-  { priority, writes }: Kind,
+  { priority, writes, api }: NamedRow,
   request: Admitted,
   key: Uint8Array,
   rpc: RpcHandlerContext,
@@ -375,6 +321,7 @@ function waitingOf(
     remote: rpc.remote,
     identity: rpc.identity,
     isKvproto: rpc.protocol === 'kvproto',
+    isTransactional: api === 'txn',
     hints: rpc.hints,
     run,
     refuse,

@@ -1,36 +1,26 @@
-import type { Clock } from '../../common/env.js'
-import { admissionLimits } from '../../common/flow/admission-queue.js'
-import type { Placement } from '../../common/flow/waiting-request.js'
-import type { Command } from '../methods.js'
-import { HeldCommands } from './held-commands.js'
-import type { BlockMemory } from './held-commands.js'
-import { earlyRefusalOf } from './refusal-responses.js'
+import { assert } from '../../assert.js'
+import type { Clock } from '../../env.js'
+import type { BacklogCounts, Placement } from '../waiting-request.js'
+import { admissionLimits } from './limits.js'
 
-/** The commands of one lane in the admission queue. They are few, so that their objects die young. */
-export const queuedMax = 128
-/** A lane may always have this many commands, so that a light client is not refused, and a slow lane can show that it got faster. */
-const commandsMin = 16
-/** The part of the longest wait in an overloaded share that the bound aims for. The rest allows for changes of the rate. */
-const waitFraction = 0.6
-/** In an overload, a lane's raw writes in progress may take twice as long as its fastest timed one, plus this. */
-const writeDelayMs = 100
-/** It may always have this many. Fewer would make Raft's batches small. */
-const writesMin = 256
-/** Rates are averages over one to two times this long. */
-const averageMs = 500
+const { queuedMax, commandsMin, waitFraction, writeDelayMs, writesMin, averageMs, pausedWaitMsMax } =
+  admissionLimits.lane
+
+/** The commands of a lane that its stream holds as bytes. */
+interface Held {
+  readonly length: number
+  readonly oldestAtMs: number
+}
 
 /**
- * The waiting commands of one stream that have the same kind, share and priority. The oldest are in the admission queue, and the others
- * are held. The lane measures how fast they start, and so knows how long one more would wait. Only time in which some command waits
- * counts: otherwise a small bound would leave the store idle, lower the measured rate, and shrink itself further.
+ * Decides how many commands a lane of a BatchCommands stream takes. The oldest are in the admission queue, and the others are held. It
+ * measures how fast they start, and so knows how long one more would wait. Only time in which some command waits counts: otherwise a
+ * small bound would leave the store idle, lower the measured rate, and shrink itself further.
  *
  * Starting a raw write is the smaller part of its work, so writes could queue behind admission, where none can be refused. An overloaded
  * lane bounds those too. That bound never falls during an overload: on a slow disk, fewer writes would finish no sooner.
  */
-export class CommandLane {
-  readonly held: HeldCommands
-  /** The response to a command beyond the bound. */
-  readonly refusal: Uint8Array
+export class LaneBounds implements BacklogCounts {
   /** Its commands in the admission queue. */
   queued = 0
   /** Where admission has put the latest of them. */
@@ -41,14 +31,15 @@ export class CommandLane {
   heldChange = 0
   refused = 0
   repeated = 0
+  readonly #held: Held
   readonly #isRawWrite: boolean
   readonly #clock: Clock
   /** A raw write is timed if no other of the lane is in progress. */
   #timedFromMs: number | undefined
   #fastestMs: number | undefined
   #running = 0
-  #runningMax = writesMin
-  #lengthMax = commandsMin
+  #runningMax: number = writesMin
+  #lengthMax: number = commandsMin
   #isFull = false
   /** The recent time in which commands waited, and those that started and finished during it. */
   #busyMs = 0
@@ -56,26 +47,32 @@ export class CommandLane {
   #finished = 0
   #measuredAtMs = 0
 
-  /** @param isStarted  its commands belong to transactions that have been served before */
-  constructor(
-    clock: Clock,
-    memory: BlockMemory,
-    row: Command,
-    readonly isStarted: boolean,
-  ) {
+  constructor(clock: Clock, held: Held, isRawWrite: boolean) {
     this.#clock = clock
-    this.held = new HeldCommands(memory)
-    this.refusal = earlyRefusalOf(row)
-    this.#isRawWrite = row.api === 'raw' && row.writes
+    this.#held = held
+    this.#isRawWrite = isRawWrite
   }
 
   get length(): number {
-    return this.queued + this.held.length
+    return this.queued + this.#held.length
   }
 
-  /** How many more commands could start in time if the share is overloaded. Negative if the lane has too many. */
-  get space(): number {
-    return this.#lengthMax - this.length
+  /** Whether the oldest held command must be refused. When an overload begins, the lane has far more than can start in time. */
+  get hasExcess(): boolean {
+    return this.isOverloaded && this.length > this.#lengthMax && this.#held.length > 0
+  }
+
+  /**
+   * When the lane's memory is full, whether its stream may be paused, instead of having commands refused. A pause would delay commits,
+   * and a long one would hide whether the client is a closed loop or sends a flood.
+   */
+  mayPause(hasTransactions: boolean, nowMs: number): boolean {
+    return !hasTransactions && nowMs - this.#held.oldestAtMs <= pausedWaitMsMax
+  }
+
+  /** @param heldFraction  how much of the memory for held commands is used. Above half, lanes may have just overflowed. */
+  onRetry(heldFraction: number): void {
+    if (!this.isOverloaded && heldFraction > 1 / 2) this.repeated++
   }
 
   /**
@@ -83,7 +80,8 @@ export class CommandLane {
    * mostly whole messages, which is much cheaper than picking a few commands from each.
    */
   refuses(): boolean {
-    return (this.#isFull = this.isOverloaded && this.space <= (this.#isFull ? this.#lengthMax / 4 : 0))
+    const space = this.#lengthMax - this.length
+    return (this.#isFull = this.isOverloaded && space <= (this.#isFull ? this.#lengthMax / 4 : 0))
   }
 
   /** Whether one more command may enter the admission queue. */
@@ -92,12 +90,21 @@ export class CommandLane {
     return !(this.isOverloaded && this.#isRawWrite) || this.queued + this.#running < this.#runningMax
   }
 
+  /** A command has left the admission queue. @returns whether it is time to add held ones */
+  onLeft(): boolean {
+    assert(this.queued > 0, 'a command leaves the queue once')
+    if (this.length === 1) this.measure(this.#clock.monotonicMs())
+    this.queued--
+    return this.#held.length > 0 && 2 * this.queued <= queuedMax
+  }
+
   onStarted(): void {
     this.#started++
     if (this.#running++ === 0 && this.#isRawWrite) this.#timedFromMs = this.#clock.monotonicMs()
   }
 
   onFinished(): void {
+    assert(this.#running > 0, 'a command finishes once')
     if (this.length > 0) this.#finished++
     this.#running--
     if (this.#timedFromMs === undefined) return
@@ -105,7 +112,7 @@ export class CommandLane {
     this.#timedFromMs = undefined
   }
 
-  /** Updates the bounds. Call it at least before the first command enters, and before the last one leaves. */
+  /** Updates the bounds. Call it at least before the first command enters. */
   measure(nowMs: number): void {
     if (nowMs <= this.#measuredAtMs) return
     if (this.length > 0) this.#busyMs += nowMs - this.#measuredAtMs

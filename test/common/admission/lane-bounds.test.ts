@@ -1,33 +1,30 @@
 // The bounds of one lane of a BatchCommands stream, in an overloaded share.
 import t from 'tap'
-import { CommandLane } from '../../src/gateway/kv/command-lane.js'
-import { commandOf } from '../../src/gateway/methods.js'
-import { TestEnv } from '../world.js'
+import { LaneBounds } from '../../../src/common/flow/admission/lane-bounds.js'
+import { TestEnv } from '../../world.js'
 
-const memory = { takeMemory: () => true, releaseMemory: () => undefined }
-
-function overloadedLane(command: string, env = new TestEnv()): CommandLane {
-  const lane = new CommandLane(env.clock, memory, commandOf(command), false)
+function overloadedLane(command: 'RawGet' | 'RawPut', env = new TestEnv()): LaneBounds {
+  const lane = new LaneBounds(env.clock, { length: 0, oldestAtMs: 0 }, command === 'RawPut')
   lane.isOverloaded = true
   return lane
 }
 
 /** Commands arrive until the lane refuses one. @returns how many it has taken */
-function fill(lane: CommandLane): number {
+function fill(lane: LaneBounds): number {
   const before = lane.queued
   while (lane.queued < 1_000 && !lane.refuses()) lane.queued++
   return lane.queued - before
 }
 
 /** Starts commands that do not finish, until the lane allows no more. @returns their number, 1,000 at most */
-function startAll(lane: CommandLane): number {
+function startAll(lane: LaneBounds): number {
   let count = 0
   for (; count < 1_000 && lane.mayQueue; count++) lane.onStarted()
   return count
 }
 
 /** The lane finishes that many commands in a second, one at a time and each at once, while another waits. */
-function serveForSecond(env: TestEnv, lane: CommandLane, count: number): void {
+function serveForSecond(env: TestEnv, lane: LaneBounds, count: number): void {
   lane.queued++
   for (let at = 0; at < count; at++) {
     lane.onStarted()
@@ -91,6 +88,6 @@ t.test('the bound on raw writes rises with their rate, and falls only after the 
 
 t.test('that bound applies only to raw writes, and only in an overload', async t => {
   const calm = Object.assign(overloadedLane('RawPut'), { isOverloaded: false })
-  const lanes = [overloadedLane('RawGet'), overloadedLane('KvPrewrite'), calm]
-  t.strictSame(lanes.map(startAll), [1_000, 1_000, 1_000])
+  const lanes = [overloadedLane('RawGet'), calm]
+  t.strictSame(lanes.map(startAll), [1_000, 1_000])
 })

@@ -1,7 +1,7 @@
-import type { DatedRequest } from '../../common/flow/waiting-request.js'
+import type { DatedRequest } from '../waiting-request.js'
+import { admissionLimits } from './limits.js'
 
-/** A transaction that is this much older than the newest of its connection, or of its keyspace, has waited for some response. */
-const startedMs = { ofConnection: 100, ofKeyspace: 1_000 } as const
+const { startedMs } = admissionLimits
 /** The newest timestamp is forgotten after this long, so that one from the future does not count for ever. */
 const newestForMs = 1_000
 /** The timestamp from which ages are measured is kept longer, because a retry returns only after seconds. */
