@@ -6,6 +6,7 @@ import { composeTs } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { PackedRows } from '../common/encoding/rows.js'
+import { backoffMs } from '../common/flow/backoffs.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { GcBarrierRequest, KeyspaceChange, KeyspaceQuery, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
@@ -269,8 +270,7 @@ class RemotePdClient implements PdClient {
   }
 
   #backoffMs(failures: number): number {
-    const most = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures, 10))
-    return most * (0.5 + 0.5 * this.#env.random.float())
+    return backoffMs(backoffMsMin, backoffMsMax, failures, this.#env.random.float())
   }
 
   /** Sleeps for `delayMs`, or until the client is closed. */

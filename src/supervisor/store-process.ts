@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline'
 import { programPath } from '#package'
 import { ignore } from '../common/assert.js'
 import type { Env } from '../common/env.js'
+import { backoffMs } from '../common/flow/backoffs.js'
 import type { RateDemand } from '../common/flow/shared-rate.js'
 import { defaultMemoryOptions, semiSpaceKey } from '../config/tuning-fields.js'
 import { openLogOutput } from '../runtime/process/log-output.js'
@@ -42,7 +43,7 @@ const logLinePattern = /^(\d{4}-\d\d-\d\dT|\{")/
 const causeLengthMax = 300
 
 /** @param failures  in a row, from 1 */
-export const restartDelayMs = (failures: number): number => Math.min(restartMs.max, restartMs.min * 2 ** (failures - 1))
+export const restartDelayMs = (failures: number): number => backoffMs(restartMs.min, restartMs.max, failures - 1)
 
 /** The environment of a store's process, without systemd's variables, because only the node reports to systemd. */
 function childEnvironment(): NodeJS.ProcessEnv {

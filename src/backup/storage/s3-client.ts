@@ -3,6 +3,7 @@ import { S3Client } from '@aws-sdk/client-s3'
 import type { S3ClientConfig, S3ServiceException } from '@aws-sdk/client-s3'
 import { s3Agent } from './s3-agents.js'
 import { isTransient, notImplementedStatus, statusOf } from './s3-errors.js'
+import { backoffMs } from '../../common/flow/backoffs.js'
 
 export interface ClientOptions {
   /** The URL of a server other than AWS. */
@@ -41,7 +42,7 @@ type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
 
 const retryToken = (count: number, leastMs = 0): RetryToken => ({
   getRetryCount: () => count,
-  getRetryDelay: () => Math.max(leastMs, (Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random())) / 2),
+  getRetryDelay: () => Math.max(leastMs, backoffMs(50, pauseMsMax, count, Math.random())),
 })
 
 /**

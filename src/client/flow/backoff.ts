@@ -1,4 +1,5 @@
 import type { Random } from '../../common/env.js'
+import { backoffMs } from '../../common/flow/backoffs.js'
 import type { RetryPauses } from './retry-pauses.js'
 
 /**
@@ -53,8 +54,7 @@ export class Backoff {
     const times = this.times(kind)
     this.#times ??= new Map()
     this.#times.set(kind, times + 1)
-    const fullMs = Math.min(capMs, baseMs * 2 ** Math.min(times, 20))
-    const waitMs = jitter === 'none' ? fullMs : fullMs / 2 + (this.#random.float() * fullMs) / 2
+    const waitMs = backoffMs(baseMs, capMs, times, jitter === 'none' ? 1 : this.#random.float())
     const pauseMs = Math.max(waitMs, leastMs + (leastMs > 0 ? (this.#random.float() * leastMs) / 2 : 0))
     this.#retries?.add(kind, pauseMs)
     return pauseMs

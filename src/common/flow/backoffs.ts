@@ -1,3 +1,10 @@
+/**
+ * An exponential back-off: `baseMs`, doubled that many times, up to `capMs`.
+ * @param jitter  a random number from 0 to 1, which leaves between half and all of the delay
+ */
+export const backoffMs = (baseMs: number, capMs: number, doublings: number, jitter = 1): number =>
+  (Math.min(capMs, baseMs * 2 ** Math.min(doublings, 30)) * (1 + jitter)) / 2
+
 interface Failure {
   count: number
   untilMs: number
@@ -20,7 +27,7 @@ export class Backoffs<Key> {
   /** @param leastMs  the minimum wait that the other side requested */
   failed(key: Key, why: string, nowMs: number, leastMs = 0): void {
     const count = (this.#failures.get(key)?.count ?? 0) + 1
-    const waitMs = Math.min(this.msMax, Math.max(leastMs, this.msMin * 2 ** Math.min(count - 1, 30)))
+    const waitMs = Math.min(this.msMax, Math.max(leastMs, backoffMs(this.msMin, this.msMax, count - 1)))
     this.#failures.set(key, { count, untilMs: nowMs + waitMs, why })
   }
 

@@ -3,6 +3,7 @@ import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
 import { emptyBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
+import { backoffMs } from '../../common/flow/backoffs.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import { composeTs, physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
@@ -416,7 +417,7 @@ export class TaskRun {
         // The task of `karst backup` has no operator who would resume it, so it goes on until GC passes it.
         if (!this.#isContinuous && failures >= failuresMax) this.#fail('KV:LogBackup:Io', reason)
       }
-      await sleep(env, Math.min(250 * 2 ** failures, retryMsMax))
+      await sleep(env, backoffMs(250, retryMsMax, failures))
     }
   }
 

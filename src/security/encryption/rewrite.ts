@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StorageError } from '../../common/errors.js'
+import { backoffMs } from '../../common/flow/backoffs.js'
 import { unknownKey } from '../../engine/key-ring.js'
 import type { KeyRing, ListedFile } from '../../engine/key-ring.js'
 import type { NativeRaftLog } from '../../engine/native-raft-log.js'
@@ -54,8 +55,7 @@ export class Rewrite {
   async #run(): Promise<void> {
     let outcome: Partial<RewriteReport> = { state: 'done', detail: '' }
     try {
-      for (let pauseMs = 50; !(await this.#pass()); pauseMs = Math.min(2 * pauseMs, pauseMsMax))
-        await this.#pause(pauseMs)
+      for (let passes = 0; !(await this.#pass()); passes++) await this.#pause(backoffMs(50, pauseMsMax, passes))
     } catch (error) {
       outcome = this.#stop.signal.aborted
         ? { state: 'stopped', detail: '' }

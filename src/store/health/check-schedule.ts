@@ -3,6 +3,7 @@ import { goldenRatio } from '../../common/golden-ratio.js'
 import { peerId, regionId } from '../../common/ids.js'
 import type { PeerId, RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
+import { backoffMs } from '../../common/flow/backoffs.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { CheckOutcome, InconsistentReplica } from '../../wire/maintenance-messages.js'
 import type { DueCheck } from '../api.js'
@@ -112,7 +113,7 @@ export class CheckSchedule {
       const peer = peers.get(id)
       const leader = peer?.isLeader === true ? deps.storeId : peer?.leaderRef?.storeId
       if (peer?.region === undefined || leader === undefined) continue
-      const waitMs = Math.min(this.#delayMs * 2 ** pending.attempts, retryMsMax, config.consistencyCheckMs)
+      const waitMs = backoffMs(this.#delayMs, Math.min(retryMsMax, config.consistencyCheckMs), pending.attempts)
       const dueMs = pending.sinceMs + (peer.isLeader ? waitMs : 3 * waitMs)
       if (dueMs <= (best?.dueMs ?? nowMs)) best = { region: peer.region, leader, pending, dueMs }
     }

@@ -1,4 +1,5 @@
 import type { Env } from '../../common/env.js'
+import { backoffMs } from '../../common/flow/backoffs.js'
 import { transportLimits } from '../limits.js'
 
 /** The delay before redialling: none after a stable connection, then 50 ms doubling up to 2 s, less a random jitter of up to half. */
@@ -24,8 +25,7 @@ export class Backoff {
       this.#notBeforeMs = 0
       return
     }
-    const delayMs = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(this.#failures, 16))
-    this.#failures++
-    this.#notBeforeMs = this.#env.clock.monotonicMs() + delayMs * (0.5 + this.#env.random.float() / 2)
+    const delayMs = backoffMs(backoffMsMin, backoffMsMax, this.#failures++, this.#env.random.float())
+    this.#notBeforeMs = this.#env.clock.monotonicMs() + delayMs
   }
 }

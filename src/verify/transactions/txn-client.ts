@@ -1,5 +1,6 @@
 import type { ReadFrom } from '../../client/arguments.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
+import { backoffMs } from '../../common/flow/backoffs.js'
 import { tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
@@ -166,7 +167,7 @@ export class TxnClient implements TxnSource {
       else if (state !== 'gone') mustWait = true
     }
     if (!mustWait) return pushed
-    const pauseMs = Math.min(pauseMsMax, 2 ** since.tries++) * (0.5 + env.random.float())
+    const pauseMs = backoffMs(1, pauseMsMax, since.tries++) * (0.5 + env.random.float())
     await new Promise<void>(resolve => {
       env.setTimer(pauseMs, resolve)
     })

@@ -1,4 +1,5 @@
 import type { StoreId } from '../../../common/ids.js'
+import { backoffMs } from '../../../common/flow/backoffs.js'
 
 /** After the second failure in a row, PD waits this long, and twice as long after each further one. */
 const waitMsMin = 10_000
@@ -30,7 +31,7 @@ export class TransferRefusals {
   refusal(from: StoreId | undefined, to: StoreId, nowMs: number, isUrgent: boolean): string | undefined {
     const failure = from === undefined ? undefined : this.#failures.get(from)?.get(to)
     if (failure === undefined || failure.count < 2) return undefined
-    const waitMs = Math.min(isUrgent ? urgentWaitMsMax : waitMsMax, waitMsMin * 2 ** (failure.count - 2))
+    const waitMs = backoffMs(waitMsMin, isUrgent ? urgentWaitMsMax : waitMsMax, failure.count - 2)
     const leftMs = failure.atMs + waitMs - nowMs
     return leftMs <= 0
       ? undefined
