@@ -60,13 +60,13 @@ export class LatencyRecorder implements DiskTimes {
   // Hot path: measure changes with bench put, bench get.
   #traced(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
     const record = this.#timings.recorder(name)
+    const { sharesTrace = false } = rowOf(name)
     return (request, respond, rpc) => {
       if (!this.isOn) return handler(request, respond, rpc)
       const withContext = request as { context: RequestContext }
-      const party =
-        name === 'RawPut'
-          ? this.#partyOfPut(withContext.context, rpc)
-          : new RequestGroup(this.#clock, withContext.context, rpc.arrivedAtMs)
+      const party = sharesTrace
+        ? this.#partyOfPut(withContext.context, rpc)
+        : new RequestGroup(this.#clock, withContext.context, rpc.arrivedAtMs)
       withContext.context = party.context
       handler(
         request,

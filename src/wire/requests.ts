@@ -26,7 +26,7 @@ const table = {
   RawGet: { kind: 16, server: ['store'], role: 'read-only', from: 'anybody', work: 'data', priority: 'new',
     writes: false, response: rawValue, keys: { key: 'data' }, api: 'raw', traffic: 'reads' },
   RawPut: { kind: 17, server: ['store'], role: 'read-write', from: 'anybody', work: 'data', priority: 'new',
-    writes: true, response: small, keys: { key: 'data' }, api: 'raw', traffic: 'writes' },
+    writes: true, response: small, keys: { key: 'data' }, api: 'raw', traffic: 'writes', sharesTrace: true },
   RawDelete: { kind: 18, server: ['store'], role: 'read-write', from: 'anybody', work: 'data', priority: 'new',
     writes: true, response: small, keys: { key: 'data' }, api: 'raw', traffic: 'writes' },
   RawBatchGet: { kind: 19, server: ['store'], role: 'read-only', from: 'anybody', work: 'data', priority: 'new',
@@ -51,11 +51,12 @@ const table = {
     writes: false, response: page, keys: { start: 'engineStart', end: 'engineEnd', at: 'noKey' }, api: 'txn', traffic: 'reads' },
   KvPrewrite: { kind: 102, server: ['store'], role: 'read-write', from: 'anybody', work: 'command', priority: 'new',
     writes: true, response: small, keys: { mutations: 'data', primary: 'lock', secondaries: 'lock' },
-    api: 'txn', traffic: 'writes', waitsForLocks: true },
+    api: 'txn', traffic: 'writes', waitsForLocks: true, pacesTransactions: true },
   KvPessimisticLock: { kind: 103, server: ['store'], role: 'read-write', from: 'anybody', work: 'command', priority: 'new',
-    writes: true, response: repeatable, keys: { keys: 'data', primary: 'lock' }, api: 'txn', waitsForLocks: true },
+    writes: true, response: repeatable, keys: { keys: 'data', primary: 'lock' }, api: 'txn', waitsForLocks: true,
+    pessimisticLocks: 'takes' },
   KvPessimisticRollback: { kind: 104, server: ['store'], role: 'read-only', from: 'anybody', work: 'command', priority: 'finishing',
-    writes: true, response: small, keys: { keys: 'lock' }, api: 'txn' },
+    writes: true, response: small, keys: { keys: 'lock' }, api: 'txn', pessimisticLocks: 'releases' },
   KvTxnHeartBeat: { kind: 105, server: ['store'], role: 'read-write', from: 'anybody', work: 'command', priority: 'finishing',
     writes: true, response: small, keys: { primary: 'lock' }, api: 'txn', inClosedKeyspace: 'refused', isKeepAlive: true },
   KvCheckTxnStatus: { kind: 106, server: ['store'], role: 'read-only', from: 'anybody', work: 'command', priority: 'finishing',
@@ -104,7 +105,7 @@ const table = {
 
   // Ingest, backup and restore
   StageRows: { kind: 26, server: ['store'], role: 'admin', from: 'admins', work: 'control', priority: 'background',
-    writes: true, response: small, keys: { rows: 'bulk', fileId: 'noKey', isDelete: 'noKey' } },
+    writes: true, response: small, keys: { rows: 'bulk', fileId: 'noKey', isDelete: 'noKey' }, stagesRows: true },
   IngestFiles: { kind: 27, server: ['store'], role: 'admin', from: 'admins', work: 'control', priority: 'exempt',
     writes: true, response: small, keys: { fileIds: 'noKey' } },
   PrepareIngest: { kind: 28, server: ['store'], role: 'admin', from: 'anyStore', work: 'control', priority: 'exempt',
@@ -194,7 +195,7 @@ const table = {
   GetGcStatus: { kind: 88, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
     writes: false, response: small, keys: {} },
   SetGcBarrier: { kind: 89, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
-    writes: true, response: small, keys: {} },
+    writes: true, response: small, keys: {}, holdsGc: true },
   RaiseSafePoint: { kind: 90, server: ['pd'], role: 'admin', from: 'anybody', work: 'control', priority: 'exempt',
     writes: true, response: small, keys: {} },
 
@@ -297,7 +298,7 @@ const table = {
   Configure: { kind: 99, server: ['storeProcess', 'pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
     writes: true, response: small, keys: {} },
   Ping: { kind: 96, server: ['store', 'pd'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
-    writes: false, response: small, keys: {} },
+    writes: false, response: small, keys: {}, isEcho: true },
 } as const satisfies { readonly [N in RpcName]: RequestRow<N> }
 
 /** The names of the requests that a server serves. */

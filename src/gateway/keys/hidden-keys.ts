@@ -39,7 +39,7 @@ export function hiding(handlers: RpcHandlers, hidden: V1Keys, isHiding: () => bo
     return commitTs === 0n && rows.unpack().some(({ key }) => isHidden(key))
   }
   const guarded = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
-    const reachesHidden = name === 'StageRows' ? stagesHidden : keyTest(name, ['data', 'start'], isHidden)
+    const reachesHidden = rowOf(name).stagesRows === true ? stagesHidden : keyTest(name, ['data', 'start'], isHidden)
     if (reachesHidden !== undefined) {
       return (request, respond, rpc) =>
         reachesHidden(request) && isHiding() ? respond(refusal) : handler(request, respond, rpc)

@@ -91,11 +91,11 @@ export class RequestAdmission implements EarlyAdmission {
     const isRawWrite = row.writes && row.priority === 'new' && row.api === 'raw'
     const isTransactional = row.api === 'txn'
     const { rawWrites, prewrites } = this.#history
-    const writes = isRawWrite ? rawWrites : name === 'KvPrewrite' ? prewrites : undefined
+    const writes = isRawWrite ? rawWrites : row.pacesTransactions === true ? prewrites : undefined
     const handler = writes === undefined ? given : this.#timed(writes, given)
-    if (name === 'KvPessimisticRollback')
+    if (row.pessimisticLocks === 'releases')
       return (request, respond, rpc) => {
-        this.#locks.start((request as Requests[typeof name]).startTs)
+        this.#locks.start((request as Admitted).startTs!)
         handler(request, respond, rpc)
       }
     const { isKeepAlive = false } = row
@@ -122,7 +122,7 @@ export class RequestAdmission implements EarlyAdmission {
         handler(request, limits.reporting(context, rpc, nowMs, respond), rpc)
       }
       const own = { run, refuse: respond }
-      const ends = name === 'KvPessimisticLock' ? this.#locks.add(admitted.startTs!, own) : own
+      const ends = row.pessimisticLocks === 'takes' ? this.#locks.add(admitted.startTs!, own) : own
       const ticket = this.#ticket(
         waitingOf(row, admitted, keyOf(request), rpc, ends),
         limits.reserveMsOf(admitted.context),

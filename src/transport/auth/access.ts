@@ -64,7 +64,7 @@ export function accessRefusal(
   const denial =
     // The dispatcher applies a tenant's rule instead, and refuses a request that has none.
     (identity?.standing === 'tenant' ? undefined : identity?.denial(name, row.role)) ??
-    (name === 'SetGcBarrier' ? identity?.barrierDenial((request as Requests['SetGcBarrier']).ttlMs) : undefined)
+    (row.holdsGc === true ? identity?.barrierDenial((request as Requests['SetGcBarrier']).ttlMs) : undefined)
   if (denial !== undefined) return { kind: 'PermissionDenied', reason: denial }
   if (from === 'anybody' || identity?.standing === 'tenant') return undefined
   const roles = senderRoles[from]

@@ -119,7 +119,7 @@ export class RequestDispatcher {
     const read = this.#parts.decoder.decodeRequest(frame)
     if (!read.ok) return read.error
     const { request } = read.value
-    if (row.name === 'Ping') this.#paced?.onPing()
+    if (row.isEcho === true) this.#paced?.onPing()
     const frameBytes = frame.bodyEnd - frame.bodyStart + frameHeaderBytes
     this.#cost += unitsOfBytes(frameBytes)
     this.#inFlight++
@@ -252,7 +252,7 @@ export class RequestDispatcher {
         handler(admitted, done, own)
       })
     }
-    if (name === 'Ping') this.#respond(row, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
+    if (row.isEcho === true) this.#respond(row, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
     else this.#respond(row, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)
   }
 
