@@ -5218,6 +5218,18 @@ interface RequestRow<N extends RpcName> {
     readonly usesWorkers?: true;
     /** It is sent on a timer while a transaction lasts. It passes the client's window, and waits in a share of its own at the store. */
     readonly isKeepAlive?: true;
+    /** Admission times it. While it is slow in a region, a saturated store starts few transactions of TiKV's clients there. */
+    readonly pacesTransactions?: true;
+    /** A request that releases a transaction's locks must not overtake one that takes them, and waits for admission. */
+    readonly pessimisticLocks?: 'takes' | 'releases';
+    /** It is so frequent that those which arrive together share one trace. */
+    readonly sharesTrace?: true;
+    /** Its `rows` have raw keys if its `commitTs` is 0, and are versions otherwise. */
+    readonly stagesRows?: true;
+    /** It holds back GC for its `ttlMs`, which the sender's role limits. */
+    readonly holdsGc?: true;
+    /** The transport responds itself, with the request's own fields. */
+    readonly isEcho?: true;
     /** Overrides what follows from `keys` in a keyspace that is not enabled (keyspace-gate.ts). */
     readonly inClosedKeyspace?: 'served' | 'refused';
     /** An exception in its handler stops the store, which must not continue from half a step. */
@@ -5347,7 +5359,7 @@ declare class WindowSize {
  * excess of an overload has to stay in the client.
  *
  * A queued call waits as long as it can still finish in time. No forecast refuses it, because a burst, a cold start and a pause look
- * like an overload at first. Only a call that was too late proves one. Until the window is mostly unused, the lane then *sheds* load:
+ * like an overload at first. Only a call that was too late proves one. The lane then *sheds* load:
  * it refuses a new call at once if the queue would leave it too little time.
  */
 
