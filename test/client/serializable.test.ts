@@ -5,6 +5,7 @@ import { openTable } from '../../src/client/table/index.js'
 import type { WriteConflictError } from '../../src/client/txn/errors.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
+import { limits } from '../../src/common/flow/limits.js'
 import { simulatedQueries } from '../../src/sim/cluster/queries.js'
 import { useDrawnKnobs } from '../knobs.js'
 import { TxnWorld } from './txn-kit.js'
@@ -149,6 +150,26 @@ test('a query through an index that is dropped meanwhile does not miss a new row
     await client.transact(txn => table.insert(txn, { id: 1, n: 1 }))
   }
   t.equal(await race(txn => table.query(txn).useIndex('byN').count(), change), conflict)
+})
+
+test('the longest keys, and bounds that are longer, can be checked', async t => {
+  const longest = 'long/'.padEnd(limits.keyBytesMax, 'x')
+  await set(longest, 'old')
+  const read = (txn: Transaction): Promise<unknown> => txn.scan({ prefix: 'long/' }, { limit: 1 }).toArray()
+  t.equal(await race(read, () => set('long/y', '')), committed)
+  t.equal(await race(read, () => set(longest)), conflict)
+  const table = await openTable(client, { name: 'long', columns: { name: 'text' }, primaryKey: ['name'] })
+  t.equal(
+    await race(
+      txn =>
+        table
+          .query(txn)
+          .where(row => row.name.gt(longest))
+          .count(),
+      () => pause(1),
+    ),
+    committed,
+  )
 })
 
 test('a key that was read and then locked, added to, or inserted and deleted is still checked', async t => {

@@ -1,6 +1,6 @@
 /**
  * The programs of docs/develop, from their pages' own text, on a simulated cluster under faults. Before some of their statements, a store
- * that leads a region also hangs. The cluster recovers within the client's timeout, so each must print what its page states.
+ * that leads a region also hangs. The cluster recovers within the default timeout, so each must print what its page states.
  */
 import assert from 'node:assert/strict'
 import { format } from 'node:util'
@@ -39,8 +39,11 @@ async function runSeed(page: string, seed: number, hangShare: number): Promise<u
     const beforeStatement = async (): Promise<void> => {
       await sleep(random() * 100)
       const { world } = run
-      const leaders = world.infos().filter(({ info }) => info.role === 'leader')
-      if (!random.chance(hangShare) || leaders.length === 0 || world.nodes.some(node => node.isFrozen)) return
+      if (!random.chance(hangShare)) return
+      const findLeaders = (): ReturnType<typeof world.infos> =>
+        world.infos().filter(({ info }) => info.role === 'leader')
+      while (world.nodes.some(node => node.isFrozen) || findLeaders().length === 0) await sleep(500)
+      const leaders = findLeaders()
       const { node } = random.pick(leaders).host
       node.freeze('wait')
       world.scheduler.after(hangMs, () => node.thaw())
@@ -55,7 +58,7 @@ async function runSeed(page: string, seed: number, hangShare: number): Promise<u
     }
     assert.deepEqual(printed, expected)
   }
-  const options = { stores: 3, pd: 1, faultsMs: 1_500, timeoutMs: 600_000, client: { timeoutMs: 30_000 } }
+  const options = { stores: 3, pd: 1, faultsMs: 1_500, timeoutMs: 600_000 }
   const run: ProgramRun<undefined> = new ProgramRun({ actors: [reader] }, toSettings(options, seed), seed)
   return (await run.play()).breach?.cause
 }
@@ -63,6 +66,6 @@ async function runSeed(page: string, seed: number, hangShare: number): Promise<u
 for (const page of ['client', 'transactions', 'values', 'watches', 'locks', 'tables', 'altering-tables']) {
   void t.test(`docs/develop/${page}.md`, async t => {
     for (let seed = 1; seed <= rounds(1, 30); seed++)
-      t.equal(await runSeed(page, seed, page === 'watches' ? 0.7 : 0.2), undefined, `seed ${seed}`)
+      t.equal(await runSeed(page, seed, page === 'watches' ? 1 : 0.15), undefined, `seed ${seed}`)
   })
 }

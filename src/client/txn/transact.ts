@@ -62,7 +62,7 @@ export async function transact<T>(
       if (error instanceof TxnLostError) hasShortLocks = false
       if (error instanceof WriteConflictError && attempt.written !== undefined) {
         const conflict = toTxnKey(services.keyspace, error.key)
-        if (error instanceof StaleReadError) hotReads = hotReadsAfter(error, conflict, attempt.checked!, hotReads)
+        if (error instanceof StaleReadError) hotReads = hotReadsAfter(error, conflict, attempt.checked ?? [], hotReads)
         const isFirstOfMany = contended.length === 0 && attempt.written.length > contendedMax
         contended = sortedKeys([...(isFirstOfMany ? [conflict] : attempt.written), ...hotReads])
       }

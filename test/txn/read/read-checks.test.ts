@@ -55,6 +55,9 @@ for (const [name, reads] of Object.entries(both)) {
 
   void t.test(`${name}: a later one-phase commit lands above the check`, async t => {
     const stores = new TxnStores()
+    // The store learns PD's time now, so that the check needs no new timestamp, which would raise max_ts too.
+    check(stores, reads, stores.now(), stores.now())
+    stores.cluster.world.runFor(20)
     const [startTs, readTs, commitTs] = [stores.now(), stores.now(), stores.now()]
     t.equal(check(stores, reads, readTs, commitTs), 'passes')
     const { onePcCommitTs } = stores.must(
