@@ -243,7 +243,7 @@ t.test('the log passes an open transaction, whose keys cannot commit below the c
     await split(scene, 'm')
     await log.catchUp(c)
     await c.sleep(60_000)
-    await log.catchUp(c)
+    t.ok((await log.catchUp(c)) < 12_000, 'the log keeps up: an idle one stores a checkpoint about every 10 s')
 
     let commitTs = await now()
     while ((await tenant.commit('a', startTs, commitTs)).errors[0]?.kind === 'CommitTsExpired') commitTs = await now()

@@ -65,8 +65,9 @@ export class LockClearer {
   clear(led: LedRegion, heldTs: Ts, now: Ts): void {
     for (const txn of led.locks.open) {
       if (txn.startTs >= heldTs || this.#busy.size >= waitingMax) break
+      if (txn.commitsAbove >= heldTs) continue
       if (txn.isGuarded && this.#rolledBack.has(txn)) this.#floors.raise(led, txn, now)
-      const sample = txn.commitsAbove < heldTs && !this.#busy.has(txn) ? sampleOf(txn) : undefined
+      const sample = this.#busy.has(txn) ? undefined : sampleOf(txn)
       if (sample === undefined) continue
       this.#busy.add(txn)
       const pushes = !txn.isGuarded || this.#floors.canRaise(txn)
