@@ -97,7 +97,7 @@ export interface RequestRow<N extends RpcName> {
   readonly isKeepAlive?: true
   /** Admission times it. While it is slow in a region, a saturated store starts few transactions of TiKV's clients there. */
   readonly pacesTransactions?: true
-  /** A request that releases a transaction's locks must not overtake one that takes them, and waits for admission. */
+  /** A request that releases a transaction's locks must not overtake a waiting one that takes them. */
   readonly pessimisticLocks?: 'takes' | 'releases'
   /** It is so frequent that those which arrive together share one trace. */
   readonly sharesTrace?: true

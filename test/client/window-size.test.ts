@@ -18,6 +18,15 @@ t.test('a delay that the smallest window does not shorten stops limiting a few c
   t.ok(size.limit >= callers, `and then admits all callers: ${limits.join()}`)
 })
 
+t.test('a base from one slow request falls when later responses are faster', async t => {
+  const size = new WindowSize(1_024, undefined)
+  size.cut(0, 100)
+  size.observe(600, running(1, 1_500))
+  t.equal(size.baseMs, 1_500)
+  for (const nowMs of [700, 800]) size.observe(nowMs, running(70, 500))
+  t.equal(size.baseMs, 500)
+})
+
 t.test('a wait for admission is never taken for a base', async t => {
   const size = new WindowSize(1_024, undefined)
   for (let nowMs = 0; nowMs < 15_000; nowMs += 1_500) size.observe(nowMs, queued(size.least, 1_500))

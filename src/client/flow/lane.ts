@@ -3,7 +3,7 @@
  * excess of an overload has to stay in the client.
  *
  * A queued call waits as long as it can still finish in time. No forecast refuses it, because a burst, a cold start and a pause look
- * like an overload at first. Only a call that was too late proves one. The lane then *sheds* load:
+ * like an overload at first. Only a call that was too late proves one. Until the window is mostly unused, the lane then *sheds* load:
  * it refuses a new call at once if the queue would leave it too little time.
  */
 import type { Env } from '../../common/env.js'
@@ -27,7 +27,7 @@ const neededSharesMax = { response: 1 / 6, laterSteps: 0.6 }
  * new calls are being refused, a call must have these shares of its limit to spare: by the forecast, and when it is sent.
  */
 const spareShares = { forecast: 1 / 3, sending: 0.25 }
-/** Shedding ends when no call has failed for this long. */
+/** Shedding also ends when no call has failed for this long. */
 const sheddingMs = 3_000
 /** A call that follows such a gap begins a new burst, of which the failures of the last one say nothing. */
 const arrivalGapMs = 1_000
@@ -147,6 +147,7 @@ export class Lane {
     this.#inFlightOf[rank] = this.#inFlightOf[rank]! - 1
     this.#bytes -= bytes
     this.drain()
+    if (this.#queue.size === 0 && this.inFlight < this.size.limit / 4) this.#shedding = undefined
   }
 
   /** Records that a call sends a request this long after its first, under the same deadline. */

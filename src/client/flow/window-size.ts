@@ -164,6 +164,7 @@ export class WindowSize {
     this.responseMs = (round.tookMs - round.queuedMs * Math.max(0, 1 - this.limit / ahead)) / round.count
     if (isHeld) return
     const slowMs = round.slowCount === 0 ? this.baseMs : round.slowMs / round.slowCount
+    this.baseMs = Math.min(this.baseMs, slowMs)
     if (this.#state.status === 'probing') this.#probeBase(ahead, slowMs)
     else if (isLate && round.slowMs > round.queuedMs / 2) this.#testBase(nowMs, ahead, slowMs)
     else this.#state = { status: 'narrowed' }

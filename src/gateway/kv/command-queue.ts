@@ -209,7 +209,7 @@ export class CommandQueue implements BlockMemory {
       if (lanes.size >= lanesMax) for (const [old, { bounds }] of lanes) if (bounds.length === 0) lanes.delete(old)
       if (lanes.size >= lanesMax) return undefined
       const held = new HeldCommands(this)
-      const bounds = new LaneBounds(this.#clock, held, row.api === 'raw' && row.writes)
+      const bounds = new LaneBounds(this.#clock, held, row)
       lanes.set(key, (lane = { held, bounds, refusal: earlyRefusalOf(row), isStarted: (key & 1) === 1 }))
     }
     if (this.#lastLane !== undefined) this.#report(this.#lastLane)

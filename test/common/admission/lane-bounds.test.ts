@@ -3,8 +3,14 @@ import t from 'tap'
 import { LaneBounds } from '../../../src/common/flow/admission/lane-bounds.js'
 import { TestEnv } from '../../world.js'
 
-function overloadedLane(command: 'RawGet' | 'RawPut', env = new TestEnv()): LaneBounds {
-  const lane = new LaneBounds(env.clock, { length: 0, oldestAtMs: 0 }, command === 'RawPut')
+const rows = {
+  RawGet: { api: 'raw', writes: false },
+  RawPut: { api: 'raw', writes: true },
+  KvPrewrite: { api: 'txn', writes: true },
+}
+
+function overloadedLane(command: keyof typeof rows, env = new TestEnv()): LaneBounds {
+  const lane = new LaneBounds(env.clock, { length: 0, oldestAtMs: 0 }, rows[command])
   lane.isOverloaded = true
   return lane
 }
@@ -88,6 +94,6 @@ t.test('the bound on raw writes rises with their rate, and falls only after the 
 
 t.test('that bound applies only to raw writes, and only in an overload', async t => {
   const calm = Object.assign(overloadedLane('RawPut'), { isOverloaded: false })
-  const lanes = [overloadedLane('RawGet'), calm]
-  t.strictSame(lanes.map(startAll), [1_000, 1_000])
+  const lanes = [overloadedLane('RawGet'), overloadedLane('KvPrewrite'), calm]
+  t.strictSame(lanes.map(startAll), [1_000, 1_000, 1_000])
 })

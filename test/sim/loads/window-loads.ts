@@ -395,6 +395,17 @@ export const windowLoads: Loads = {
     },
   ),
 
+  'after a flood, frequent bursts that fit a short limit': async () => {
+    const cluster = clusterOf(2, 'admission')
+    const { raw } = cluster.client(500)
+    const get = (): Promise<unknown> => raw.get('k')
+    cluster.offer(2_000, 0, 2_000, get)
+    const later: Outcome[] = []
+    for (let atMs = 2_600; atMs < 20_000; atMs += 900) cluster.offer(180_000, atMs, atMs + 1, get, later)
+    await cluster.advance(21_000)
+    return { failed: none(failures(later).filter(({ dueMs }) => dueMs > 8_000).length) }
+  },
+
   'a flood on a store that refuses beyond 100 ms of work': async () => {
     const cluster = clusterOf(5, 'admission')
     const [store, { raw }] = [cluster.stores[0], cluster.client()]

@@ -47,10 +47,10 @@ export class LaneBounds implements BacklogCounts {
   #finished = 0
   #measuredAtMs = 0
 
-  constructor(clock: Clock, held: Held, isRawWrite: boolean) {
+  constructor(clock: Clock, held: Held, command: { readonly api?: string; readonly writes: boolean }) {
     this.#clock = clock
     this.#held = held
-    this.#isRawWrite = isRawWrite
+    this.#isRawWrite = command.api === 'raw' && command.writes
   }
 
   get length(): number {

@@ -1,6 +1,6 @@
 /**
- * The constants of a server's decisions under load. The files of this folder make those decisions, without I/O or timers. Each rule has
- * a load in test/sim/loads that gets worse without it.
+ * The constants of a server's decisions under load. The files of this folder make those decisions, without I/O or timers. The loads of
+ * test/sim/loads show what the rules are for.
  */
 import { assert } from '../../assert.js'
 
