@@ -7,12 +7,16 @@ import { readDocument, writeDocument } from './format.js'
 import type { LocationIdentity, Manifest, Plan } from './format.js'
 import type { BackupStorage } from './storage/api.js'
 
-/** The name of the newest finished backup of each cluster, by cluster id. */
-async function newestByCluster(storage: BackupStorage): Promise<Map<string, string>> {
+/** The name of the newest finished backup of each cluster, by cluster id. @param onArchived  gets each archived manifest */
+async function newestByCluster(
+  storage: BackupStorage,
+  onArchived?: (error: BackupError) => void,
+): Promise<Map<string, string>> {
   const newest = new Map<string, string>()
   for (const folder of await backupFolders(storage)) {
     const header = await folder.readDocument<Manifest>(manifestPath).catch(async (error: unknown) => {
       if (!isDamage(error)) throw error
+      if (isArchived(error)) onArchived?.(error)
       return await folder.readDocument<Plan>(planPath).catch((second: unknown) => {
         if (!isDamage(second)) throw second
       })
@@ -40,12 +44,22 @@ export async function checkOneCluster(storage: BackupStorage): Promise<void> {
  */
 export async function checkOwner(storage: BackupStorage, clusterId: string): Promise<LocationIdentity | undefined> {
   const path = storage.describe(identityPath)
+  const archived: unknown[] = []
+  const onArchived = (error: unknown): undefined => void archived.push(error)
   const identity = await readDocument<LocationIdentity>(storage, identityPath).catch((cause: unknown) => {
-    if (isArchived(cause)) return undefined
+    if (isArchived(cause)) return onArchived(cause)
     if (!(cause instanceof BackupError && cause.code === 'ChecksumMismatch')) throw cause
     throw new BackupError(cause.code, `${path} is damaged. Delete it, and the next backup writes it again`, { cause })
   })
-  const owners = identity === undefined ? [...(await newestByCluster(storage)).keys()] : [identity.clusterId]
+  const owners =
+    identity === undefined ? [...(await newestByCluster(storage, onArchived)).keys()] : [identity.clusterId]
+  if (owners.length === 0 && archived.length > 0)
+    throw new BackupError(
+      'FileArchived',
+      `the files that name the cluster and the key of ${storage.describe('')} are archived. ` +
+        `Restore ${identityPath} or a backup's ${manifestPath} in S3, or use a new location`,
+      { cause: archived[0] },
+    )
   if (owners.length === 0 || owners.includes(clusterId)) return identity
   throw new BackupError(
     'LocationMismatch',

@@ -79,6 +79,16 @@ export async function prune(storage: BackupStorage, options: PruneOptions): Prom
   const blocking = blockingDamage(backups, logs, kept, cutTs).map(damage => `nothing can be deleted: ${damage}`)
   if (blocking.length > 0) return { ...result, backups: [], logs: [], files: 0, warnings: blocking }
 
+  const held = backups.filter(({ name }, at) => {
+    const next = backups[at + 1]
+    return name < nameOf(cutTs) && next?.isArchived === true && next.ts === undefined && kept.has(next.name)
+  })
+  if (held.length > 0)
+    warnings.push(
+      `${held.length} backups from before the period are kept, because the next one's manifest is archived and may name them as ` +
+        'its base. Let the bucket archive only objects that are older than --keep plus the time between full backups',
+    )
+
   const deleter = new Deleter(storage, isDryRun)
   const deleted = { backups: [] as string[], logs: [] as string[] }
   for (let at = backups.length - 1; at >= 0; at--) {

@@ -3,12 +3,14 @@ import t from 'tap'
 import { listBackups, manifestPath, nameOf } from '../../src/backup/catalog.js'
 import { BackupFolder } from '../../src/backup/format.js'
 import type { Manifest } from '../../src/backup/format.js'
+import { checkOwner, writeIdentity } from '../../src/backup/location.js'
 import { readLogs, summarizeLog } from '../../src/backup/log/intervals.js'
 import type { LogSummary } from '../../src/backup/log/intervals.js'
 import { surveyLog } from '../../src/backup/log/replay.js'
 import { prune } from '../../src/backup/prune.js'
 import type { Pruned } from '../../src/backup/prune.js'
 import { choosePoint } from '../../src/backup/log/choose-point.js'
+import { EncryptedStorage } from '../../src/backup/storage/encrypted.js'
 import { verifyLocation } from '../../src/backup/verify.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
@@ -259,7 +261,25 @@ await t.test('prune keeps the backup before an archived one, which may build on 
   for (const second of [1, 2, 30]) await backUp(storage, second, null)
   await backUp(storage, 25, null, 2)
   storage.isArchived = path => path.startsWith(nameOf(at(25)))
-  t.same((await pruneTo(storage, 20)).backups, [nameOf(at(1))])
+  t.match(await pruneTo(storage, 20), {
+    backups: { length: 1, 0: nameOf(at(1)) },
+    warnings: [/^1 backups from before the period are kept, because .* archived/],
+  })
+})
+
+await t.test('archived files open a location to no other key or cluster', async t => {
+  const storage = new MemoryStorage()
+  const [right, wrong] = [1, 2].map(byte => new EncryptedStorage(storage, Buffer.alloc(32, byte)))
+  await writeIdentity(right!, '1')
+  await backUp(right!, 1, null)
+  storage.isArchived = path => path === 'location.json'
+  t.equal(await checkOwner(right!, '1'), undefined)
+  for (const other of [wrong!, storage]) await t.rejects(checkOwner(other, '1'), { code: 'WrongKey' })
+  await t.rejects(checkOwner(right!, '2'), { code: 'LocationMismatch' })
+  storage.isArchived = () => true
+  await t.rejects(checkOwner(right!, '2'), { code: 'FileArchived' })
+  storage.objects.delete('location.json')
+  await t.rejects(checkOwner(right!, '2'), { code: 'FileArchived' }, 'also after location.json has expired')
 })
 
 await t.test('a locked backup keeps its points, and prune deletes what is older', async t => {

@@ -90,7 +90,7 @@ export class MemoryStorage implements BackupStorage {
 
 /** @param log  undefined: as release 0.5.0 writes it @param baseSecond  for an incremental backup */
 export async function backUp(
-  storage: MemoryStorage,
+  storage: BackupStorage,
   second: number,
   log?: string | null,
   baseSecond?: number,

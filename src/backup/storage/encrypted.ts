@@ -9,7 +9,7 @@ import { createHash, createHmac, hkdfSync, randomBytes, subtle } from 'node:cryp
 import type { webcrypto } from 'node:crypto'
 import { ignore } from '../../common/assert.js'
 import { identityPath, isLogFolder } from '../../logbackup/format/continuous.js'
-import { BackupError } from '../errors.js'
+import { BackupError, undefinedIfDamaged } from '../errors.js'
 import type { BackupStorage } from './api.js'
 
 const magic = Buffer.from('KARSTBK1')
@@ -136,7 +136,7 @@ export class EncryptedStorage implements BackupStorage {
 
   /** If it is, a file with another header is damaged, and the location's other backups stay usable. */
   async #isKeyOfLocation(): Promise<boolean> {
-    const identity = await this.#inner.read(identityPath)
+    const identity = await this.#inner.read(identityPath).catch(undefinedIfDamaged)
     return identity !== undefined && this.#sealer.isKeyOf(fromDocument(identity))
   }
 
