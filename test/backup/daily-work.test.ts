@@ -11,6 +11,7 @@ import { continuousTaskName } from '../../src/logbackup/etcd-keys.js'
 import {
   dataPathOf,
   encodeCheckpoint,
+  landmarksAfter,
   metaPathsOf,
   nextMetaFile,
   numberedPath,
@@ -68,6 +69,8 @@ const pruneTo = (storage: MemoryStorage, keptDays: number) =>
     isDryRun: false,
     nowMs: startMs + 1_000 * days * daySeconds,
   })
+const numbersIn = ({ objects }: MemoryStorage): number[] =>
+  objects.below(`${logName}/checkpoints_v2/`).map(path => Number.parseInt(path.split('/').at(-1)!, 10))
 const sequence = (flush: number): string => `/1-${String(flush).padStart(10, '0')}-`
 
 await t.test('list, status and prune each list at most three days of the log', async t => {
@@ -100,10 +103,28 @@ await t.test('list, status and prune each list at most three days of the log', a
     [12 * flushesPerDay, 12 * flushesPerDay],
   )
   const firstGroup = 1_000 * Math.floor((3 * flushesPerDay) / 1_000)
-  t.same(
-    [left('checkpoints_v2')[0], left('checkpoints_v2').length],
-    [`${logName}/${numberedPath(firstGroup)}`, flushes - firstGroup + 1],
-  )
+  t.equal(numbersIn(storage).filter(number => number >= firstGroup).length, flushes - firstGroup + 1)
+  t.ok(numbersIn(storage).filter(number => number < firstGroup).length <= Math.log2(firstGroup / 1_000))
+})
+
+await t.test('prune leaves the landmarks among the old checkpoints, which restore nothing', async t => {
+  const storage = whole.without(/^$/)
+  for (const firstKept of [3_000, 7_000, 9_000]) {
+    const day = Math.ceil(firstKept / flushesPerDay)
+    await pruneTo(storage, days - day)
+    const numbers = new Set(numbersIn(storage))
+    const cut = 1_000 * Math.floor((day * flushesPerDay) / 1_000)
+    t.ok([...numbers].filter(number => number < cut).length <= Math.log2(cut / 1_000))
+    for (let copied = 0; copied < cut; copied += 250)
+      t.ok(
+        landmarksAfter(copied).some(number => numbers.has(number)),
+        `a copy from ${copied} finds one below ${cut}`,
+      )
+    t.has(await list(storage, true), { status: 'restorable', fromTs: String(at(day * daySeconds)) })
+    const onlyLandmarks = storage.without(/^$/)
+    for (const number of numbers) if (number >= cut) onlyLandmarks.objects.delete(`${logName}/${numberedPath(number)}`)
+    t.equal((await list(onlyLandmarks)).intervals, undefined)
+  }
 })
 
 await t.test('status fails where a restore of the latest point would', async t => {

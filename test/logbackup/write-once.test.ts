@@ -103,10 +103,12 @@ t.test('a copy of the cluster writes nothing, also if its last checkpoint is pru
     await logPut(c, log, 'before')
   }
   let original: Files = new Map()
+  let landmark: Uint8Array
   await withLog(t, {}, async (c, { log }) => {
     await untilTheCopy(c, log)
     for (const key of ['a', 'b', 'c']) await logPut(c, log, key)
     original = new Map(log.bucket.files)
+    landmark = encodeCheckpoint({ ...log.checkpoint!, number: 4_000 }, plainCodec)
   })
   for (const isPruned of [false, true])
     await withLog(t, {}, async (c, { log }) => {
@@ -116,18 +118,32 @@ t.test('a copy of the cluster writes nothing, also if its last checkpoint is pru
       await c.sleep(60_000)
       for (const [path, bytes] of original) log.bucket.files.set(path, bytes)
       for (let number = 1; isPruned && number <= last + 1; number++) log.bucket.files.delete(pathOf(number))
+      if (isPruned) log.bucket.files.set(pathOf(4_000), landmark)
       const writes = log.bucket.writes.length
       await c.startMember('pd-1')
       await Promise.all(stores.map(name => c.startStore(name)))
       await put(c, 'of the copy')
       await c.sleep(8_000)
-      t.match(
-        isPruned ? await problemsOf(c) : await endOf(c),
-        isPruned ? /is not the location/ : /is ahead of this cluster/,
-      )
+      t.match(await taskOf(c), { endReason: /is ahead of this cluster/, endCause: 'copy' })
       t.same([log.bucket.writes.length, (await taskOf(c)).checkpointTs], [writes, checkpointTs])
     })
 })
+
+t.test('a cluster that was down during a prune judges the directory by its last checkpoint', t =>
+  withLog(t, {}, async (c, { log }) => {
+    await log.start(c, directory)
+    await put(c, 'pruned')
+    await c.until('its checkpoint', () => log.checkpoint!.heads.length > 0)
+    const stores = [...c.stores.keys()]
+    for (const name of ['pd-1', ...stores]) c.kill(name)
+    for (const path of [...log.bucket.files.keys()]) if (/\.(log|meta)$/.test(path)) log.bucket.files.delete(path)
+    await c.startMember('pd-1')
+    await Promise.all(stores.map(name => c.startStore(name)))
+    await c.sleep(8_000)
+    t.equal(await problemsOf(c), '')
+    await t.resolves(logPut(c, log, 'later'))
+  }),
+)
 
 for (const [when, hasConditions] of [
   ['before the check', false],

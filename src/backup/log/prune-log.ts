@@ -5,6 +5,7 @@ import {
   firstToKeep,
   groupSize,
   headsOf,
+  landmarksUpTo,
   logFolders,
   numberedGroupSize,
   numberedPath,
@@ -61,14 +62,22 @@ class LogPruner {
   async chains(): Promise<void> {
     const { log, checkpoint, baseTs } = this
     const withUngrouped = new Set<ChainFolder>()
-    const groupsIn = (folder: ChainFolder): Promise<string[]> =>
-      log.groups(folder, name => {
+    const groupsIn = async (folder: ChainFolder): Promise<Map<string, string[]>> => {
+      const byStore = new Map<string, string[]>()
+      const names = await log.groups(folder, name => {
         withUngrouped.add(folder)
         this.#note(name)
       })
+      for (const name of names) {
+        const store = name.slice(0, name.indexOf('-') + 1)
+        if (!byStore.has(store)) byStore.set(store, [])
+        byStore.get(store)!.push(name)
+      }
+      return byStore
+    }
     const groups = { meta: await groupsIn('meta'), data: await groupsIn('data') }
     await inLanes(headsOf(checkpoint).values(), storesAtOnce, async head => {
-      const own = (folder: ChainFolder): string[] => groups[folder].filter(name => name.startsWith(`${head.storeId}-`))
+      const own = (folder: ChainFolder): string[] => groups[folder].get(`${head.storeId}-`) ?? []
       for (const group of own('meta')) {
         if (startOf(group) > (this.#firstNeeded.get(head.storeId) ?? head).sequence) break
         for await (const name of log.files('meta', group)) this.#note(name)
@@ -111,17 +120,25 @@ class LogPruner {
 
   /**
    * A restore needs only the newest checkpoint of a write-once log, and the stores the last two. The others show a copy of the cluster
-   * that it is behind, so they are deleted oldest first: a whole group, once a later one begins before the base.
+   * that it is behind, so they are deleted oldest first, and landmarks stay. A group is old once a later one begins before the base.
    */
   async checkpoints(): Promise<void> {
     const { log, checkpoint, deleter } = this
-    const earlier: string[] = []
-    for (const group of (await log.groups('numbered')).filter(name => /^\d+$/.test(name))) {
+    const groups = (await log.groups('numbered')).filter(name => /^\d+$/.test(name))
+    let cut = 0
+    for (const group of groups) {
       const nextNumber = (Number(group) + 1) * numberedGroupSize
       const isOld = nextNumber < (checkpoint.number ?? 0) && (await this.#isBeforeBase(nextNumber))
-      if (isOld === false) return
-      earlier.push(`${log.name}/${logFolders.numbered}/${group}`)
-      for (const folder of isOld === true ? earlier.splice(0) : []) if (!(await deleter.folder(folder, []))) return
+      if (isOld === false) break
+      if (isOld === true) cut = nextNumber
+    }
+    const landmarks = new Set(landmarksUpTo(cut).map(numberedPath))
+    for (const group of groups.filter(name => Number(name) * numberedGroupSize < cut)) {
+      const [folder, paths] = [`${logFolders.numbered}/${group}`, [] as string[]]
+      for await (const name of log.files('numbered', group)) paths.push(`${folder}/${name}`)
+      const old = paths.filter(path => !landmarks.has(path)).sort()
+      if (!(await this.delete(old))) return
+      if (old.length === paths.length) await deleter.emptied(`${log.name}/${folder}`)
     }
   }
 

@@ -43,6 +43,19 @@ export function numberedPath(number: number): string {
   return `${logFolders.numbered}/${group}/${String(number).padStart(11, '0')}.json`
 }
 
+/**
+ * A *landmark* is an old checkpoint that `prune` keeps, so that a copy of the cluster finds a later one than its own without a listing.
+ * For each of these steps it keeps the last multiple before the cut, and the copy reads the next multiple after its own number. The
+ * largest step with a multiple between the two has only one there, so they meet. The last step is decades of checkpoints.
+ */
+const landmarkSteps = Array.from({ length: 21 }, (_, power) => numberedGroupSize * 2 ** power)
+
+export const landmarksUpTo = (number: number): number[] => landmarkSteps.map(step => number - (number % step))
+
+export const landmarksAfter = (number: number): number[] => [
+  ...new Set(landmarkSteps.map(step => number - (number % step) + step)),
+]
+
 /** The only checkpoint file of a write-once log that releases up to 0.7.0 find. Its version makes them ask for a newer karst. */
 export const noticeName = 'newer-format.json'
 

@@ -3,12 +3,12 @@
  * only if there is none. So of two clusters that continue one log, the second finds another id under its next number.
  *
  * The last checkpoint that is known to be stored identifies the location, so the log needs no old file. `prune` deletes checkpoints
- * oldest first. A copy of the cluster therefore finds either the successor of its last checkpoint, or not even that checkpoint.
+ * oldest first, and keeps a few as landmarks. A copy of the cluster therefore finds the successor of its last checkpoint, or a landmark.
  */
 import { ignore } from '../../common/assert.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 import type { LogPublication, LogTask } from '../../wire/log-backup-messages.js'
-import { identityPath } from '../format/continuous.js'
+import { identityPath, landmarksAfter, numberedGroupSize } from '../format/continuous.js'
 import { Guard, otherWriter } from './guard.js'
 import type { GuardPorts, NeededFiles } from './guard.js'
 import type { ContinuousLayout, LogReader, StoredCheckpoint } from './log-layouts.js'
@@ -71,9 +71,18 @@ export class WriteOnceGuard extends Guard {
     // Later checks do not look ahead, because an NFS client would remember for a while that those files were missing.
     for (let number = storedNumber + 1; !this.hasPassed && number <= publication.number + 1; number++)
       await this.#readOwn(number, publication, reader)
-    const lack =
+    // A checkpoint that is itself a landmark outlives its successor.
+    const mayBeLandmark = !this.hasPassed && publication.number > 0 && storedNumber % numberedGroupSize === 0
+    if (mayBeLandmark || (stored === undefined && storedNumber > 0))
+      for (const number of landmarksAfter(publication.number)) await this.#readOwn(number, publication, reader)
+    const needed = { heads: [this.head, ...heads], paths }
+    let lack =
       (stored === undefined ? await this.#lackWithout(storedNumber, reader) : undefined) ??
-      (await this.missingFile(stored ? [stored] : [], { heads: [this.head, ...heads], paths }, reader))
+      (await this.missingFile(stored ? [stored] : [], needed, reader))
+    // After a restart, nobody knows that the last checkpoint is stored. But `prune` may have deleted the files that it covers.
+    const isLastUnknown = lack !== undefined && storedNumber < publication.number
+    const last = isLastUnknown ? await this.#readOwn(publication.number, publication, reader) : undefined
+    if (last !== undefined) lack = await this.missingFile([last], needed, reader)
     if (lack !== undefined) {
       // They may have gone to another directory.
       this.writtenSteps.clear()
