@@ -59,6 +59,9 @@ await t.test("s3:GetObject is enough to tell BR's raw files from its transaction
     s3.permissions = { 'store-key': allowed }
     t.same([await isTxn('raw'), await isTxn('txn')], [false, true])
   }
+  s3.isArchived = key => key === 'txn_write.sst'
+  await t.rejects(isTxn('txn'), /txn_write.sst: it is archived/)
+  s3.isArchived = () => false
   const denials = [errorReply(403, 'AccessDenied')]
   s3.fault = (_seen, usual) => denials.pop() ?? usual
   t.equal(await isTxn('txn'), true, 'a passing denial does not make a file raw')
@@ -161,9 +164,11 @@ await t.test('an encrypted log works in a bucket that replaces nothing, although
   s3.permissions = undefined
   s3.isLocked = () => true
   s3.fault = ({ action, key, body }, usual, response) => {
-    if (action !== 'put' || usual.status !== 200 || s3.objects.has(key)) return usual
+    if (action !== 'put') return usual
+    const status = { log: 400, meta: 405, json: 409 }[key.split('.').at(-1)!] ?? 403
+    if (s3.objects.has(key)) return usual.status === 200 ? usual : errorReply(status, 'Immutable')
     s3.store(key, body)
-    // After this error, a store encrypts the file again.
+    // After this error, a store has only the plaintext to compare.
     return /\.(log|meta)$/.test(key) ? errorReply(404, 'Unknown') : void response.destroy()
   }
   const plain = await openStorage(`s3://${bucket}/locked`, { environment: s3.environment, retryMs: patienceMs })

@@ -229,11 +229,22 @@ await t.test('a new object replaces no other, and is written without the conditi
   for (const text of ['one', 'one']) await create('new', text)
   await t.rejects(create('new', 'two'), /HTTP 412/)
   t.same([String(await s3.read('new')), server.versions.get('karst/new')], ['one', 1])
-  for (const status of [400, 501]) {
-    server.fault = ({ request }, usual) =>
-      request.headers['if-none-match'] ? errorReply(status, 'NotImplemented') : usual
-    await create(`${status}`, 'one')
-    t.equal(String(await s3.read(`${status}`)), 'one')
+  server.fault = once(() => errorReply(400, 'ExpiredToken'))
+  await t.rejects(create('new', 'two'), /ExpiredToken/)
+  server.fault = () => errorReply(400, 'InvalidRequest')
+  await t.rejects(create('new', 'two'), /InvalidRequest/)
+  server.fault = undefined
+  await t.rejects(create('new', 'two'), /HTTP 412/, 'a failed write without the condition proves nothing')
+  for (const [status, code] of [
+    [400, 'NotImplemented'],
+    [400, 'InvalidArgument'],
+    [400, 'InvalidRequest'],
+    [501, 'NotImplemented'],
+  ] as const) {
+    const [other, before] = [(await open()) as S3Storage, server.seen.length]
+    server.fault = ({ request }, usual) => (request.headers['if-none-match'] ? errorReply(status, code) : usual)
+    for (const name of ['a', 'b']) await other.write(`${status}${code}${name}`, Buffer.from('one'), undefined, true)
+    t.same([server.seen.length - before, String(await s3.read(`${status}${code}a`))], [3, 'one'])
   }
 })
 

@@ -130,6 +130,7 @@ const translated = <T>(request: Promise<T>): Promise<T> =>
       : new ExternalStorageError(
           codeOf(error),
           error.message,
-          error.code === 'FileArchived' || (error.cause as Error | undefined)?.name === 'AccessDenied',
+          (error.cause as Error | undefined)?.name === 'AccessDenied',
+          error.code === 'FileArchived',
         )
   })

@@ -34,6 +34,8 @@ export interface S3Options extends ClientOptions {
 const deletes = { batch: 1_000, lanes: 32 } as const
 /** The statuses with which servers refuse to replace or delete an object. */
 const protectedStatuses = [400, 403, 405, 409, 412]
+/** The codes with which servers refuse a header that they do not support. */
+const unsupportedCodes = ['NotImplemented', 'InvalidArgument', 'InvalidRequest']
 const credentialCodes = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'ExpiredToken', 'InvalidToken']
 
 const commandAdvice = {
@@ -108,6 +110,10 @@ const lastName = (key = ''): string => key.split('/').findLast(part => part !== 
 const statusBehind = (error: unknown): number => statusOf((error as Error).cause) ?? 0
 const mayBeProtected = (error: unknown): boolean =>
   protectedStatuses.includes(statusBehind(error)) && !credentialCodes.includes(((error as Error).cause as Error).name)
+
+const mayLackFeature = (error: unknown): boolean =>
+  statusBehind(error) === notImplementedStatus ||
+  (statusBehind(error) === 400 && unsupportedCodes.includes(((error as Error).cause as Error).name))
 
 function reasonOf(error: unknown): string {
   const { name, message, code } = error as NodeJS.ErrnoException
@@ -208,11 +214,12 @@ export class S3Storage implements BackupStorage {
   async write(path: string, body: Uint8Array, signal?: AbortSignal, isNew = false): Promise<void> {
     const isConditional = isNew && this.#supports.conditions
     try {
-      await this.#put(path, body, signal, isConditional)
+      await this.#put(path, body, signal, isConditional).catch(async (error: unknown) => {
+        if (!isConditional || !mayLackFeature(error)) throw error
+        await this.#put(path, body, signal, false)
+        this.#supports.conditions = false
+      })
     } catch (error) {
-      const status = statusBehind(error)
-      if (isConditional && status === notImplementedStatus) this.#supports.conditions = false
-      if (isConditional && [400, notImplementedStatus].includes(status)) return await this.write(path, body, signal)
       // The response to an earlier attempt may have been lost.
       if (!mayBeProtected(error) || !(await this.#holds(path, body, signal))) throw error
     }

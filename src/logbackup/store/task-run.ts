@@ -352,14 +352,17 @@ export class TaskRun {
   }
 
   async #write({ path, bytes }: LogFile, confirm: Confirm | undefined): Promise<void> {
-    const { logKey } = this.#parts!
+    const { logKey, location } = this.#parts!
     const stored = logKey === undefined ? bytes : await this.#ports.host.ciphers().sealFile(logKey, path, bytes)
     const isNew = this.#task.publication !== undefined
     try {
       await this.#request((storage, signal) => storage.write(path, stored, signal, confirm, isNew))
     } catch (error) {
       // An earlier attempt or the other writer of the checkpoint may have written it, with another ciphertext.
-      const isRefused = error instanceof ExternalStorageError && ['exists', 'denied'].includes(error.code)
+      // S3 servers refuse a replacement with many statuses. In a directory, another failure may have left the file without a sync.
+      const isRefused =
+        error instanceof ExternalStorageError &&
+        (location.kind === 's3' ? error.code !== 'unavailable' : ['exists', 'denied'].includes(error.code))
       const found =
         isRefused &&
         this.#isContinuous &&
@@ -378,7 +381,10 @@ export class TaskRun {
     const readStored = (path: string, bytesMax: number, offset?: number): Promise<Uint8Array | undefined> =>
       this.#request((storage, signal) =>
         (here ?? storage).read(path, bytesMax, signal, offset).catch((error: unknown) => {
-          if (error instanceof ExternalStorageError && (error.code === 'missing' || error.mayBeMissing))
+          if (
+            error instanceof ExternalStorageError &&
+            (error.code === 'missing' || error.mayBeMissing || error.isArchived)
+          )
             return undefined
           throw error
         }),

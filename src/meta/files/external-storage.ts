@@ -44,8 +44,10 @@ export class ExternalStorageError extends Error {
   constructor(
     readonly code: ExternalStorageErrorCode,
     message: string,
-    /** S3 has denied access to an object, as it also does for a missing one if the client may not list the bucket. Or it is archived. */
+    /** S3 has denied access to an object, as it also does for a missing one if the client may not list the bucket. */
     readonly mayBeMissing = false,
+    /** The object exists, in a storage class that cannot be read at once. */
+    readonly isArchived = false,
   ) {
     super(message)
   }
