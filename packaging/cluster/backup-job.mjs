@@ -20,9 +20,12 @@ const job = read('job.json')
 const target = read('location.json')
 const stateFolder = process.env['STATE_DIRECTORY'] ?? folder
 const [startPath, donePath, missedPath] = [join(stateFolder, 'start'), join(stateFolder, 'done'), join(stateFolder, 'missed')]
+const checkedPath = join(stateFolder, 'checked')
 const dayMs = 86_400_000
 /** A backup that did not become a base, as beside a stalled log, is a full copy that nothing prunes. The next attempt waits this long. */
 const retryMs = 6 * 3_600_000
+/** A check of the files lists the whole log since the newest base, so it is not repeated for this long. */
+const checkMs = 6 * 3_600_000
 /** Resuming a failed log takes a backup too. So a log that keeps failing is not resumed once that period has this many. */
 const recentBackupsMax = 3
 /**
@@ -51,12 +54,29 @@ function karst(...words) {
 
 const inLocation = (/** @type {string} */ verb, /** @type {string[]} */ ...more) => karst('backup', verb, target.location, ...target.flags, ...more)
 
+const isRecent = (/** @type {string} */ path, /** @type {number} */ ms) => Math.abs(Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < ms
+
+const statusWords = ['backup', 'status', ...job.connection, '--timeout', '10s']
+
 /** It gives the location's key only if the command asks for it, because those before 0.7.0 do not have the flag. */
 function logTask() {
-  const words = ['backup', 'status', ...job.connection, '--timeout', '10s']
-  const { task } = karst(...words)
+  const { task } = karst(...statusWords)
   const at = target.flags.indexOf('--key-file')
-  return at >= 0 && task?.baseUnchecked?.includes('--key-file') ? karst(...words, ...target.flags.slice(at, at + 2)).task : task
+  return at >= 0 && task?.baseUnchecked?.includes('--key-file') ? karst(...statusWords, ...target.flags.slice(at, at + 2)).task : task
+}
+
+/** The task, with a check of its files if one is due. */
+function timerTask() {
+  try {
+    if (isRecent(checkedPath, checkMs)) return karst(...statusWords, '--quick').task
+  } catch (failure) {
+    // Releases up to 0.7.0 do not have the flag, and do not list the log.
+    if (!String(failure).includes('--quick')) throw failure
+  }
+  const task = logTask()
+  if (task?.baseTs === null) rmSync(checkedPath, { force: true })
+  else writeFileSync(checkedPath, '')
+  return task
 }
 
 /** PD's leader may have changed since another host began, and two commands must not resume one backup together. */
@@ -115,7 +135,7 @@ function ownTurn() {
 function tick() {
   const clusterId = ownTurn()
   if (clusterId === undefined) return
-  const task = logTask()
+  const task = timerTask()
   if (task === null || task.kind !== 'karst' || task.hasEnded)
     throw new Error('the continuous backup does not run: see `karst backup status`, and start it with `karst cluster deploy`')
   const atMs = Date.parse(`1970-01-01T${job.at}:00Z`)
@@ -126,7 +146,7 @@ function tick() {
   const hasBase = task.baseTs !== null
   if (!mustResume && hasBase && existsSync(donePath) && readFileSync(donePath, 'utf8') === mark) return
   let base = mustResume || !hasBase ? undefined : newestBase(clusterId, dueMs)
-  const hasJustMissed = Math.abs(Date.now() - (statSync(missedPath, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < retryMs
+  const hasJustMissed = isRecent(missedPath, retryMs)
   if (mustResume || (base === undefined && !hasJustMissed)) {
     if (isAnotherRunning()) return console.log('another backup is running')
     if (mustResume) checkMayResume()

@@ -39,6 +39,7 @@ const karst = `#!/bin/sh
 cd "$(dirname "$0")"
 case "$2" in create|prune) echo "$@" >> changes; esac
 [ ! -e "$1-$2.hangs" ] || exec sleep 600
+case "$*" in *--quick*) ! cat "$1-$2.quick" 2>/dev/null || exit; esac
 case "$*" in *--key-file*) [ -e created ] || ! cat "$1-$2.keyed" 2>/dev/null || exit; esac
 [ -e created ] && cat "$1-$2.next" 2>/dev/null || cat "$1-$2"
 [ "$2" != create ] || touch created`
@@ -162,4 +163,16 @@ await t.test('an encrypted base is checked with its key, and replaced if it lack
   const today = { ...unchecked, 'backup-list': { backups: [base(1)] } }
   t.notMatch(run({ ...today, 'backup-status.keyed': { task: running } }, keys), /create/)
   t.match(run({ ...today, 'backup-status.keyed': { task: { ...running, baseTs: null } } }, keys), /^0; create/)
+})
+
+await t.test("the log's files are checked only when the last good check is hours old", async t => {
+  const hasChecked = (): boolean => existsSync(join(root, String(runs - 1), 'checked'))
+  const today = { 'backup-list': { backups: [base(1)] } }
+  t.same([run(today), hasChecked()], [`0; ${prune}`, true])
+  const damaged = { ...today, 'backup-status': { task: { ...running, baseTs: null } } }
+  const quick = { 'backup-status.quick': { task: running } }
+  t.same([run({ ...damaged, ...quick }), hasChecked()], ['1; create', false])
+  t.equal(run({ ...damaged, ...quick, checked: '' }), `0; ${prune}`)
+  const older = { 'backup-status.quick': { error: { message: "unknown option '--quick'" } } }
+  t.equal(run({ ...today, ...older, checked: '' }), `0; ${prune}`)
 })

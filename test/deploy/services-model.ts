@@ -22,6 +22,7 @@ export class ServicesModel extends Model {
   hasLog = false
   baseDamage: string | undefined
   baseUnchecked: string | undefined
+  restoreProblem: string | undefined
   /** The command dies after this many more scripts of these services. */
   scriptsLeft = Infinity
 
@@ -90,9 +91,11 @@ export class ServicesModel extends Model {
       })
     }
     if (script.endsWith('/etc/karst-backup status')) {
-      const { baseDamage, baseUnchecked } = this
+      const { baseDamage, baseUnchecked, restoreProblem } = this
       return JSON.stringify(
-        this.hasLog ? { kind: 'karst', baseUnchecked, ...(baseDamage && { baseDamage, baseTs: null }) } : null,
+        this.hasLog
+          ? { kind: 'karst', baseUnchecked, restoreProblem, ...(baseDamage && { baseDamage, baseTs: null }) }
+          : null,
       )
     }
     if (script.includes('touch /var/lib/karst-backup/start')) {

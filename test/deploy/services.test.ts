@@ -96,7 +96,9 @@ t.test('edits, restarts and repairs touch only what they must', async t => {
   model.baseUnchecked = 'it has 100001 files'
   const { problems, notes } = await status(model.session.folder, model.session.world)
   t.strictSame([problems, notes], [[], ["the files of the backup's newest base were not checked: it has 100001 files"]])
-  model.baseUnchecked = undefined
+  model.restoreProblem = 'a restore would fail'
+  t.same((await status(model.session.folder, model.session.world)).problems, ['a restore would fail'])
+  model.baseUnchecked = model.restoreProblem = undefined
   const before = model.rootHash
   await resetSqlPassword(model.session)
   t.not(model.rootHash, before)

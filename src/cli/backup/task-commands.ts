@@ -20,6 +20,7 @@ import type { LinkOptions } from './link.js'
 interface Options extends LinkOptions {
   readonly json?: true
   readonly keyFile?: string
+  readonly quick?: true
 }
 
 /** `status` is needed most while S3 is down, so it does not wait long for it. */
@@ -45,7 +46,9 @@ export function addTaskCommands(backup: Command, connected: (command: Command) =
     'status',
     "show the cluster's continuous backup, or its task of `br log`; exits with 1 if it does not advance, lacks a recent base or a file",
     status,
-  ).option('--key-file <path>', "the key of an encrypted location, which is needed to check the base's files")
+  )
+    .option('--key-file <path>', "the key of an encrypted location, which is needed to check the base's files")
+    .option('--quick', "ask only PD, and do not look for the location's files")
   add('stop', 'stop that task; its files stay', stop)
 }
 
@@ -77,6 +80,7 @@ async function openLocation(location: StorageLocation, timeoutMs: number): Promi
 
 async function status(link: ClusterLink, options: Options): Promise<void> {
   const { task, problems } = await taskStatus(link.pd, async location => {
+    if (options.quick) return undefined
     const storage = await openLocation(location, options.timeout)
     return storage && (await withKey(storage, options.keyFile))
   })

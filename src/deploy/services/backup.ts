@@ -251,6 +251,7 @@ async function status({ folder: { topology }, world, hosts, found }: StatusInput
     )
   else if (log?.baseDamage !== undefined)
     found.problems.push(`${log.baseDamage}. \`karst cluster deploy\` takes a new one`)
+  else if (log?.restoreProblem !== undefined) found.problems.push(log.restoreProblem)
   else if (log?.baseUnchecked !== undefined)
     found.warnings.push(`the files of the backup's newest base were not checked: ${log.baseUnchecked}`)
   return addressesOf(topology, 'pd').map(address => {
