@@ -91,6 +91,12 @@ export async function checkProtectedBucket(weed: Seaweed, folder: string): Promi
     const recovered = await admin.block(page, 'Recover deleted files', 0, { '2027-01-05T14:00': since })
     console.log(recovered.trim())
     assert.match(recovered, /log-\S+ is intact/)
+    const overwritten = (await versions()).find(({ Key, IsLatest }) => IsLatest && Key!.endsWith('/manifest.json'))!
+      .Key!
+    await storage.write(overwritten.slice('karst/'.length), Buffer.from('overwritten'))
+    await backup(`verify ${location}`, /manifest.json[^]*exit 1/)
+    await admin.block(page, 'Recover deleted files', 1, { 'karst/NAME': overwritten })
+    await backup(`verify ${location}`, /is intact[^]*exit 0/)
     await put('after the recovery')
     await backup('stop', /its log reaches \S+\nexit 0/)
     await backup(
