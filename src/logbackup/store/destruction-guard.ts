@@ -146,14 +146,19 @@ export function guardDestructions(
   ports: GuardPorts,
   destroy: RpcHandler<'KvDeleteRange'>,
 ): RpcHandler<'KvDeleteRange'> {
-  const { store, log } = ports
+  const { env, store, log } = ports
   let waiting = 0
+  let refusal: { readonly response: Response; readonly untilMs: number } | undefined
   return (request, respond, context) => {
     if (!store.supports('logBackup') || !txnRanges.some(range => overlaps(range, request)))
       return destroy(request, respond, context)
     const mistake = checkBounds(request.start, request.end)
     if (mistake !== undefined) return respond(err(mistake))
     if (waiting >= waitingMax) return respond(err(busy(`${waitingMax} range destructions are waiting`)))
+    // A caller's last retry has no time for PD's responses, and would end undetermined instead of with the reason.
+    const isHurried = request.context.timeoutMs > 0 && request.context.timeoutMs < pollMs
+    if (isHurried && refusal !== undefined && env.clock.monotonicMs() < refusal.untilMs)
+      return respond(refusal.response)
     waiting++
     void guarded(ports, request)
       .catch((error: unknown) =>
@@ -161,6 +166,8 @@ export function guardDestructions(
       )
       .then(response => {
         waiting--
+        if (response?.ok === false && response.error.kind === 'ServerIsBusy')
+          refusal = { response, untilMs: env.clock.monotonicMs() + 2 * pollMs }
         if (response !== undefined) return respond(response)
         let unrecorded = log.state?.task === undefined ? 1 : 0
         log.unrecordedDestructions += unrecorded
