@@ -28,7 +28,6 @@ import { StartupError } from '../runtime/process/startup-error.js'
 import { MemoryLogDisk, MemoryStoreDisk, openLogOnDisk, openStoreOnDisk } from '../datadir/storage.js'
 import type { StoreFaults } from './process/store-faults.js'
 import { StoreNode } from './store/store-node.js'
-import type { Isolation } from '../client/txn/txn-options.js'
 import { realTime } from '../runtime/process/real-time.js'
 
 export interface ClusterOptions {
@@ -81,7 +80,6 @@ export interface ClientSettings {
   readonly timeoutMs?: number
   readonly isolation?: Isolation
   readonly readFrom?: ReadFrom
-  readonly isolation?: Isolation
   readonly labels?: Labels
   /** The client's TLS files. Default: the nodes' certificate, if the cluster has TLS. */
   readonly tls?: TlsOptions
