@@ -1,5 +1,4 @@
 /** Runs `karst backup`, and checks what it has written. */
-import { programPath } from '#package'
 import { chainOf, verifyChain } from '../../src/backup/catalog.js'
 import { addKey, emptyDigest, sameDigest } from '../../src/backup/key-digest.js'
 import { piecesOf, totalOf } from '../../src/backup/pieces.js'
@@ -7,24 +6,11 @@ import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { toTxnKey } from '../../src/client/txn/keys.js'
 import { BenchError } from '../harness/figures.js'
 import type { NodeCluster } from '../scale-out/node-cluster.js'
-import { run } from '../systems/native-load.js'
 import type { Rows } from './rows.js'
 
-const commandSecondsMax = 3_600
-
-/** @param program  the `bin/karst.mjs` of another checkout @throws BenchError, also if the command warns that it took its slow path */
-export async function backupCommand(
-  { pdAddress }: NodeCluster,
-  args: readonly string[],
-  signal: AbortSignal,
-  program = programPath,
-): Promise<void> {
-  const output = await run(
-    process.execPath,
-    [program, 'backup', ...args, '--pd', pdAddress, '--json'],
-    commandSecondsMax,
-    signal,
-  )
+/** @throws BenchError, also if the command warns that it took its slow path */
+export async function backupCommand({ admin }: NodeCluster, args: readonly string[], checkout?: string): Promise<void> {
+  const output = await admin.command(['backup', ...args, '--json'], checkout)
   const [warning] = (JSON.parse(output) as { readonly warnings?: readonly string[] }).warnings ?? []
   if (warning !== undefined) throw new BenchError(`karst backup ${args[0]}: ${warning}`)
 }

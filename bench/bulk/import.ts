@@ -4,18 +4,13 @@ import { appendFileSync, createReadStream } from 'node:fs'
 import { join } from 'node:path'
 import type { Connection } from 'mysql2/promise'
 import { usableCores } from '../../src/runtime/process/cpu-limit.js'
-import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
+import { newFolder } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
+import { step } from '../harness/progress.js'
 import type { NodeCluster } from '../scale-out/node-cluster.js'
+import { openSql } from '../systems/sql-query.js'
+import { startTidb } from '../systems/tidb-system.js'
 import { timed, type Moved } from './timing.js'
-
-export interface ImportPlan {
-  readonly cluster: NodeCluster
-  readonly folder: string
-  readonly rows: number
-  readonly signal: AbortSignal
-  readonly step: <T>(what: string, work: () => Promise<T>) => Promise<T>
-}
 
 /** Of one LOAD DATA statement, which is one transaction. */
 export const rowsPerLoad = 5_000
@@ -79,79 +74,35 @@ async function load(sessions: readonly Connection[], slices: readonly Slice[], s
   return next
 }
 
-export async function measureImport({
-  cluster,
-  folder,
-  rows,
-  signal,
-  step,
-}: ImportPlan): Promise<readonly [Moved, Moved]> {
-  const mysql = await import('mysql2/promise').then(
-    module => module.default,
-    () => undefined,
-  )
-  if (mysql === undefined) throw new BenchError('the part import needs the package mysql2')
+export async function measureImport(cluster: NodeCluster): Promise<readonly [Moved, Moved]> {
+  const { bench, pd } = cluster.admin
+  const [{ rows }, folder] = [bench.options, newFolder(bench, 'csv')]
   // IMPORT INTO must not look for the metadata service of a cloud.
   process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
-  const tidb = await TidbProcess.spawn({
-    program: await tidbProgram(),
-    pd: [cluster.pdAddress],
-    folder: join(folder, 'tidb'),
-  })
+  const tidb = await startTidb(bench, { pd })
+  const slices = writeFiles(folder, rows)
+  await step('starting TiDB', () => tidb.ready())
   const sessions: Connection[] = []
-  const kill = (): void => {
-    void tidb.kill()
+  bench.teardown(() => sessions.forEach(session => session.destroy()))
+  while (sessions.length < loadSessions()) sessions.push(await openSql(tidb.port, bench.signal, 'test'))
+  const sql = sessions[0]!
+  // Otherwise the statistics of the first table would be collected while the second one is measured.
+  await sql.query('SET GLOBAL tidb_enable_auto_analyze = OFF')
+  const measure = async (what: string, table: string, work: () => Promise<number>): Promise<Moved> => {
+    await sql.query(`CREATE TABLE ${table} ${columns}`)
+    let amount = 0
+    const timing = await step(what, () => timed(cluster, async () => (amount = await work()), [tidb.pid!]))
+    await step('checking the table', () => checkTable(sql, table, amount))
+    return { ...timing, amount }
   }
-  signal.addEventListener('abort', kill)
-  try {
-    const slices = writeFiles(folder, rows)
-    await step('starting TiDB', () => tidb.ready())
-    while (sessions.length < loadSessions()) {
-      const session = await mysql.createConnection({
-        host: '127.0.0.1',
-        port: tidb.port,
-        user: 'root',
-        database: 'test',
-        rowsAsArray: true,
-      })
-      sessions.push(
-        session.on('error', () => {
-          /* A lost connection also fails the next query. */
-        }),
-      )
-    }
-    const sql = sessions[0]!
-    // Otherwise the statistics of the first table would be collected while the second one is measured.
-    await sql.query('SET GLOBAL tidb_enable_auto_analyze = OFF')
-    const measure = async (what: string, table: string, work: () => Promise<number>): Promise<Moved> => {
-      await sql.query(`CREATE TABLE ${table} ${columns}`)
-      let amount = 0
-      const timing = await step(what, () =>
-        timed(
-          cluster,
-          folder,
-          async () => {
-            amount = await work()
-          },
-          [tidb.pid!],
-        ),
-      )
-      await step('checking the table', () => checkTable(sql, table, amount))
-      return { ...timing, amount }
-    }
-    const imported = await measure('IMPORT INTO', 'imported', async () => {
-      await sql.query(
-        `IMPORT INTO imported FROM ${sql.escape(join(folder, 'rows.*.csv'))} WITH thread = ${Math.ceil(usableCores())}`,
-      )
-      return rows
-    })
-    const loaded = await measure('LOAD DATA', 'loaded', async () =>
-      Math.min(rows, rowsPerLoad * (await load(sessions, slices, loadTimeFactor * imported.seconds))),
+  const imported = await measure('IMPORT INTO', 'imported', async () => {
+    await sql.query(
+      `IMPORT INTO imported FROM ${sql.escape(join(folder, 'rows.*.csv'))} WITH thread = ${Math.ceil(usableCores())}`,
     )
-    return [loaded, imported]
-  } finally {
-    signal.removeEventListener('abort', kill)
-    for (const session of sessions) session.destroy()
-    await tidb.kill()
-  }
+    return rows
+  })
+  const loaded = await measure('LOAD DATA', 'loaded', async () =>
+    Math.min(rows, rowsPerLoad * (await load(sessions, slices, loadTimeFactor * imported.seconds))),
+  )
+  return [loaded, imported]
 }

@@ -18,12 +18,10 @@ const passes = 5
  * @returns the largest share that a store leads
  */
 export async function spreadLeaders(cluster: NodeCluster, rows: Rows): Promise<number> {
-  const {
-    admin,
-    admin: { connection, keyspace },
-  } = cluster
+  const { admin } = cluster
+  const { connection, keyspace } = admin
   const keyAt = (share: number): Uint8Array => engineKeyOf(toTxnKey(keyspace, rows.key(Math.floor(share * rows.count))))
-  await connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+  await admin.schedule('pause', 'all')
   await until("PD's operators have ended", async () => (await cluster.admin.runningOperators()) === 0)
   for (let at = 1; at < slices; at++) {
     const index = Math.floor((at * rows.count) / slices)

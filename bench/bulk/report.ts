@@ -48,5 +48,6 @@ export function sectionOf(results: readonly PartResult[]): Section {
     const outcome = flaw === undefined ? (isMet ? 'met' : 'MISSED') : `INVALID, because ${flaw}`
     return `${part}: ${ratio.toPrecision(3)} (required: ${required}): ${outcome}. ${note}`
   })
-  return { heads, rows, left: new Set(['part', 'work']), notes, figures: { results, verdicts: results.map(verdictOf) } }
+  const verdicts = results.map(verdictOf)
+  return { heads, rows, notes, figures: { results, verdicts }, isMet: verdicts.every(verdict => verdict.isMet) }
 }

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { sumOf } from '../harness/figures.js'
 import { cpuSeconds } from '../harness/processes.js'
 import { eventLoopCpuMs, machineTicks } from '../scale-out/cpu-caps.js'
 import type { NodeCluster } from '../scale-out/node-cluster.js'
@@ -23,37 +24,27 @@ export interface Moved extends Timing {
   readonly amount: number
 }
 
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
-
 /** The CPU time of this process's children that have exited. */
 function exitedCpuSeconds(): number {
   const text = readFileSync('/proc/self/stat', 'utf8')
-  return (
-    sum(
-      text
-        .substring(text.lastIndexOf(')') + 2)
-        .split(' ')
-        .slice(13, 15)
-        .map(Number),
-    ) / 100
-  )
+  const fields = text.substring(text.lastIndexOf(')') + 2).split(' ')
+  return (Number(fields[13]) + Number(fields[14])) / 100
 }
 
-/** @param folder  its file system is synced first, so that earlier writes do not slow the work @param clients  pids */
+/** The file system is synced first, so that earlier writes do not slow the work. @param clients  pids */
 export async function timed(
-  { storePids }: NodeCluster,
-  folder: string,
+  { storePids, admin }: NodeCluster,
   work: () => Promise<unknown>,
   clients: readonly number[] = [],
 ): Promise<Timing> {
-  spawnSync('sync', ['-f', folder])
+  spawnSync('sync', ['-f', admin.processes.folder])
   const sample = (): number[] => {
     const { idle, all } = machineTicks()
     return [
       performance.now() / 1_000,
-      sum(storePids.map(cpuSeconds)),
-      sum(storePids.map(eventLoopCpuMs)) / 1_000,
-      sum([process.pid, ...clients].map(cpuSeconds)),
+      sumOf(storePids.map(cpuSeconds)),
+      sumOf(storePids.map(eventLoopCpuMs)) / 1_000,
+      sumOf([process.pid, ...clients].map(cpuSeconds)),
       exitedCpuSeconds(),
       idle,
       all,

@@ -1,11 +1,7 @@
 /** `karst bench coprocessor-gets`: the latency of point gets on a store that is idle, and on one with scans queued. */
-import { resolve } from 'node:path'
-import { BenchError, figuresOf, median } from '../harness/figures.js'
-import type { LoadFigures } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
-import type { RunContext } from '../harness/run-context.js'
-import { printSection } from '../harness/section.js'
+import { eachRound, type Bench } from '../harness/bench.js'
+import { BenchError, latencyFigures, median, type LoadFigures } from '../harness/figures.js'
+import { fixed, latencyCells, printSection, tableOf } from '../harness/section.js'
 import { filterSum } from './data.js'
 import { LoadedStore, patient } from './loaded-store.js'
 
@@ -17,7 +13,7 @@ async function timeGets(
   seconds: number,
   scanners: number,
 ): Promise<LoadFigures & { scansDone: number }> {
-  const snapshot = store.cluster.connection.client.snapshot()
+  const snapshot = store.cluster.client.snapshot()
   let [isOver, scansDone] = [false, 0]
   const scanning = Array.from({ length: scanners }, async () => {
     while (!isOver) await filterSum.query(store.sales.query(), scansDone++).toArray({ ...patient, cache: false })
@@ -36,49 +32,28 @@ async function timeGets(
     }),
     ...scanning,
   ])
-  return {
-    ...figuresOf(Float64Array.from(microseconds).sort(), {
-      operations: microseconds.length,
-      failed: 0,
-      seconds,
-      cpuSeconds: 0,
-    }),
-    scansDone,
-  }
+  return { ...latencyFigures(microseconds, seconds), scansDone }
 }
 
-export async function runGets(options: BenchOptions, context: RunContext): Promise<void> {
-  const { rows, seconds, rounds, warmUp, vs } = options
-  if (vs !== undefined) throw new BenchError('coprocessor-gets compares karst only with itself; remove --vs')
-  const facts = describe(machineFacts(resolve(options.dir)))
-  await LoadedStore.use(options, { signal: context.signal, withIndex: false }, async store => {
-    await timeGets(store, rows, warmUp, scans)
-    const runs: (LoadFigures & { scansDone: number; scanners: number })[] = []
-    for (let round = 0; round < rounds && !context.signal.aborted; round++) {
-      for (const scanners of [0, scans]) runs.push({ ...(await timeGets(store, rows, seconds, scanners)), scanners })
-    }
-    const of = (scanners: number, figure: 'perSecond' | 'p50' | 'p99' | 'scansDone'): number =>
-      median(runs.filter(run => run.scanners === scanners).map(run => run[figure]))
-    const p99Ratio = of(scans, 'p99') / of(0, 'p99')
-    printSection(
-      {
-        heads: ['scans queued', 'gets/s', 'p50 ms', 'p99 ms', 'scans run'],
-        left: new Set(),
-        figures: { p99Ratio, runs },
-        rows: [0, scans].map(scanners => [
-          String(scanners),
-          of(scanners, 'perSecond').toFixed(0),
-          of(scanners, 'p50').toFixed(3),
-          of(scanners, 'p99').toFixed(3),
-          String(of(scanners, 'scansDone')),
-        ]),
-        notes: [
-          `p99 with ${scans} uncached scans of ${rows.toLocaleString('en')} rows is ${p99Ratio.toFixed(2)}× that of the idle store`,
-        ],
-      },
-      facts,
-      options,
-      context,
-    )
-  })
+export async function runGets(bench: Bench): Promise<void> {
+  const { rows, seconds, warmUp } = bench.options
+  const store = await LoadedStore.start(bench)
+  await timeGets(store, rows, warmUp, scans)
+  const runs: (LoadFigures & { scansDone: number; scanners: number })[] = []
+  for (const _ of eachRound(bench, 'gets')) {
+    for (const scanners of [0, scans]) runs.push({ ...(await timeGets(store, rows, seconds, scanners)), scanners })
+  }
+  const of = (scanners: number, figure: 'perSecond' | 'p50' | 'p99' | 'scansDone'): number =>
+    median(runs.filter(run => run.scanners === scanners).map(run => run[figure]))
+  const p99Ratio = of(scans, 'p99') / of(0, 'p99')
+  const table = [0, scans].map(scanners => ({
+    'scans queued': scanners,
+    'gets/s': of(scanners, 'perSecond'),
+    ...latencyCells({ p50: of(scanners, 'p50'), p99: of(scanners, 'p99') }, 3),
+    'scans run': of(scanners, 'scansDone'),
+  }))
+  const notes = [
+    `p99 with ${scans} uncached scans of ${fixed(rows)} rows is ${fixed(p99Ratio, 2)}× that of the idle store`,
+  ]
+  printSection(bench, { ...tableOf(table), notes, figures: { p99Ratio, runs } })
 }

@@ -7,11 +7,10 @@ import { present } from '../../src/client/table/row-writes.js'
 import type { Column } from '../../src/client/table/schema.js'
 import { wireKeyOf } from '../../src/client/table/sources.js'
 import { StoredRow } from '../../src/client/table/stored-row.js'
-import { PackedRows } from '../../src/common/encoding/rows.js'
-import type { Row } from '../../src/common/encoding/rows.js'
+import { PackedRows, type Row } from '../../src/common/encoding/rows.js'
 import { Progress } from '../harness/progress.js'
-import { saleOf } from './data.js'
-import type { Sale } from './data.js'
+import { fixed } from '../harness/section.js'
+import { saleOf, type Sale } from './data.js'
 
 const rowsPerPart = 20_000
 
@@ -47,7 +46,6 @@ export async function loadSales(load: Load): Promise<void> {
   const orders = [layout.rows, ...layout.entries]
   const firsts = Array.from({ length: Math.ceil(rows / rowsPerPart) }, (_, part) => part * rowsPerPart)
   const bar = new Progress(rows * orders.length)
-  bar.begin(`writing ${rows.toLocaleString('en')} rows`, Infinity)
   await withLink({ pd, timeout: 600_000 }, async link => {
     const tasks = new Tasks({ concurrency: 2, bytesPerSecond: 0, signal }, firsts.length * orders.length)
     const commitTs = await link.pd.tso(1)
@@ -56,6 +54,7 @@ export async function loadSales(load: Load): Promise<void> {
         const sales = Array.from({ length: Math.min(rowsPerPart, rows - first) }, (_, row) => saleOf(first + row))
         await ingestFile({ link, tasks, commitTs }, 'put', PackedRows.of(entriesOf(load, order, sales)))
         bar.end(sales.length)
+        bar.begin(`writing ${fixed(rows)} rows`, 0)
       })
     }
   }).finally(() => {

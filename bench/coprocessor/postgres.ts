@@ -1,10 +1,10 @@
-import { execFileSync, spawn } from 'node:child_process'
-import type { ChildProcessWithoutNullStreams } from 'node:child_process'
+import { execFileSync, spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { chownSync, existsSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../src/verify/free-ports.js'
+import type { Owner } from '../harness/cli-service.js'
 import { BenchError } from '../harness/figures.js'
 import { stopProcess, temporaryFolder } from '../harness/processes.js'
 
@@ -35,13 +35,10 @@ export class Postgres {
   pid = 0
   version = ''
 
-  private constructor(
-    readonly session: ChildProcessWithoutNullStreams,
-    readonly stop: () => Promise<void>,
-  ) {}
+  private constructor(readonly session: ChildProcessWithoutNullStreams) {}
 
   /** @param bufferBytes  enough for all data */
-  static async start(bufferBytes: number): Promise<Postgres> {
+  static async start(owner: Owner, bufferBytes: number): Promise<Postgres> {
     const [programs, user, [port], password] = [
       findPostgres(),
       serverUser(),
@@ -54,23 +51,9 @@ export class Postgres {
     const [data, passwordFile] = [join(folder, 'data'), join(folder, 'password')]
     writeFileSync(passwordFile, password, { mode: 0o600 })
     if (user.uid !== undefined) for (const path of [folder, passwordFile]) chownSync(path, user.uid, user.gid!)
-    execFileSync(
-      join(programs, 'initdb'),
-      [
-        '-D',
-        data,
-        '-U',
-        'bench',
-        '-A',
-        'scram-sha-256',
-        `--pwfile=${passwordFile}`,
-        '--no-sync',
-        '--no-locale',
-        '-E',
-        'UTF8',
-      ],
-      { ...user, cwd: folder, stdio: 'pipe' },
-    )
+    const access = ['--username=bench', '--auth=scram-sha-256', `--pwfile=${passwordFile}`]
+    const flags = [`--pgdata=${data}`, ...access, '--no-sync', '--no-locale', '--encoding=UTF8']
+    execFileSync(join(programs, 'initdb'), flags, { ...user, cwd: folder, stdio: 'pipe' })
     const settings = [
       'listen_addresses=127.0.0.1',
       `port=${port!}`,
@@ -90,6 +73,11 @@ export class Postgres {
       server.kill('SIGQUIT')
     }
     process.prependListener('exit', kill)
+    owner.teardown(async () => {
+      await stopProcess(server, 'SIGQUIT')
+      process.off('exit', kill)
+      temporary.remove()
+    })
     await new Promise<void>((resolve, reject) => {
       let log = ''
       server.stderr.on('data', (text: Buffer) => {
@@ -104,11 +92,8 @@ export class Postgres {
       ['-XAtq', '-v', 'ON_ERROR_STOP=1', '-h', '127.0.0.1', '-p', String(port), '-U', 'bench', 'postgres'],
       { env: { ...process.env, PGPASSWORD: password, LC_ALL: 'C' } },
     )
-    const postgres = new Postgres(session, async () => {
-      await Promise.all([stopProcess(session), stopProcess(server, 'SIGQUIT')])
-      process.off('exit', kill)
-      temporary.remove()
-    })
+    owner.teardown(() => stopProcess(session))
+    const postgres = new Postgres(session)
     const [pid, version] = await postgres.send('select pg_backend_pid(); show server_version;\n\\timing on')
     return Object.assign(postgres, { pid: Number(pid), version: version!.split(' ')[0]! })
   }

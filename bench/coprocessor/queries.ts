@@ -1,19 +1,15 @@
 /** `karst bench coprocessor`: push-down queries, one at a time, beside PostgreSQL or another checkout. */
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { isAbsolute, resolve } from 'node:path'
+import type { Bench } from '../harness/bench.js'
+import { withOwner } from '../harness/cli-service.js'
 import { BenchError, median } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { Machine } from '../harness/machine.js'
-import { programOf, type BenchOptions } from '../harness/options.js'
 import { residentBytes } from '../harness/processes.js'
-import { asTable, markdownTable, summarize } from '../harness/report.js'
-import type { Measurement, Summary } from '../harness/report.js'
-import type { RunContext } from '../harness/run-context.js'
+import { say } from '../harness/progress.js'
+import { summarize, type Measurement, type Summary } from '../harness/report.js'
 import { printSection } from '../harness/section.js'
 import { sectionOf, type Measure } from '../harness/verdicts.js'
-import { filterSum, loadSql, quantityOf, works } from './data.js'
-import type { Work } from './data.js'
-import { cpuMs, LoadedStore, patient } from './loaded-store.js'
+import { processCpuMs } from '../scale-out/cpu-caps.js'
+import { filterSum, loadSql, quantityOf, works, type Work } from './data.js'
+import { LoadedStore, patient } from './loaded-store.js'
 import { findPostgres, Postgres } from './postgres.js'
 
 const runsPerRound = 3
@@ -65,9 +61,9 @@ function contendersOf(work: Work, store: LoadedStore, postgres: Postgres | undef
 async function measure(
   work: string,
   contenders: readonly Contender[],
-  options: BenchOptions,
-  signal: AbortSignal,
+  { options, signal }: Bench,
 ): Promise<Measurement[]> {
+  say(work)
   const measurements: Measurement[] = []
   let first = 0
   // A short query needs more runs than a long one until its code is compiled.
@@ -85,14 +81,14 @@ async function measure(
       for (const at of system === inClient ? runs.slice(0, 1) : runs) {
         signal.throwIfAborted()
         const [serverBefore, before, startMs] = [
-          pid === undefined ? 0 : cpuMs(pid),
+          pid === undefined ? 0 : processCpuMs(pid),
           process.cpuUsage(),
           performance.now(),
         ]
         const { lines, ms = performance.now() - startMs } = await run(at)
         const { user, system: kernel } = process.cpuUsage(before)
         times.push(ms)
-        serverMs.push(pid === undefined ? 0 : cpuMs(pid) - serverBefore)
+        serverMs.push(pid === undefined ? 0 : processCpuMs(pid) - serverBefore)
         clientMs.push(system === peer ? 0 : (user + kernel) / 1_000)
         const result = lines().sort().join()
         if (result !== (expected.get(at) ?? result))
@@ -125,16 +121,9 @@ async function measure(
 }
 
 const heads = ['query', 'system', 'ms', 'server CPU ms', 'client CPU ms', 'speed ×', 'by CPU ×']
-const left = new Set(['query', 'system'])
 const cpuUs = ({ serverCpuUs, clientCpuUs }: Summary): number => serverCpuUs + clientCpuUs
 
-function report(
-  measurements: readonly Measurement[],
-  notes: string[],
-  machine: Machine,
-  options: BenchOptions,
-  context: RunContext,
-): void {
+function report(bench: Bench, measurements: readonly Measurement[], notes: string[]): void {
   const summaries = summarize(measurements, peer)
   const find = (work: string, system: string): Summary | undefined =>
     summaries.find(one => one.work === work && one.system === system)
@@ -155,81 +144,65 @@ function report(
     ...[1e6 / one.perSecond, one.serverCpuUs, one.clientCpuUs].map(us => (us / 1_000).toFixed(1)),
     ...[one.rateRatio, one.cpuRatio].map(ratio => ratio?.toFixed(2) ?? '–'),
   ])
-  const list = notes.map(note => `- ${note}`).join('\n')
-  context.print(`${asTable(heads, rows, left)}\n${list}\n${describe(machine)}`)
-  if (options.markdown)
-    context.print(
-      `\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n\n${list}\n`,
-    )
-  if (options.json === undefined) return
-  mkdirSync(resolve(options.json, '..'), { recursive: true })
-  const figures = { command: context.command, machine, options, summary, pairs: [], notes, measurements }
-  writeFileSync(options.json, `${JSON.stringify(figures, undefined, 1)}\n`)
+  printSection(bench, { heads, rows, notes, figures: { summary, pairs: [], measurements } })
 }
 
 /** The stores' CPU time for queries that find their rows in no cache, and so decompress every block. */
-async function compareCheckouts(checkout: string, given: BenchOptions, context: RunContext): Promise<void> {
-  const options = { ...given, set: ['storage.block-cache.capacity=1MiB', ...(given.set ?? [])] }
-  const use = { signal: context.signal, withIndex: false }
+async function compareCheckouts(bench: Bench): Promise<void> {
+  const set = ['storage.block-cache.capacity=1MiB', ...(bench.options.set ?? [])]
+  const [own, other] = [
+    await LoadedStore.start(bench, { set }),
+    await LoadedStore.start(bench, { set, checkout: bench.options.vs }),
+  ]
   const results: Measure[] = []
-  await LoadedStore.use(options, use, own =>
-    LoadedStore.use(options, { ...use, program: programOf(checkout) }, async other => {
-      for (const work of works.slice(0, 2)) {
-        const contenders = [pushedDown('karst', work, own, false), pushedDown('before', work, other, false)]
-        const runs = await measure(work.name, contenders, options, context.signal)
-        const [now, before] = contenders.map(({ system }) =>
-          runs.filter(run => run.system === system).map(run => run.serverCpuUs / 1_000),
-        ) as [number[], number[]]
-        results.push({
-          name: `${work.name}: the store's CPU time ÷ before`,
-          unit: '×',
-          rounds: now.map((ms, round) => ms / before[round]!),
-          required: 1.5,
-          note: `${median(now).toFixed(0)} and ${median(before).toFixed(0)} ms, with ${options.set.join(' ')} and no column cache`,
-        })
-      }
-    }),
-  )
-  printSection(sectionOf(results), describe(machineFacts(resolve(options.dir))), options, context)
+  for (const work of works.slice(0, 2)) {
+    const contenders = [pushedDown('karst', work, own, false), pushedDown('before', work, other, false)]
+    const runs = await measure(work.name, contenders, bench)
+    const [now, before] = contenders.map(({ system }) =>
+      runs.filter(run => run.system === system).map(run => run.serverCpuUs / 1_000),
+    ) as [number[], number[]]
+    results.push({
+      name: `${work.name}: the store's CPU time ÷ before`,
+      unit: '×',
+      rounds: now.map((ms, round) => ms / before[round]!),
+      required: 1.5,
+      note: `${median(now).toFixed(0)} and ${median(before).toFixed(0)} ms, with ${set.join(' ')} and no column cache`,
+    })
+  }
+  // A miss does not change the exit code.
+  printSection(bench, { ...sectionOf(results), isMet: true })
 }
 
-export async function runQueries(options: BenchOptions, context: RunContext): Promise<void> {
-  const [{ rows, vs }, { signal }] = [options, context]
-  if (vs !== undefined && isAbsolute(vs)) return await compareCheckouts(vs, options, context)
-  if (vs !== undefined && vs !== peer)
-    throw new BenchError('coprocessor can be compared only with postgres or a checkout')
+export async function runQueries(bench: Bench): Promise<void> {
+  const { rows, vs } = bench.options
   if (vs === peer) findPostgres()
-  const machine = machineFacts(resolve(options.dir))
-  await LoadedStore.use(options, { signal, withIndex: true }, async store => {
+  else if (vs !== undefined) return await compareCheckouts(bench)
+  const store = await LoadedStore.start(bench, { withIndex: true })
+  const [measurements, loadedBytes] = [[] as Measurement[], residentBytes(store.pid)]
+  const postgres = await withOwner(async owner => {
     // PostgreSQL keeps a table in its buffers during a scan only if it takes less than a quarter of them.
-    const postgres = vs === peer ? await Postgres.start(Math.max(128 << 20, 512 * rows)) : undefined
-    const measurements: Measurement[] = []
-    const loadedBytes = residentBytes(store.pid)
-    try {
-      await postgres?.send(loadSql(rows))
-      for (const work of works)
-        measurements.push(...(await measure(work.name, contendersOf(work, store, postgres), options, signal)))
-    } finally {
-      await postgres?.stop()
-    }
-    const mib = (bytes: number): number => Math.round(bytes / 2 ** 20)
-    const notes = [
-      `${rows.toLocaleString('en')} rows on one store; constants change with each run; the index range covers a tenth of the rows`,
-      'karst divides the region among its workers, except to group; "by CPU" compares the CPU time of all threads',
-      'karst bypasses the column cache, and "karst, cached" uses it; the results of all systems were equal',
-      ...(postgres === undefined
-        ? []
-        : [`ratios are against PostgreSQL ${postgres.version}, warm and without parallel workers`]),
-      `the store had ${mib(loadedBytes)} MiB resident after loading, and ${mib(residentBytes(store.pid))} MiB after the queries`,
-    ]
-    await store.iterateBare(async iterate => {
-      const run: Contender['run'] = () => {
-        const found = iterate()
-        if (found < rows) throw new BenchError(`the bare iteration found ${found} of ${rows} rows`)
-        return Promise.resolve({ lines: () => [] })
-      }
-      measurements.push(...(await measure(filterSum.name, [{ system: bare, pid: undefined, run }], options, signal)))
-    })
-    report(measurements, notes, machine, options, context)
+    const server = vs === peer ? await Postgres.start(owner, Math.max(128 << 20, 512 * rows)) : undefined
+    await server?.send(loadSql(rows))
+    for (const work of works) measurements.push(...(await measure(work.name, contendersOf(work, store, server), bench)))
+    return server
   })
+  const mib = (bytes: number): number => Math.round(bytes / 2 ** 20)
+  const notes = [
+    `${rows.toLocaleString('en')} rows on one store; constants change with each run; the index range covers a tenth of the rows`,
+    'karst divides the region among its workers, except to group; "by CPU" compares the CPU time of all threads',
+    'karst bypasses the column cache, and "karst, cached" uses it; the results of all systems were equal',
+    ...(postgres === undefined
+      ? []
+      : [`ratios are against PostgreSQL ${postgres.version}, warm and without parallel workers`]),
+    `the store had ${mib(loadedBytes)} MiB resident after loading, and ${mib(residentBytes(store.pid))} MiB after the queries`,
+  ]
+  await store.iterateBare(async iterate => {
+    const run: Contender['run'] = () => {
+      const found = iterate()
+      if (found < rows) throw new BenchError(`the bare iteration found ${found} of ${rows} rows`)
+      return Promise.resolve({ lines: () => [] })
+    }
+    measurements.push(...(await measure(filterSum.name, [{ system: bare, pid: undefined, run }], bench)))
+  })
+  report(bench, measurements, notes)
 }

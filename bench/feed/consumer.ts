@@ -1,9 +1,9 @@
-import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { text } from 'node:stream/consumers'
+import { scoped } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
+import { LineProgram } from '../harness/programs.js'
+import { goProgramPath } from '../systems/go-load.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
 
 /** See `plan` in bench/native/client-go/feed/main.go. */
@@ -24,28 +24,22 @@ export interface FeedReport {
 }
 
 /** Runs `work` while a gRPC consumer follows the cluster. The consumer has caught up before, and catches up again afterwards. */
-export async function withConsumer<T>(
-  program: string,
+export function withConsumer<T>(
   cluster: KarstCluster,
   plan: FeedPlan,
   work: () => Promise<T>,
 ): Promise<FeedReport & { readonly result: T }> {
-  const path = join(cluster.processes!.folder, 'feed-plan.json')
+  const path = join(cluster.processes.folder, 'feed-plan.json')
   writeFileSync(path, JSON.stringify({ ...plan, address: cluster.pd.join() }))
-  const child = spawn(program, [path])
-  const complaint = text(child.stderr)
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  const nextLine = async (): Promise<string> => {
-    const line = await lines.next()
-    if (line.done === true) throw new BenchError(`the consumer failed: ${await complaint}`)
-    return line.value
-  }
-  try {
-    await nextLine()
+  return scoped(cluster.bench, async bench => {
+    const consumer = new LineProgram(bench, goProgramPath('feed'), [path])
+    await consumer.request()
     const result = await work()
-    child.stdin.destroy()
-    return { ...(JSON.parse(await nextLine()) as FeedReport), result }
-  } finally {
-    child.kill('SIGKILL')
-  }
+    consumer.child.stdin.destroy()
+    return { ...(JSON.parse(await consumer.request()) as FeedReport), result }
+  })
+}
+
+export function checkRows(received: number, written: number): void {
+  if (received !== written) throw new BenchError(`the consumer received ${received} rows, but ${written} were written`)
 }

@@ -1,11 +1,12 @@
 /** A store's peak memory under the same writes, with a consumer that stops reading and without one. */
 import { defaultStreamSettings } from '../../src/txn/stream/api.js'
+import { inRounds, inTurn, scoped, type Bench } from '../harness/bench.js'
 import { median, succeeded } from '../harness/figures.js'
 import { pause, residentBytes } from '../harness/processes.js'
-import { runGo, type GoOperation } from '../systems/go-load.js'
-import { figureOf, type KarstCluster } from '../systems/karst-cluster.js'
 import type { Measure } from '../harness/verdicts.js'
-import { checkRows, inTurn, type FeedTrial } from './trial.js'
+import { runGo, type GoOperation } from '../systems/go-load.js'
+import { figureOf, KarstCluster, unsplit } from '../systems/karst-cluster.js'
+import { checkRows, withConsumer } from './consumer.js'
 
 const tables = 10_000
 const tablesInRegion = 20
@@ -32,44 +33,44 @@ interface Peaks {
 }
 
 async function write(
-  trial: FeedTrial,
   cluster: KarstCluster,
   operations: readonly GoOperation[],
   splitKeys: string[] = [],
 ): Promise<void> {
   const plan = { isV1: true, isOnce: true, seconds: 600, inFlight: 8, valueBytes, operations, splitKeys }
-  succeeded(await runGo({ system: 'karst', address: cluster.pd.join(), ...plan }, trial.signal))
+  succeeded(await runGo({ system: 'karst', address: cluster.pd.join(), ...plan }, cluster.bench.signal))
 }
 
 /** Inserts all rows and then updates them, so that half of the changes have an old value. */
-async function writeAndSample(trial: FeedTrial, cluster: KarstCluster): Promise<number> {
-  const writing = write(trial, cluster, [...allRows, ...allRows]).then(() => true)
+async function writeAndSample(cluster: KarstCluster): Promise<number> {
+  const writing = write(cluster, [...allRows, ...allRows]).then(() => true)
   let queued = 0
-  do queued = Math.max(queued, await figureOf(cluster.processes!.stores[0]!, 'change_stream_bytes'))
+  do queued = Math.max(queued, await figureOf(cluster.processes.stores[0]!, 'change_stream_bytes'))
   while (!(await Promise.race([writing, pause(500).then(() => false)])))
   return mib(queued)
 }
 
-function peaksOf(trial: FeedTrial, hasConsumer: boolean): Promise<Peaks> {
-  return trial.onCluster({ stores: 1 }, async cluster => {
-    await write(trial, cluster, [{ does: 'write', keys: ['feed'] }], regionStarts)
+function peaksOf(bench: Bench, hasConsumer: boolean): Promise<Peaks> {
+  return scoped(bench, async inner => {
+    const cluster = await KarstCluster.start(inner, { settings: [unsplit], stores: 1 })
+    await write(cluster, [{ does: 'write', keys: ['feed'] }], regionStarts)
     const measure = async (): Promise<Peaks> => {
-      const queuedMib = await writeAndSample(trial, cluster)
-      return { queuedMib, residentMib: mib(residentBytes(cluster.processes!.stores[0]!.child!.pid!, 'VmHWM')) }
+      const queuedMib = await writeAndSample(cluster)
+      return { queuedMib, residentMib: mib(residentBytes(cluster.storePids[0]!, 'VmHWM')) }
     }
     if (!hasConsumer) return await measure()
-    const { rows, result } = await trial.withConsumer(cluster, { ranges, stalls: true }, measure)
+    const { rows, result } = await withConsumer(cluster, { ranges, stalls: true }, measure)
     checkRows(rows, 2 * tables * rowsInTable)
     return result
   })
 }
 
-export async function measureMemory(trial: FeedTrial): Promise<Measure[]> {
-  const pairs = await trial.rounds('memory', round =>
+export async function measureMemory(bench: Bench): Promise<Measure[]> {
+  const pairs = await inRounds(bench, 'memory', round =>
     inTurn(
       round,
-      () => peaksOf(trial, true),
-      () => peaksOf(trial, false),
+      () => peaksOf(bench, true),
+      () => peaksOf(bench, false),
     ),
   )
   const plainMib = median(pairs.map(([, plain]) => plain.residentMib))

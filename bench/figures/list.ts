@@ -1,15 +1,11 @@
 /** The figures of docs/evaluate: the command that measures each, and the table that its `--json` file becomes. */
 import { median } from '../harness/figures.js'
-import type { Ratio } from '../harness/paired.js'
-import type { Section } from '../harness/section.js'
+import { fixed, type Table } from '../harness/section.js'
 import type { Outage } from '../scenarios/failover.js'
 import type { RegionCost } from '../scenarios/region-cost.js'
 import type { Idle } from '../scenarios/startup.js'
 import { defaultTikvRows, tikvRows } from '../tikv/rows.js'
-import { aloneTableOf, fixed, latencyText, rateText } from '../tikv/table.js'
-import type { AloneOutcome, Compared, Outcome } from '../tikv/table.js'
-
-export type Table = Pick<Section, 'heads' | 'rows' | 'left'>
+import { aloneTableOf, besideTableOf, type AloneOutcome, type Outcome } from '../tikv/table.js'
 
 export interface Figure {
   /** Also the name of its result file, and of its markers in the page. */
@@ -25,11 +21,6 @@ export interface Figure {
   tableOf(json: never): Table
 }
 
-const pair = ({ karst, tikv }: Compared, text: (value: number) => string): string => `${text(karst)} / ${text(tikv)}`
-const whole = (value: number): string => fixed(value, 0)
-const ratioText = ({ median: middle, low, high }: Ratio): string =>
-  `${fixed(middle, 2)} (${fixed(low, 2)}–${fixed(high, 2)})`
-
 const workTitles: Readonly<Record<string, string>> = {
   put: 'raw puts',
   get: 'raw gets',
@@ -40,20 +31,8 @@ const workTitles: Readonly<Record<string, string>> = {
 const inWords = (title: string): string =>
   title.replace(/^client-go ([\w-]+)/, (all, name: string) => workTitles[name] ?? all)
 
-const besideTikv = ({ outcomes }: { readonly outcomes: readonly Outcome[] }): Table => ({
-  heads: ['Workload', 'In flight', 'ops/s', 'Ratio', 'p99, ms', 'CPU µs/op', 'Ratio', 'Memory, MiB'],
-  rows: outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib }) => [
-    inWords(title),
-    String(inFlight),
-    pair(perSecond, rateText),
-    ratioText(perSecond.ratio),
-    pair(p99, latencyText),
-    pair(serverCpuUs, whole),
-    ratioText(serverCpuUs.ratio),
-    pair(serverMib, whole),
-  ]),
-  left: new Set(['Workload']),
-})
+const besideTikv = ({ outcomes }: { readonly outcomes: readonly Outcome[] }): Table =>
+  besideTableOf(outcomes.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
 
 const alone = ({ outcomes }: { readonly outcomes: readonly AloneOutcome[] }): Table =>
   aloneTableOf(outcomes.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
@@ -62,14 +41,13 @@ const failover = ({ outages }: { readonly outages: Readonly<Record<string, reado
   heads: ['System', 'Median time to the first write, ms', 'Range, ms'],
   rows: Object.entries(outages).map(([system, kills]) => {
     const times = kills.map(({ firstMs }) => firstMs)
-    return [system, whole(median(times)), `${whole(Math.min(...times))} to ${whole(Math.max(...times))}`]
+    return [system, fixed(median(times)), `${fixed(Math.min(...times))} to ${fixed(Math.max(...times))}`]
   }),
-  left: new Set(['System']),
 })
 
 function manyRegions({ idle, outage, restartMs, idleAfterRestart }: RegionCost): Table {
   const largestStore = ([, ...stores]: readonly Idle[]): string =>
-    `${whole(Math.max(...stores.map(({ residentMib }) => residentMib)))} MiB`
+    `${fixed(Math.max(...stores.map(({ residentMib }) => residentMib)))} MiB`
   const idleCpuPercent = idle.reduce((sum, { cpuPercent }) => sum + cpuPercent, 0)
   const seconds = (ms: number): string => `${fixed(ms / 1_000, 1)} s`
   return {
@@ -78,10 +56,9 @@ function manyRegions({ idle, outage, restartMs, idleAfterRestart }: RegionCost):
       ['RSS of the largest store, after the splits', largestStore(idle)],
       ['RSS of the largest store, after a restart', largestStore(idleAfterRestart)],
       ['CPU use of PD and the stores when idle', `${fixed(idleCpuPercent, 1)}% of a core`],
-      [`time until the ${whole(outage.regions)} regions that a killed store led accept writes`, seconds(outage.allMs)],
+      [`time until the ${fixed(outage.regions)} regions that a killed store led accept writes`, seconds(outage.allMs)],
       ['time until all regions accept writes, after all processes restart', seconds(restartMs)],
     ],
-    left: new Set(['Measure']),
   }
 }
 

@@ -1,6 +1,6 @@
 /** Turns a result into the text between its markers in a page. */
 import { BenchError } from '../harness/figures.js'
-import { markdownTable } from '../harness/report.js'
+import { markdownTable } from '../harness/section.js'
 import type { Figure } from './list.js'
 
 /** What a figure depends on besides its command. */
@@ -28,8 +28,8 @@ export interface Result {
 /** @throws BenchError if the result lacks a figure */
 export function blockOf(figure: Figure, result: Result): string {
   const { version, node, rocksdb, cores, cpu, memoryGib } = result.setting
-  const { heads, rows, left } = figure.tableOf(result as never)
-  if (rows.length === 0 || rows.flat().some(cell => /NaN|∞|undefined/.test(cell)))
+  const { heads, rows } = figure.tableOf(result as never)
+  if (rows.length === 0 || rows.flat().some(cell => /NaN|∞|undefined|(?<!\d)–|–(?!\d)/.test(cell)))
     throw new BenchError(`the result of ${figure.name} lacks a figure: ${JSON.stringify(rows)}`)
   const command = ['karst bench', ...result.args, ...(figure.needsTikv ? ['--tikv-dir FOLDER'] : [])].join(' ')
   const peer = result.peer === undefined ? '' : `, beside ${result.peer}`
@@ -37,7 +37,7 @@ export function blockOf(figure: Figure, result: Result): string {
     `\`\`\`sh\n${command}\n\`\`\``,
     `Measured with karst ${version} on Node ${node} and RocksDB ${rocksdb}${peer}.\n` +
       `The machine has ${cores} cores (${cpu}) and ${memoryGib} GiB of memory.`,
-    markdownTable(heads, rows, left),
+    markdownTable({ heads, rows }),
     (result.caveats ?? []).map(text => `- ${text}.`).join('\n'),
   ]
     .filter(part => part !== '')

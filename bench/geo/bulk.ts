@@ -1,14 +1,14 @@
 /** Large values on links with a limited rate. The values are random, so compression does not help. */
-import { fork } from 'node:child_process'
 import type { Serializable } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { farRttMs } from '../../src/verify/zones/three-zones.js'
-import { BenchError, median } from '../harness/figures.js'
+import { median } from '../harness/figures.js'
+import { msOf } from '../harness/processes.js'
+import { forkProgram, nextMessage } from '../harness/programs.js'
 import type { BulkPut } from './bulk-writer-main.js'
 import type { Outcome } from './outcomes.js'
-import { counted, expectValue, megabytesText, sample, secondsText, timed } from './trial.js'
-import type { Trial } from './trial.js'
+import { counted, expectValue, megabytesText, sample, secondsText, type Trial } from './trial.js'
 
 const valueBytes = 6_000_000
 /** One copy of the value, with framing and the cluster's background traffic. */
@@ -29,7 +29,7 @@ export async function largeValue(trial: Trial): Promise<Outcome> {
   ]
   narrowLinksToC(trial)
   const before = trial.bytesInto('c')
-  const tookMs = await timed(async () => {
+  const tookMs = await msOf(async () => {
     await writer.transact(txn => {
       txn.put(key, value)
     })
@@ -49,10 +49,10 @@ export async function largeClient(trial: Trial): Promise<Outcome> {
   const client = await trial.client('c', { timeoutMs })
   narrowLinksToC(trial)
   const outBefore = trial.bytesOutOf('c')
-  const putMs = await timed(() => client.raw.put(key, value))
+  const putMs = await msOf(() => client.raw.put(key, value))
   await trial.caughtUp(timeoutMs)
   const [sent, inBefore] = [trial.bytesOutOf('c') - outBefore, trial.bytesInto('c')]
-  const getMs = await timed(async () => {
+  const getMs = await msOf(async () => {
     expectValue(key, await client.raw.get(key), value)
   })
   const received = trial.bytesInto('c') - inBefore
@@ -63,27 +63,15 @@ export async function largeClient(trial: Trial): Promise<Outcome> {
 }
 
 /** Starts a client process in a. @returns a function that has it write the value; the process then exits */
-async function bulkWriter({ cluster, signal }: Trial, key: string, value: Uint8Array): Promise<() => Promise<void>> {
-  const child = fork(new URL('./bulk-writer-main.js', import.meta.url), { serialization: 'advanced', signal })
-  const ask = (message: Serializable): Promise<void> =>
-    new Promise((resolve, reject) => {
-      child
-        .once('message', () => {
-          resolve()
-        })
-        .once('error', reject)
-      child
-        .once('exit', () => {
-          reject(new BenchError('the client that writes the large value failed'))
-        })
-        .send(message)
-    })
+async function bulkWriter({ cluster, bench }: Trial, key: string, value: Uint8Array): Promise<() => Promise<void>> {
+  const child = forkProgram(bench, new URL('./bulk-writer-main.js', import.meta.url), [], { serialization: 'advanced' })
+  const ask = (message: Serializable): Promise<unknown> => {
+    child.send(message)
+    return nextMessage(child, 'the client that writes the large value')
+  }
   cluster.network.place(child.pid!, 'a')
   await ask({ pdAddresses: cluster.processes.pdAddresses, key, value, timeoutMs } satisfies BulkPut)
-  return () =>
-    ask('write').then(() => {
-      child.disconnect()
-    })
+  return () => ask('write').then(() => child.disconnect())
 }
 
 export async function besideBulk(trial: Trial): Promise<Outcome> {
@@ -112,11 +100,11 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const latencies: number[] = []
   let isOver = false
   const [tookMs] = await Promise.all([
-    timed(() => writeBulk().then(() => trial.caughtUp(timeoutMs))).finally(() => {
+    msOf(() => writeBulk().then(() => trial.caughtUp(timeoutMs))).finally(() => {
       isOver = true
     }),
     (async (): Promise<void> => {
-      while (!isOver) latencies.push(await timed(write))
+      while (!isOver) latencies.push(await msOf(write))
     })(),
   ])
   const [elections, slowestMs] = [(await terms()) - termsBefore, Math.max(...latencies)]

@@ -1,14 +1,11 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
-import { threeZones } from '../../src/verify/zones/three-zones.js'
-import type { Zone } from '../../src/verify/zones/three-zones.js'
+import { threeZones, type Zone } from '../../src/verify/zones/three-zones.js'
+import { scoped } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
+import { LineProgram } from '../harness/programs.js'
 import { hasCommand } from '../harness/tools.js'
 import { buildGoProgram } from '../systems/go-load.js'
 import type { ClientReport, Latencies } from './outcomes.js'
-import { sample, secondsText, tripsText, WrongDataError } from './trial.js'
-import type { Trial } from './trial.js'
+import { sample, secondsText, tripsText, WrongDataError, type Trial } from './trial.js'
 
 /** The requests of bench/native/client-go/geo, in an order in which each finds the data that it reads. */
 const requests = [
@@ -25,7 +22,7 @@ const forwardingMsMax = 60_000
 
 export async function clientGo(trial: Trial): Promise<ClientReport | string> {
   if (!hasCommand('go')) return 'it needs Go'
-  const program = await buildGoProgram('geo', trial.signal)
+  const program = await buildGoProgram('geo', trial.bench.signal)
   const byZone: Record<string, Latencies> = {}
   for (const zone of threeZones) {
     byZone[zone] = await withClient(trial, program, zone, async request => {
@@ -66,32 +63,14 @@ async function forwarding(trial: Trial, request: Request): Promise<string> {
   )
 }
 
-async function withClient<T>(
-  trial: Trial,
-  program: string,
-  zone: Zone,
-  use: (request: Request) => Promise<T>,
-): Promise<T> {
+function withClient<T>(trial: Trial, program: string, zone: Zone, use: (request: Request) => Promise<T>): Promise<T> {
   const { network, processes } = trial.cluster
-  const child = spawn(program, [processes.pdAddresses.join(), zone, `${staleMs}ms`], { stdio: 'pipe' })
-  // Its etcd client logs every retry, so the output matters only if the program exits.
-  let lastLog = ''
-  createInterface({ input: child.stderr }).on('line', line => {
-    lastLog = line
-  })
-  await once(child, 'spawn')
-  network.place(child.pid!, zone)
-  child.stdin.on('error', () => {
-    /* It has exited, which the end of its output shows. */
-  })
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  try {
-    return await use(async name => {
-      child.stdin.write(`${name}\n`)
-      const { value = `the program has exited: ${lastLog}` } = (await lines.next()) as { readonly value?: string }
+  return scoped(trial.bench, bench => {
+    const client = new LineProgram(bench, program, [processes.pdAddresses.join(), zone, `${staleMs}ms`])
+    network.place(client.child.pid!, zone)
+    return use(async name => {
+      const value = await client.request(name)
       if (value !== 'ok') throw new (value.startsWith('wrong data') ? WrongDataError : BenchError)(`${name}: ${value}`)
     })
-  } finally {
-    child.kill('SIGKILL')
-  }
+  })
 }

@@ -3,10 +3,20 @@ import type { KarstClient } from '../../src/client/client.js'
 import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import type { Zone } from '../../src/verify/zones/three-zones.js'
 import { median } from '../harness/figures.js'
-import { isServed } from './reads.js'
+import { msOf } from '../harness/processes.js'
 import type { Outcome } from './outcomes.js'
-import { counted, Counter, expectValue, longRoundTrips, sample, secondsText, timed, tripsText } from './trial.js'
-import type { Leadership, Trial } from './trial.js'
+import { isServed } from './reads.js'
+import {
+  counted,
+  Counter,
+  expectValue,
+  longRoundTrips,
+  sample,
+  secondsText,
+  tripsText,
+  type Leadership,
+  type Trial,
+} from './trial.js'
 
 const lookMs = 250
 const returnMsMax = 120_000
@@ -171,7 +181,7 @@ export async function zoneLoss(trial: Trial): Promise<Outcome> {
     const client = await trial.client(from, { timeoutMs: 3 * limitMs })
     await counter.increment(client)
     trial.cluster.network.isolate(lost)
-    const firstMs = await timed(async () => {
+    const firstMs = await msOf(async () => {
       await counter.check(client)
       await counter.increment(client)
     })

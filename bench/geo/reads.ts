@@ -4,6 +4,7 @@ import { KarstError } from '../../src/client/errors.js'
 import { peersOn, storeIdOf } from '../../src/verify/cluster-access.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { farRttMs } from '../../src/verify/zones/three-zones.js'
+import { msOf } from '../harness/processes.js'
 import type { Outcome } from './outcomes.js'
 import {
   Counter,
@@ -13,10 +14,9 @@ import {
   oldKey,
   sample,
   secondsText,
-  timed,
   tripsText,
+  type Trial,
 } from './trial.js'
-import type { Trial } from './trial.js'
 
 export async function freshRead(trial: Trial): Promise<Outcome> {
   const [writer, reader] = [await trial.client('a'), await trial.client('c')]
@@ -25,7 +25,7 @@ export async function freshRead(trial: Trial): Promise<Outcome> {
   // Each read must see the write that has just been acknowledged in another zone.
   await sample(async () => {
     await counter.increment(writer)
-    latencies.push(await timed(() => counter.check(reader)))
+    latencies.push(await msOf(() => counter.check(reader)))
   })
   return { measured: tripsText(latencies), isMet: longRoundTrips(latencies) <= 1 }
 }
@@ -128,7 +128,7 @@ export async function rebuild(trial: Trial): Promise<Outcome> {
   )
   const rebuiltAtMs = performance.now()
   for (let sinceMs = 0; sinceMs < limitMs; sinceMs = performance.now() - rebuiltAtMs) {
-    if ((await timed(() => read(client))) < farRttMs && longRoundTrips(await sample(() => read(client))) === 0) {
+    if ((await msOf(() => read(client))) < farRttMs && longRoundTrips(await sample(() => read(client))) === 0) {
       return { measured: `local again after ${secondsText(sinceMs)}`, isMet: sinceMs <= requiredMs }
     }
     await trial.pause(100)

@@ -1,16 +1,13 @@
 import { loadavg } from 'node:os'
-import { join, resolve } from 'node:path'
 import { farRttMs, nearRttMs, threeZones } from '../../src/verify/zones/three-zones.js'
 import { ZoneCluster } from '../../src/verify/zones/zone-cluster.js'
+import { newFolder, type Bench } from '../harness/bench.js'
 import { BenchError, median } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
-import { temporaryFolder } from '../harness/processes.js'
-import { asTable, markdownTable } from '../harness/report.js'
-import type { RunContext } from '../harness/run-context.js'
-import { printSection } from '../harness/section.js'
+import { say } from '../harness/progress.js'
+import { printSection, type Section } from '../harness/section.js'
+import { asFlags } from '../systems/karst-cluster.js'
 import type { ClientReport, Outcome } from './outcomes.js'
-import type { GeoClient, GeoRow } from './rows.js'
+import { geoClients, geoRows, type GeoClient, type GeoRow } from './rows.js'
 import { longRoundTrips, Trial } from './trial.js'
 
 export interface GeoResults {
@@ -23,28 +20,20 @@ export interface GeoResults {
 }
 
 /** `karst bench geo`. @throws BenchError, after printing the tables, if a row missed its required value or anything failed */
-export async function runGeo(
-  rows: readonly GeoRow[],
-  clients: readonly GeoClient[],
-  options: BenchOptions,
-  context: RunContext,
-): Promise<void> {
-  const facts = describe(machineFacts(resolve(options.dir)))
-  const path = join(resolve(options.dir), `geo-${process.pid}`)
-  const [folder, loadBefore] = [temporaryFolder(path), loadavg()[0]!]
+export async function runGeo(bench: Bench, names: readonly string[]): Promise<void> {
+  const isChosen = ({ name }: { readonly name: string }): boolean => names.includes(name)
+  const loadBefore = loadavg()[0]!
   const results: GeoResults = { rows: [], clients: [], skipped: [], errors: [] }
-  const cluster = await ZoneCluster.start({ folder: path, flags: (options.set ?? []).flatMap(one => ['--set', one]) })
-  try {
-    await measure(new Trial(cluster, context.signal), rows, clients, results)
-  } catch (error) {
-    if (context.signal.aborted) throw error
-    results.errors.push(`the remaining rows did not run: ${(error as Error).message}`)
-  } finally {
-    results.errors.push(...cluster.processes.crashes.map(crash => crash.text))
-    await cluster.close()
-    folder.remove()
-  }
-  print(results, `${facts}, load average ${loadBefore.toFixed(1)} before the run`, options, context)
+  const cluster = await ZoneCluster.start({ folder: newFolder(bench, 'geo'), flags: asFlags(bench.options.set ?? []) })
+  bench.teardown(() => cluster.close())
+  await measure(new Trial(cluster, bench), geoRows.filter(isChosen), geoClients.filter(isChosen), results).catch(
+    (error: Error) => {
+      if (bench.signal.aborted) throw error
+      results.errors.push(`the remaining rows did not run: ${error.message}`)
+    },
+  )
+  results.errors.push(...cluster.processes.crashes.map(crash => crash.text))
+  printSection(bench, sectionOf(results, loadBefore))
   const problems = problemsOf(results)
   if (problems.length > 0) throw new BenchError(problems.join('\n'))
 }
@@ -61,8 +50,8 @@ async function measure(
   results: GeoResults,
 ): Promise<void> {
   const begin = async (name: string): Promise<void> => {
-    trial.signal.throwIfAborted()
-    process.stderr.write(`${name} …\n`)
+    trial.bench.signal.throwIfAborted()
+    say(name)
     await trial.reset()
   }
   await trial.prepare()
@@ -81,7 +70,7 @@ async function measure(
       results.errors.push(`${name} failed: ${(error as Error).message}`)
     }
   }
-  trial.signal.throwIfAborted()
+  trial.bench.signal.throwIfAborted()
 }
 
 /** A row for each request of each client, with the long round trips and the median latency from each zone. */
@@ -97,31 +86,23 @@ export const roundTripRows = (clients: GeoResults['clients']): string[][] =>
     ]),
   )
 
-function print(results: GeoResults, facts: string, options: BenchOptions, context: RunContext): void {
-  const required = {
-    heads: ['row', 'situation', 'measured', 'required', 'met'],
-    rows: results.rows.map(({ name, situation, measured, required, isMet }) => [
-      name,
-      situation,
-      measured,
-      required,
-      isMet ? 'yes' : 'NO',
-    ]),
-  }
+function sectionOf(results: GeoResults, loadBefore: number): Section {
+  // Sentences do not fit side by side in a terminal, so each cell has its own lines there.
+  const rows = results.rows.map(({ name, situation, measured, required, isMet }) =>
+    [name, situation, measured, required, isMet ? 'yes' : 'NO'].map(cell =>
+      cell.replace(/(.{1,38})(?: |$)/g, '$1\n').trimEnd(),
+    ),
+  )
   const trips = {
     heads: ['client', 'request', ...threeZones.map(zone => `from ${zone}`)],
     rows: roundTripRows(results.clients),
   }
-  const left = new Set([...required.heads, 'client', 'request'])
   const notes = [
     `Zones a and b are ${nearRttMs} ms apart, and c is ${farRttMs} ms from both, unless a row says otherwise. All leaders are in a.`,
     `Long round trips are the median latency divided by ${farRttMs} ms, rounded down. A busy machine can only raise them.`,
     ...results.clients.flatMap(client => client.notes),
     ...results.skipped,
+    `The load average before the run was ${loadBefore.toFixed(1)}.`,
   ]
-  // Sentences do not fit side by side in a terminal, so each cell has its own lines there.
-  const wrapped = required.rows.map(cells => cells.map(cell => cell.replace(/(.{1,38})(?: |$)/g, '$1\n').trimEnd()))
-  if (wrapped.length > 0) context.print(`${asTable(required.heads, wrapped, left)}\n`)
-  if (options.markdown && wrapped.length > 0) context.print(`${markdownTable(required.heads, required.rows, left)}\n`)
-  printSection({ ...trips, left, notes, figures: results }, facts, options, context)
+  return { heads: ['row', 'situation', 'measured', 'required', 'met'], rows, more: [trips], notes, figures: results }
 }

@@ -1,63 +1,34 @@
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import type { Connection } from 'mysql2/promise'
 import { cachedTidb } from '#scripts/install/tidb.mjs'
-import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
 import { shapeTwoCities } from '../../src/verify/zones/three-zones.js'
+import { scoped } from '../harness/bench.js'
+import { openSql } from '../systems/sql-query.js'
+import { startTidb } from '../systems/tidb-system.js'
 import type { ClientReport, Latencies } from './outcomes.js'
-import { sample, WrongDataError } from './trial.js'
-import type { Trial } from './trial.js'
+import { sample, WrongDataError, type Trial } from './trial.js'
 
 const staleSeconds = 5
 
 export async function tidb(trial: Trial): Promise<ClientReport | string> {
-  const path = process.env['KARST_TIDB'] ?? cachedTidb()
-  if (path === undefined) return 'set KARST_TIDB to a tidb-server, or let karst playground --tidb build one'
-  const mysql = await import('mysql2/promise').then(
-    module => module.default,
-    () => undefined,
-  )
-  if (mysql === undefined) return 'it needs the package mysql2'
+  if ((process.env['KARST_TIDB'] ?? cachedTidb()) === undefined)
+    return 'set KARST_TIDB to a tidb-server, or let karst playground --tidb build one'
+  if (!(await import('mysql2/promise').catch(() => false))) return 'it needs the package mysql2'
   const { network, processes } = trial.cluster
   // TiDB's first start makes thousands of requests in sequence, so the delays begin after it.
   for (const zone of ['a', 'b']) network.shape(zone, 'c', { rttMs: 0 })
-  const config = join(processes.folder, 'tidb.toml')
-  writeFileSync(config, '[labels]\nzone = "c"\n')
-  const server = await TidbProcess.spawn({
-    program: await tidbProgram(path),
-    pd: processes.pdAddresses,
-    folder: join(processes.folder, 'tidb'),
-    flags: [`--config=${config}`],
-  })
-  try {
+  return await scoped(trial.bench, async bench => {
+    const server = await startTidb(bench, { pd: processes.pdAddresses }, '[labels]\nzone = "c"\n')
     network.place(server.pid!, 'c')
     await server.ready()
-    const sql = await mysql.createConnection({
-      host: '127.0.0.1',
-      port: server.port,
-      user: 'root',
-      database: 'test',
-      rowsAsArray: true,
-    })
-    sql.on('error', () => {
-      /* A lost connection also fails the next query. */
-    })
+    const sql = await openSql(server.port, bench.signal, 'test')
+    bench.teardown(() => sql.destroy())
     await sql.query('CREATE TABLE geo (id INT PRIMARY KEY, n INT)')
     await sql.query('INSERT INTO geo VALUES (1, 0), (2, 0)')
     await trial.pause(1_000 * (staleSeconds + 1))
     await trial.cluster.settle()
     shapeTwoCities(network)
-    return {
-      byZone: {
-        c: await statements(sql).finally(() => {
-          sql.destroy()
-        }),
-      },
-      notes: [],
-    }
-  } finally {
-    await server.kill()
-  }
+    return { byZone: { c: await statements(sql) }, notes: [] }
+  })
 }
 
 async function statements(sql: Connection): Promise<Latencies> {

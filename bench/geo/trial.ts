@@ -1,17 +1,18 @@
-import { setTimeout as sleep } from 'node:timers/promises'
+import { regionFrom } from '../../src/cli/ctl/ctl-scatter.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { toTxnKey } from '../../src/client/txn/keys.js'
-import { regionFrom } from '../../src/cli/ctl/ctl-scatter.js'
 import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { RegionId } from '../../src/common/ids.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import { engineKeyOfText, peersOn, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { isAlive } from '../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { farRttMs, shapeTwoCities, threeZones } from '../../src/verify/zones/three-zones.js'
-import type { Zone } from '../../src/verify/zones/three-zones.js'
+import { farRttMs, shapeTwoCities, threeZones, type Zone } from '../../src/verify/zones/three-zones.js'
 import type { ZoneCluster } from '../../src/verify/zones/zone-cluster.js'
-import { BenchError, median, metric } from '../harness/figures.js'
+import { wait, type Bench } from '../harness/bench.js'
+import { BenchError, median } from '../harness/figures.js'
+import { msOf } from '../harness/processes.js'
+import { metricsOf } from '../systems/karst-cluster.js'
 
 export const samples = 9
 /** Requests that open connections and fetch routes, and are not measured. */
@@ -42,16 +43,10 @@ export function expectValue(what: string, found: Uint8Array | undefined, written
   )
 }
 
-export async function timed(work: () => Promise<unknown>): Promise<number> {
-  const startMs = performance.now()
-  await work()
-  return performance.now() - startMs
-}
-
 /** The latencies of a request that is repeated, without the first few. */
 export async function sample(request: () => Promise<unknown>): Promise<number[]> {
   const latencies: number[] = []
-  while (latencies.length < warmUps + samples) latencies.push(await timed(request))
+  while (latencies.length < warmUps + samples) latencies.push(await msOf(request))
   return latencies.slice(warmUps)
 }
 
@@ -91,7 +86,7 @@ export class Trial {
 
   constructor(
     readonly cluster: ZoneCluster,
-    readonly signal: AbortSignal,
+    readonly bench: Bench,
   ) {}
 
   async prepare(): Promise<void> {
@@ -123,7 +118,7 @@ export class Trial {
 
   /** Rejects after Ctrl-C. */
   pause(ms: number): Promise<void> {
-    return sleep(Math.max(0, ms), undefined, { signal: this.signal })
+    return wait(this.bench, ms)
   }
 
   /** A client that has connected, as `connect` returns it. */
@@ -167,15 +162,8 @@ export class Trial {
           .filter(zone => isAlive(this.cluster.member(zone)))
           .map(async zone => {
             // A member that is starting does not listen yet.
-            const page = await fetch(`http://${this.cluster.member(zone).statusAddress}/metrics`).then(
-              response => response.text(),
-              () => '',
-            )
-            return {
-              zone,
-              term: metric(page, 'karst_pd_raft_term', '') ?? 0,
-              isLeader: metric(page, 'karst_pd_is_leader', '') === 1,
-            }
+            const page = await metricsOf(this.cluster.member(zone)).catch(() => undefined)
+            return { zone, term: page?.('pd_raft_term') || 0, isLeader: page?.('pd_is_leader') === 1 }
           }),
       ),
     )

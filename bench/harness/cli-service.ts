@@ -13,11 +13,12 @@ export interface Owner {
 /** Runs `work`, and then all its teardown functions, also after a failure. It throws the first error. */
 export async function withOwner<T>(work: (owner: Owner) => Promise<T>): Promise<T> {
   const [ends, errors]: [(() => unknown)[], unknown[]] = [[], []]
-  const result = await work({ teardown: end => ends.push(end) }).catch((error: unknown) => errors.push(error))
-  while (ends.length > 0)
-    await Promise.resolve()
-      .then(ends.pop())
+  const attempt = (step: () => unknown): Promise<unknown> =>
+    Promise.resolve()
+      .then(step)
       .catch((error: unknown) => errors.push(error))
+  const result = await attempt(() => work({ teardown: end => ends.push(end) }))
+  while (ends.length > 0) await attempt(ends.pop()!)
   if (errors.length > 0) throw errors[0]
   return result as T
 }

@@ -1,11 +1,12 @@
-import type { LoadFigures } from './figures.js'
-import { BenchError } from './figures.js'
-import { cpuSeconds, mainThreadCpuSeconds } from './processes.js'
-import type { Progress } from './progress.js'
-import type { Measurement } from './report.js'
-import type { Cell, Driver, RunSettings, System } from './subject.js'
 import { stampOf } from '../workloads/templates.js'
 import type { Workload } from '../workloads/workloads.js'
+import { inOrderOf, settingsOf, warmUpFactor, type Bench } from './bench.js'
+import { BenchError, sumOf } from './figures.js'
+import { cpuSeconds, mainThreadCpuSeconds } from './processes.js'
+import { Progress } from './progress.js'
+import type { Measurement } from './report.js'
+import { fixed } from './section.js'
+import type { Cell, Driver, RunSettings, System } from './subject.js'
 
 export interface Plan {
   readonly cells: readonly Cell[]
@@ -14,19 +15,32 @@ export interface Plan {
   readonly seconds: number
   /** Before each cell. */
   readonly warmUpSeconds: number
-  /** The operations that each system completes before a workload's first cell. Default: none. */
-  readonly warmUpOperations?: (work: Workload) => number
+  /** What each system completes before a workload's first cell. Default: nothing. */
+  readonly warmUpCount?: (work: Workload) => WarmUpCount
   /** Not counted. */
   readonly beforeRun?: (system: System) => Promise<void>
   /** Which clients; their names begin so. Empty: all. */
   readonly clients: readonly string[]
 }
 
+export interface WarmUpCount {
+  readonly operations: number
+  /** A default gives way in a short run. */
+  readonly isDefault: boolean
+}
+
+/** `--warm-up-ops`, or else `usual`. A command that gives only `--warm-up` warms up for those seconds and no longer. */
+export const warmUpCountOf = (
+  { options: { warmUpOps }, isGiven }: Pick<Bench, 'options' | 'isGiven'>,
+  usual: number,
+): WarmUpCount => ({
+  operations: warmUpOps ?? (isGiven('warmUp') ? 0 : usual),
+  isDefault: warmUpOps === undefined,
+})
+
 const warmUpSliceSecondsMax = 4
 /** Of a warm-up by count: a client's shortest first run, its longest run, and all runs of one system together. */
-export const countedWarmUp = { firstSeconds: 1, sliceSecondsMax: 10, secondsMax: 120 } as const
-
-type Settings = Omit<RunSettings, 'stamp' | 'seconds'>
+const countedWarmUp = { firstSeconds: 1, sliceSecondsMax: 10, secondsMax: 120 } as const
 
 interface Turn {
   readonly system: System
@@ -40,15 +54,24 @@ export class Comparison {
   readonly notes = new Set<string>()
   /** The warm-ups that reached their time limit before their count. The measurements after them still count. */
   readonly shortWarmUps: string[] = []
+  readonly #progress: Progress
   #runs = 0
 
   constructor(
     readonly plan: Plan,
-    readonly settings: Settings,
-    readonly progress: Progress,
-  ) {}
+    readonly settings: RunSettings,
+  ) {
+    // The warm-ups by count have no share of the bar.
+    const runs = sumOf(plan.cells.map(cell => turnsOf(plan, cell).length))
+    this.#progress = new Progress(runs * (plan.rounds * plan.seconds + plan.warmUpSeconds))
+  }
 
-  async run(): Promise<void> {
+  async run(): Promise<this> {
+    await this.#runCells().finally(() => this.#progress.close())
+    return this
+  }
+
+  async #runCells(): Promise<void> {
     const warmedUp = new Set<Workload>()
     for (const cell of this.plan.cells) {
       if (this.settings.signal.aborted) return
@@ -60,9 +83,7 @@ export class Comparison {
         for (const turn of turns) await this.#one(cell, turn, 0, Math.min(left, warmUpSliceSecondsMax))
       }
       for (let round = 1; round <= this.plan.rounds; round++) {
-        // Every other round runs backwards: who comes first has no advantage.
-        for (const turn of round % 2 === 1 ? turns : [...turns].reverse())
-          await this.#one(cell, turn, round, this.plan.seconds)
+        for (const turn of inOrderOf(round - 1, turns)) await this.#one(cell, turn, round, this.plan.seconds)
       }
     }
   }
@@ -72,17 +93,22 @@ export class Comparison {
    * concurrency. All systems take turns until the slowest has its count, so that none is idle for long before the rounds.
    */
   async #warmUpByCount(work: Workload): Promise<void> {
-    const wanted = this.plan.warmUpOperations?.(work) ?? 0
-    const cell = this.plan.cells
-      .filter(one => one.work === work)
-      .reduce((highest, one) => (one.inFlight > highest.inFlight ? one : highest))
-    const turns = turnsOf(this.plan, cell, () => undefined)
+    const { operations: wanted, isDefault } = this.plan.warmUpCount?.(work) ?? { operations: 0, isDefault: true }
+    const cells = this.plan.cells.filter(one => one.work === work)
+    const cell = cells.reduce((highest, one) => (one.inFlight > highest.inFlight ? one : highest))
+    const turns = turnsOf(this.plan, cell)
     const done = new Map(turns.map(({ system }) => [system, 0]))
     const clientsMax = Math.max(...[...done.keys()].map(one => turns.filter(({ system }) => system === one).length))
     const least = (): number => Math.min(...done.values())
+    const measuredSeconds = cells.length * clientsMax * this.plan.rounds * this.plan.seconds
+    const secondsMax = Math.min(
+      countedWarmUp.secondsMax,
+      isDefault ? Math.ceil(warmUpFactor * measuredSeconds) : Infinity,
+    )
+    let leftSeconds = secondsMax / clientsMax
     // On a cold TiDB, go-tpc may finish no transaction in one second, and then fails.
-    let seconds = Math.max(countedWarmUp.firstSeconds, Math.min(this.plan.warmUpSeconds, warmUpSliceSecondsMax))
-    let leftSeconds = countedWarmUp.secondsMax / clientsMax
+    const firstSeconds = Math.max(countedWarmUp.firstSeconds, Math.min(this.plan.warmUpSeconds, warmUpSliceSecondsMax))
+    let seconds = Math.min(firstSeconds, leftSeconds)
     while (least() < wanted && leftSeconds > 0) {
       const before = least()
       for (const turn of turns) {
@@ -98,7 +124,7 @@ export class Comparison {
     for (const [{ name }, operations] of done) {
       if (operations >= wanted) continue
       this.shortWarmUps.push(
-        `${work.name}, ${name}: the warm-up ended after ${countedWarmUp.secondsMax} s, with ${operations} of ${wanted} operations`,
+        `${work.name}, ${name}: the warm-up was cut short after ${secondsMax} s, with ${operations} of ${wanted} operations`,
       )
     }
   }
@@ -113,14 +139,14 @@ export class Comparison {
     const { signal } = this.settings
     if (signal.aborted || seconds === 0) return 0
     const label = `${cell.work.name} ×${cell.inFlight}  ${system.name}, ${driver.client}`
-    this.progress.begin(`${label}  ${round === 0 ? 'warm-up' : `round ${round}/${this.plan.rounds}`}`, plannedSeconds)
+    this.#progress.begin(`${label}  ${round === 0 ? 'warm-up' : `round ${round}/${this.plan.rounds}`}`, plannedSeconds)
     const settings = { ...this.settings, seconds, stamp: stampOf(++this.#runs), seed: this.settings.seed + this.#runs }
     try {
       await this.plan.beforeRun?.(system)
       await system.prepare?.(cell, settings)
       await driver.prepare?.(cell, settings)
       const pids = system.serverPids()
-      const cpu = (of: typeof cpuSeconds): number => pids.reduce((sum, pid) => sum + of(pid), 0)
+      const cpu = (of: typeof cpuSeconds): number => sumOf(pids.map(of))
       const [before, loopBefore] = [cpu(cpuSeconds), cpu(mainThreadCpuSeconds)]
       const figures = await driver.run(cell, settings)
       const perOperation = (used: number): number =>
@@ -129,7 +155,23 @@ export class Comparison {
         serverCpuUs: perOperation(cpu(cpuSeconds) - before),
         loopCpuUs: perOperation(cpu(mainThreadCpuSeconds) - loopBefore),
       }
-      if (!signal.aborted) await this.#account({ cell, system, driver, round, settings, figures, costs })
+      const wrong = signal.aborted ? undefined : await system.audit?.(cell, settings, figures)
+      if (wrong !== undefined) throw new BenchError(wrong)
+      if (round > 0 && !signal.aborted) {
+        const { client, sharing } = driver
+        const memory = system.serverMib && { serverMib: system.serverMib() }
+        this.measurements.push({
+          ...figures,
+          system: system.name,
+          client,
+          sharing,
+          ...cell,
+          work: cell.work.name,
+          round,
+          ...costs,
+          ...memory,
+        })
+      }
       return figures.operations
     } catch (error) {
       if (signal.aborted) return 0
@@ -137,56 +179,49 @@ export class Comparison {
       this.notes.add(`${label}: ${error.message}`)
       return 0
     } finally {
-      this.progress.end(plannedSeconds)
+      this.#progress.end(plannedSeconds)
     }
-  }
-
-  async #account(
-    one: Turn & {
-      readonly cell: Cell
-      readonly round: number
-      readonly settings: RunSettings
-      readonly figures: LoadFigures
-      readonly costs: Pick<Measurement, 'serverCpuUs' | 'loopCpuUs'>
-    },
-  ): Promise<void> {
-    const { cell, system, driver, round, settings, figures, costs } = one
-    const wrong = await system.audit(cell, settings, figures)
-    if (wrong !== undefined) throw new BenchError(wrong)
-    if (round === 0) return
-    this.measurements.push({
-      ...figures,
-      system: system.name,
-      client: driver.client,
-      sharing: driver.sharing,
-      work: cell.work.name,
-      inFlight: cell.inFlight,
-      rate: cell.rate,
-      round,
-      ...costs,
-      ...(system.serverMib && { serverMib: system.serverMib() }),
-    })
   }
 }
 
+/** Writes the records, and runs the cells with the rounds and times of the options. */
+export async function compare(
+  bench: Bench,
+  plan: Omit<Plan, 'rounds' | 'seconds' | 'warmUpSeconds'>,
+): Promise<Comparison> {
+  const { rounds, seconds, warmUp } = bench.options
+  for (const system of plan.systems) await preload(system, settingsOf(bench))
+  const comparison = await new Comparison({ ...plan, rounds, seconds, warmUpSeconds: warmUp }, settingsOf(bench)).run()
+  for (const text of comparison.shortWarmUps) bench.caveats.add(text)
+  return comparison
+}
+
+export async function preload(system: System, settings: RunSettings): Promise<void> {
+  if (system.preload === undefined) return
+  const bar = new Progress(settings.records)
+  let before = 0
+  const onProgress = (done: number): void => {
+    bar.end(done - before)
+    bar.begin(`${system.name}: writing ${fixed(settings.records)} records`, 0)
+    before = done
+  }
+  onProgress(0)
+  await system.preload(settings, onProgress).finally(() => bar.close())
+}
+
 /** karst, etcd, karst, …: clients of one system do not follow each other while the other has some left. */
-function turnsOf(plan: Plan, cell: Cell, note: (text: string) => void): Turn[] {
+function turnsOf(plan: Plan, cell: Cell, note?: (text: string) => void): Turn[] {
   const wanted = (driver: Driver): boolean =>
     plan.clients.length === 0 ? driver.sharing !== 'go' : plan.clients.some(name => driver.client.includes(name))
   const lists = plan.systems.map(system =>
     system.drivers.flatMap(driver => {
       if (!wanted(driver)) return []
       const reason = driver.skips(cell)
-      if (reason !== undefined && reason !== '') note(`${cell.work.name}: ${system.name}, ${driver.client}: ${reason}`)
+      if (reason !== undefined && reason !== '')
+        note?.(`${cell.work.name}: ${system.name}, ${driver.client}: ${reason}`)
       return reason === undefined ? [{ system, driver }] : []
     }),
   )
   const longest = Math.max(0, ...lists.map(list => list.length))
   return Array.from({ length: longest }, (_, at) => lists.flatMap(list => list[at] ?? [])).flat()
-}
-
-/** Seconds of load in a plan, for the progress bar. It leaves out the warm-ups by count. */
-export function secondsOf(plan: Plan): number {
-  const runs = plan.cells.reduce((sum, cell) => sum + turnsOf(plan, cell, () => undefined).length, 0)
-  return runs * (plan.rounds * plan.seconds + plan.warmUpSeconds)
 }

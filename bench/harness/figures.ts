@@ -67,3 +67,14 @@ export function succeeded(figures: LoadFigures): LoadFigures {
   if (figures.failed > 0) throw new BenchError(`${figures.failed} operations failed: ${figures.firstError}`)
   return figures
 }
+
+/** For a load without failures. */
+export const latencyFigures = (microseconds: readonly number[], seconds: number, cpuSeconds = 0): LoadFigures =>
+  figuresOf(Float64Array.from(microseconds).sort(), { operations: microseconds.length, failed: 0, seconds, cpuSeconds })
+
+export const sumOf = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0)
+
+export const medianOf = <Field extends string>(
+  runs: readonly Readonly<Record<NoInfer<Field>, number>>[],
+  field: Field,
+): number => median(runs.map(run => run[field]))

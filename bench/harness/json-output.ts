@@ -9,19 +9,10 @@ import { join } from 'node:path'
 export class JsonOutput {
   readonly #folder = mkdtempSync(join(tmpdir(), 'karst-bench-json-'))
   readonly file = join(this.#folder, 'figures.json')
-  readonly #lines: string[] = []
 
-  /** Takes the text for people, which goes to standard error. */
-  report(text: string): void {
-    this.#lines.push(...text.split('\n'))
-    process.stderr.write(`${text}\n`)
-  }
-
-  /** Prints the figures, or the text of a benchmark that writes none. @param failure  why the run did not end normally */
+  /** @param failure  why the run did not end normally */
   print(failure: string | undefined): void {
-    const figures = existsSync(this.file)
-      ? (JSON.parse(readFileSync(this.file, 'utf8')) as object)
-      : { report: this.#lines }
+    const figures = existsSync(this.file) ? (JSON.parse(readFileSync(this.file, 'utf8')) as object) : { report: [] }
     const error = failure === undefined ? undefined : { code: 'BenchFailed', message: failure }
     process.stdout.write(`${JSON.stringify({ ...figures, error })}\n`)
   }

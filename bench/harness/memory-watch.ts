@@ -1,31 +1,6 @@
-import type { KarstCluster } from '../systems/karst-cluster.js'
-import { BenchError, metric } from './figures.js'
+import { BenchError } from './figures.js'
 import { residentBytes } from './processes.js'
-
-const sampleMs = 250
-
-/** The most memory that each process had, in MiB, from now until `stop`. */
-export class MemoryWatch {
-  readonly #peaks: number[]
-  readonly #timer: NodeJS.Timeout
-
-  constructor(readonly pids: readonly number[]) {
-    this.#peaks = pids.map(residentMib)
-    this.#timer = setInterval(() => {
-      this.#sample()
-    }, sampleMs)
-  }
-
-  #sample(): void {
-    for (const [at, pid] of this.pids.entries()) this.#peaks[at] = Math.max(this.#peaks[at]!, residentMib(pid))
-  }
-
-  stop(): readonly number[] {
-    clearInterval(this.#timer)
-    this.#sample()
-    return this.#peaks
-  }
-}
+import type { Cells } from './section.js'
 
 export function residentMib(pid: number): number {
   try {
@@ -35,13 +10,19 @@ export function residentMib(pid: number): number {
   }
 }
 
-/** Elections that the stores of ours have won since they started. */
-export async function electionsOf({ processes }: KarstCluster): Promise<number> {
-  const counts = await Promise.all(
-    (processes?.stores ?? []).map(async ({ statusAddress }) => {
-      const page = await fetch(`http://${statusAddress}/metrics`, { signal: AbortSignal.timeout(20_000) })
-      return metric(await page.text(), 'karst_raft_elections_total', '') ?? NaN
-    }),
-  )
-  return counts.reduce((sum, count) => sum + count, 0)
+/** @returns the most memory that each process had while `work` ran, in MiB */
+export async function peakMibDuring(
+  pids: readonly number[],
+  work: () => Promise<unknown>,
+  sampleMs = 250,
+): Promise<number[]> {
+  let peaks = pids.map(residentMib)
+  const sample = (): number[] => (peaks = pids.map((pid, at) => Math.max(peaks[at]!, residentMib(pid))))
+  const timer = setInterval(sample, sampleMs)
+  await work().finally(() => clearInterval(timer))
+  return sample()
 }
+
+/** Columns of MiB, by the names of the processes. */
+export const memoryCells = (names: readonly string[], mib: readonly number[]): Cells =>
+  Object.fromEntries(names.map((name, at) => [`${name} MiB`, mib[at]!]))

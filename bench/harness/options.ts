@@ -33,6 +33,7 @@ export interface BenchOptions {
   readonly parallel?: number
   /** Share of a core. */
   readonly storeCpu?: number
+  readonly capWith?: 'cgroup' | 'signals' | 'none'
   readonly client: readonly string[]
   readonly pd?: readonly string[]
   /** TiKV's API version, for client-go on the cluster at `pd`. */
@@ -85,7 +86,7 @@ export const programOf = (folder: string): string => join(folder, 'bin/karst.mjs
 export const nodeVersionOf = (path: string): string =>
   (spawnSync(path, ['--version'], { encoding: 'utf8', timeout: 60_000 }).stdout as string | null)?.trim() ?? ''
 
-export function whole(min: number, max: number): (text: string) => number {
+function whole(min: number, max: number): (text: string) => number {
   return text => {
     const value = Number(text)
     if (text.trim() === '' || !Number.isSafeInteger(value) || value < min || value > max) {
@@ -98,7 +99,7 @@ export function whole(min: number, max: number): (text: string) => number {
 }
 
 /** `256`, `64k`, `1m` */
-export function bytes(min: number, max: number): (text: string) => number {
+function bytes(min: number, max: number): (text: string) => number {
   return text => {
     const match = /^(\d+)(k|m)?$/i.exec(text)
     const value =
@@ -109,7 +110,7 @@ export function bytes(min: number, max: number): (text: string) => number {
   }
 }
 
-export function positive(max: number): (text: string) => number {
+function positive(max: number): (text: string) => number {
   return text => {
     const value = Number(text)
     if (text.trim() === '' || !(value > 0) || value > max)
@@ -118,7 +119,7 @@ export function positive(max: number): (text: string) => number {
   }
 }
 
-export function listOf<T>(one: (text: string) => T): (text: string) => readonly T[] {
+function listOf<T>(one: (text: string) => T): (text: string) => readonly T[] {
   return text => text.split(',').map(part => one(part.trim()))
 }
 

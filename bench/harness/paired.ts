@@ -1,6 +1,7 @@
-import { median } from './figures.js'
-import { asTable, markdownTable, type Measurement } from './report.js'
 import { Rng } from '../workloads/zipf.js'
+import { median } from './figures.js'
+import type { Measurement } from './report.js'
+import { fixed, tableOf, type Table } from './section.js'
 
 /** A ratio now/before: the median of the rounds' ratios, and where it lies with 95 % confidence. */
 export interface Ratio {
@@ -23,36 +24,42 @@ export interface Paired {
 
 const resamples = 4_000
 
-/** Runs of one round stand next to each other in time: what the machine did to one it did to the other. */
+export type Pair = readonly [own: Measurement, other: Measurement]
+
+/** The runs of the rounds that both sides finished. They are close in time, so they saw the same machine. */
+export const pairsOf = (own: readonly Measurement[], others: readonly Measurement[]): Pair[] =>
+  own.flatMap(one => others.filter(other => other.round === one.round).map(other => [one, other] as const))
+
+export const ratioIn = (pairs: readonly Pair[], figure: (one: Measurement) => number | undefined): Ratio =>
+  ratioOf(pairs.map(([one, other]) => (figure(one) ?? NaN) / (figure(other) ?? NaN)))
+
+/** The medians of both sides, and the median of the rounds' ratios. */
+export function comparedIn(
+  pairs: readonly Pair[],
+  name: 'perSecond' | 'p99' | 'serverCpuUs' | 'loopCpuUs' | 'serverMib',
+) {
+  const of = (side: 0 | 1): number => median(pairs.map(pair => pair[side][name] ?? NaN))
+  return { karst: of(0), other: of(1), ratio: ratioIn(pairs, one => one[name]) }
+}
+
 export function pairRounds(measurements: readonly Measurement[], now: string, before: string): Paired[] {
-  const groups = new Map<string, { now: Measurement[]; before: Measurement[] }>()
-  for (const one of measurements) {
-    const name = [one.work, one.inFlight, one.client].join('|')
-    const group = groups.get(name) ?? { now: [], before: [] }
-    groups.set(name, group)
-    if (one.system === now) group.now.push(one)
-    else if (one.system === before) group.before.push(one)
-  }
-  return [...groups.values()].flatMap(group => {
-    const pairs = group.now.flatMap(one => {
-      const other = group.before.find(candidate => candidate.round === one.round)
-      return other === undefined ? [] : [[one, other] as const]
-    })
-    const [first] = pairs[0] ?? []
-    if (first === undefined) return []
-    const of = (figure: (one: Measurement) => number): Ratio =>
-      ratioOf(pairs.map(([one, other]) => figure(one) / figure(other)))
-    return [
-      {
-        work: first.work,
-        inFlight: first.inFlight,
-        client: first.client,
-        rounds: pairs.length,
-        rate: of(one => one.perSecond),
-        p99: of(one => one.p99),
-        cpu: of(one => one.serverCpuUs + one.clientCpuUs),
-      },
-    ]
+  const nameOf = (one: Measurement): string => [one.work, one.inFlight, one.client].join('|')
+  return [...new Set(measurements.map(nameOf))].flatMap(name => {
+    const runsOf = (system: string): Measurement[] =>
+      measurements.filter(one => nameOf(one) === name && one.system === system)
+    const pairs = pairsOf(runsOf(now), runsOf(before))
+    if (pairs[0] === undefined) return []
+    const { work, inFlight, client } = pairs[0][0]
+    const [rate, p99] = [ratioIn(pairs, one => one.perSecond), ratioIn(pairs, one => one.p99)]
+    return {
+      work,
+      inFlight,
+      client,
+      rounds: pairs.length,
+      rate,
+      p99,
+      cpu: ratioIn(pairs, one => one.serverCpuUs + one.clientCpuUs),
+    }
   })
 }
 
@@ -69,20 +76,19 @@ export function ratioOf(ratios: readonly number[]): Ratio {
   }
 }
 
-const heads = ['work', 'in flight', 'client', 'rounds', 'rate ×', '95 %', 'p99 ×', '95 %', 'CPU/op ×', '95 %']
-const interval = ({ low, high }: Ratio): string => `${low.toFixed(2)}–${high.toFixed(2)}`
-const cells = (one: Paired): string[] => [
-  one.work,
-  String(one.inFlight),
-  one.client,
-  String(one.rounds),
-  one.rate.median.toFixed(3),
-  interval(one.rate),
-  one.p99.median.toFixed(2),
-  interval(one.p99),
-  one.cpu.median.toFixed(3),
-  interval(one.cpu),
-]
+/** A ratio and its 95% interval. */
+export const ratioText = (ratio: Ratio | undefined, digits = 2): string =>
+  ratio === undefined ? '–' : `${fixed(ratio.median, digits)} (${fixed(ratio.low, 2)}–${fixed(ratio.high, 2)})`
 
-export const pairedTable = (pairs: readonly Paired[]): string => asTable(heads, pairs.map(cells))
-export const pairedMarkdown = (pairs: readonly Paired[]): string => markdownTable(heads, pairs.map(cells))
+export const pairedTable = (pairs: readonly Paired[]): Table =>
+  tableOf(
+    pairs.map(({ work, inFlight, client, rounds, rate, p99, cpu }) => ({
+      work,
+      'in flight': String(inFlight),
+      client,
+      rounds,
+      'rate × (95%)': ratioText(rate, 3),
+      'p99 × (95%)': ratioText(p99),
+      'CPU/op × (95%)': ratioText(cpu, 3),
+    })),
+  )

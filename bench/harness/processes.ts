@@ -1,6 +1,6 @@
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
-import { BenchError } from './figures.js'
+import { BenchError, latencyFigures, sumOf, type LoadFigures } from './figures.js'
 
 const running = new Set<ChildProcess>()
 const folders = new Set<string>()
@@ -22,6 +22,12 @@ export function temporaryFolder(path: string): { remove(): void } {
   }
 }
 
+/** The child is killed at the latest when this process exits. */
+export function owned(child: ChildProcess): ChildProcess {
+  running.add(child)
+  return child.on('exit', () => running.delete(child))
+}
+
 /** A child of ours whose output goes to a file. */
 export function startProcess(
   command: string,
@@ -33,8 +39,7 @@ export function startProcess(
   const log = openSync(logPath, 'a')
   const stdio: StdioOptions = hasIpc ? ['ignore', log, log, 'ipc'] : ['ignore', log, log]
   const child = spawn(command, [...args], { stdio, env: { ...process.env, ...env } })
-  running.add(child)
-  child.on('exit', () => running.delete(child))
+  owned(child)
   child.on('error', error => {
     throw new Error(`${command} did not start: ${error.message}`)
   })
@@ -62,6 +67,8 @@ const ticksPerSecond = 100
 
 /** User plus system time of one process so far; 0 when it is gone. */
 export const cpuSeconds = (pid: number): number => cpuSecondsIn(`/proc/${pid}/stat`)
+
+export const cpuSecondsOf = (pids: readonly number[]): number => sumOf(pids.map(cpuSeconds))
 
 export const mainThreadCpuSeconds = (pid: number): number => cpuSecondsIn(`/proc/${pid}/task/${pid}/stat`)
 
@@ -91,12 +98,11 @@ export async function untilQuiet(
   { coreShareMax, msMax }: { readonly coreShareMax: number; readonly msMax: number },
   signal: AbortSignal,
 ): Promise<boolean> {
-  const used = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
   for (const untilMs = performance.now() + msMax; performance.now() < untilMs; ) {
-    const before = used()
+    const before = cpuSecondsOf(pids)
     await pause(1_000)
     signal.throwIfAborted()
-    if (used() - before <= coreShareMax) return true
+    if (cpuSecondsOf(pids) - before <= coreShareMax) return true
   }
   return false
 }
@@ -116,4 +122,39 @@ export async function until(what: string, isSo: () => Promise<boolean>): Promise
   for (const untilMs = performance.now() + 600_000; !(await isSo()); await pause(250)) {
     if (performance.now() > untilMs) throw new BenchError(`timed out after ten minutes waiting for: ${what}`)
   }
+}
+
+/** @returns how long it took, in ms */
+export async function msOf(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now()
+  await work()
+  return performance.now() - startMs
+}
+
+/** Repeats a request in a closed loop for as long as `work` takes. The figures leave out `leadIn`, except for its failures. */
+export async function loadWhile(
+  inFlight: number,
+  request: () => Promise<unknown>,
+  work: () => Promise<unknown>,
+  leadIn: () => Promise<void> = async () => {},
+): Promise<LoadFigures> {
+  const [microseconds, errors]: [number[], string[]] = [[], []]
+  let [isOver, ms] = [false, 0]
+  const loops = inParallel(inFlight, inFlight, async () => {
+    while (!isOver) {
+      await msOf(request).then(
+        tookMs => microseconds.push(1_000 * tookMs),
+        (error: unknown) => errors.push(String(error)),
+      )
+    }
+  })
+  try {
+    await leadIn()
+    microseconds.length = 0
+    ms = await msOf(work)
+  } finally {
+    isOver = true
+  }
+  await loops
+  return { ...latencyFigures(microseconds, ms / 1_000), failed: errors.length, firstError: errors[0] }
 }

@@ -1,5 +1,5 @@
-import Table from 'cli-table3'
 import { median, type LoadFigures } from './figures.js'
+import { fixed, rangeOf, tableOf, type Table } from './section.js'
 import type { Sharing } from './subject.js'
 
 /** One run: a workload at one concurrency, driven one way, in one round. */
@@ -99,95 +99,25 @@ function fastestPeer(rows: readonly Row[], row: Row, peer: string | undefined): 
   )
 }
 
-const heads = [
-  'work',
-  'in flight',
-  'system',
-  'client',
-  'ops/s',
-  'min–max',
-  'p50 ms',
-  'p99 ms',
-  'p99.9 ms',
-  'server µs/op',
-  'client µs/op',
-  'rate ×',
-  'p99 ×',
-  'failed',
-]
-const leftColumns = new Set(['work', 'system', 'client'])
-
-const whole = (value: number): string => (Number.isNaN(value) ? '–' : Math.round(value).toLocaleString('en'))
-const fixed = (value: number | undefined, digits = 2): string =>
-  value === undefined || Number.isNaN(value) ? '–' : value.toFixed(digits)
-
-function cells(row: Summary): string[] {
-  return [
-    row.rate > 0 ? `${row.work} at ${whole(row.rate)}/s` : row.work,
-    String(row.inFlight),
-    row.system,
-    row.client,
-    whole(row.perSecond),
-    `${whole(row.perSecondMin)}–${whole(row.perSecondMax)}`,
-    fixed(row.p50),
-    fixed(row.p99),
-    fixed(row.p999),
-    fixed(row.serverCpuUs, 0),
-    fixed(row.clientCpuUs, 1),
-    fixed(row.rateRatio),
-    fixed(row.p99Ratio),
-    String(row.failed),
-  ]
-}
-
-/** Borderless, as the other commands print. */
-export function asTable(
-  titles: readonly string[],
-  rows: readonly (readonly string[])[],
-  left: ReadonlySet<string> = leftColumns,
-): string {
-  const none = {
-    top: '',
-    'top-mid': '',
-    'top-left': '',
-    'top-right': '',
-    bottom: '',
-    'bottom-mid': '',
-    'bottom-left': '',
-    'bottom-right': '',
-    left: '',
-    'left-mid': '',
-    mid: '',
-    'mid-mid': '',
-    right: '',
-    'right-mid': '',
-    middle: '  ',
-  }
-  const table = new Table({
-    head: [...titles],
-    chars: none,
-    style: { 'padding-left': 0, 'padding-right': 0, head: [], border: [] },
-    colAligns: titles.map(title => (left.has(title) ? 'left' : 'right')),
-  })
-  for (const row of rows) table.push([...row])
-  return table
-    .toString()
-    .split('\n')
-    .map(line => line.trimEnd())
-    .join('\n')
-}
-
-export function markdownTable(
-  titles: readonly string[],
-  rows: readonly (readonly string[])[],
-  left: ReadonlySet<string> = leftColumns,
-): string {
-  const line = (texts: readonly string[]): string => `| ${texts.join(' | ')} |`
-  return [line(titles), line(titles.map(title => (left.has(title) ? '---' : '---:'))), ...rows.map(line)].join('\n')
-}
-
-export const summaryTable = (rows: readonly Summary[]): string => asTable(heads, rows.map(cells))
-export const summaryMarkdown = (rows: readonly Summary[]): string => markdownTable(heads, rows.map(cells))
+export const summaryTable = (rows: readonly Summary[]): Table =>
+  tableOf(
+    rows.map(row => ({
+      work: row.rate > 0 ? `${row.work} at ${fixed(row.rate)}/s` : row.work,
+      'in flight': String(row.inFlight),
+      system: row.system,
+      client: row.client,
+      'ops/s': row.perSecond,
+      'min–max': rangeOf([row.perSecondMin, row.perSecondMax]),
+      'p50 ms': fixed(row.p50, 2),
+      'p99 ms': fixed(row.p99, 2),
+      'p99.9 ms': fixed(row.p999, 2),
+      'server µs/op': row.serverCpuUs,
+      'client µs/op': fixed(row.clientCpuUs, 1),
+      'rate ×': fixed(row.rateRatio, 2),
+      'p99 ×': fixed(row.p99Ratio, 2),
+      failed: row.failed,
+    })),
+  )
 
 const busyShare = 0.85
 
@@ -211,3 +141,12 @@ export function remarks(rows: readonly Summary[], cores: number): string[] {
     )
   return [...busy, ...(full.length > 0 ? [`all ${cores} cores were busy in: ${full.join('; ')}`] : []), ...failed]
 }
+
+/** One line for each run in which operations failed. */
+export const failedRuns = (measurements: readonly Measurement[]): string[] =>
+  measurements
+    .filter(one => one.failed > 0)
+    .map(
+      one =>
+        `${one.work} ×${one.inFlight}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`,
+    )

@@ -42,10 +42,9 @@ export interface System {
   /** The servers' resident memory, which is recorded after each run. */
   serverMib?(): number
   /** Writes all records once. */
-  preload(settings: RunSettings, onProgress: (done: number) => void): Promise<void>
+  preload?(settings: RunSettings, onProgress: (done: number) => void): Promise<void>
   /** Before a cell is run, and not counted: what it needs beyond that. */
   prepare?(cell: Cell, settings: RunSettings): Promise<void>
   /** @returns what is wrong when the puts that a run claims are not to be found */
-  audit(cell: Cell, settings: RunSettings, figures: LoadFigures): Promise<string | undefined>
-  stop(): Promise<void>
+  audit?(cell: Cell, settings: RunSettings, figures: LoadFigures): Promise<string | undefined>
 }

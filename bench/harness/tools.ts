@@ -23,5 +23,3 @@ export const missingForTikv = (folder: string): string[] =>
       return true
     }
   })
-
-export const hasH2load = (): boolean => hasCommand('h2load')

@@ -36,8 +36,8 @@ export function sectionOf(results: readonly Measure[]): Section {
   return {
     heads: ['measure', 'unit', 'rounds', 'median', '95%', 'worst', 'required', 'verdict'],
     rows,
-    left: new Set(['measure', 'unit', 'verdict']),
     notes: results.map(({ name, note }) => `${name}: ${note}`),
     figures: { results },
+    isMet: results.every(isMet),
   }
 }

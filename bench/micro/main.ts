@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { Command } from 'commander'
 import { describe, machineFacts } from '../harness/machine.js'
 import { parse } from '../harness/options.js'
-import { asTable } from '../harness/report.js'
+import { asTable } from '../harness/section.js'
 import { engine, logFigures } from './engine.js'
 import { measureCase, sink, type MicroFigure } from './micro-case.js'
 import { records } from './records.js'
@@ -44,7 +44,7 @@ async function main(wanted: readonly string[], flags: Flags, command: Command): 
       error(errorPercent),
     ])
     process.stdout.write(
-      `${asTable(['suite', 'what', 'µs', 'per second', ''], rows, new Set(['suite', 'what']))}\n${describe(machine)}\n`,
+      `${asTable({ heads: ['suite', 'what', 'µs', 'per second', ''], rows })}\n${describe(machine)}\n`,
     )
     if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify({ machine, figures }, undefined, 1)}\n`)
   } finally {

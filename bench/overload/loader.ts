@@ -3,13 +3,11 @@
  * `Command` from each line of their input and print one `Account` for it. A program lives through all phases of its row, so that it
  * keeps its connections and what it has learnt about the stores.
  */
-import { spawn, type ChildProcessByStdio } from 'node:child_process'
-import { createInterface } from 'node:readline'
-import type { Readable, Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { BenchError } from '../harness/figures.js'
+import type { Bench } from '../harness/bench.js'
 import { cpuSeconds } from '../harness/processes.js'
-import type { OverloadRow } from './rows.js'
+import { LineProgram } from '../harness/programs.js'
+import { slotMs, timeoutMs, type OverloadRow } from './rows.js'
 
 export interface LoadPlan {
   readonly address: string
@@ -60,32 +58,21 @@ const typescriptProgram = fileURLToPath(new URL('./load-main.js', import.meta.ur
 const gcFlags = ['--min-semi-space-size=64', '--single-threaded-gc']
 
 export class Loader {
-  readonly #child: ChildProcessByStdio<Writable, Readable, null>
-  readonly #lines: AsyncIterator<string, undefined>
+  readonly #program: LineProgram
 
   /** @param goProgram  undefined: karst's client */
-  constructor(plan: LoadPlan, goProgram?: string) {
+  constructor(bench: Bench, plan: Pick<LoadPlan, 'address' | 'row' | 'keyspace' | 'route'>, goProgram?: string) {
+    const { records, valueBytes, scanRows } = bench.options
+    const whole: LoadPlan = { ...plan, records, valueBytes, scanRows, timeoutMs, slotMs }
     const args = goProgram === undefined ? [...process.execArgv, ...gcFlags, typescriptProgram] : []
-    this.#child = spawn(goProgram ?? process.execPath, [...args, JSON.stringify(plan)], {
-      stdio: ['pipe', 'pipe', 'inherit'],
-    })
-    // `run` reports a program that has exited.
-    this.#child.stdin.on('error', () => undefined)
-    this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
+    this.#program = new LineProgram(bench, goProgram ?? process.execPath, [...args, JSON.stringify(whole)])
   }
 
   get cpuSeconds(): number {
-    return cpuSeconds(this.#child.pid ?? 0)
+    return cpuSeconds(this.#program.child.pid ?? 0)
   }
 
   async run(command: Command): Promise<Account> {
-    this.#child.stdin.write(`${JSON.stringify(command)}\n`)
-    const { value } = await this.#lines.next()
-    if (value === undefined) throw new BenchError('a load program has exited; its error is above')
-    return JSON.parse(value) as Account
-  }
-
-  close(): void {
-    this.#child.kill('SIGKILL')
+    return JSON.parse(await this.#program.request(JSON.stringify(command))) as Account
   }
 }

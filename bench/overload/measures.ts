@@ -1,10 +1,9 @@
 /** The measures of the open loop, from the accounts of its load programs. */
 import { ratioOf, type Ratio } from '../harness/paired.js'
 import type { Account } from './loader.js'
+import { slotMs } from './rows.js'
 
-export const slotMs = 100
 const slotsPerSecond = 1_000 / slotMs
-export const timeoutMs = 3_000
 /** Rates, as multiples of the capacity. */
 export const factors = { overload: 4, afterwards: 0.7, neighbour: 0.1 }
 /**

@@ -140,8 +140,8 @@ export function sectionOf(results: readonly RowResult[], wanted: number, method:
   return {
     heads,
     rows,
-    left: new Set(['work', 'client', 'verdict']),
     notes,
+    isMet: results.every(result => verdictOf(result, wanted) === 'met'),
     figures: { table: [heads, ...rows], notes, results: saved },
   }
 }

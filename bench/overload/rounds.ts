@@ -23,7 +23,7 @@ export interface Schedule {
   /** How many rows run at once. The rows of one workload share a cluster, so they never do. */
   readonly parallel: number
   readonly signal: AbortSignal
-  readonly rigOf: (row: string) => Pick<Rig, 'capacity' | 'overload'>
+  readonly rigOf: (row: string) => Rig
   readonly onRound: (result: RowResult, round: Round) => void
 }
 

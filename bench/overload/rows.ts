@@ -10,3 +10,6 @@ export const overloadRows = [
 ] as const
 
 export type OverloadRow = (typeof overloadRows)[number]
+
+/** The time limit of a call, and the unit of time in an account. */
+export const [timeoutMs, slotMs] = [3_000, 100]

@@ -59,7 +59,7 @@ const idleNote = ({ part, mode, messagesPerRegionSecond, cpuPercent }: IdleResul
 export const spreadSection = (results: SpreadResults): Section => ({
   heads,
   rows: results.loads.flatMap(load => rowsOf(load, results.regions)),
-  left: new Set(['part', 'work']),
   notes: [...results.idle.map(idleNote), ...failuresOf(results), `changed settings: ${results.settings.join(', ')}`],
   figures: results,
+  isMet: failuresOf(results).length === 0,
 })

@@ -1,14 +1,8 @@
-import { join } from 'node:path'
-import { programPath } from '#package'
-import { isAlive, type ProcessCluster } from '../../src/verify/process-cluster.js'
-import { fetchPage } from '../harness/fetch-page.js'
-import { BenchError, metric, type LoadFigures } from '../harness/figures.js'
+import { BenchError, type LoadFigures } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
-import { cpuSeconds, inParallel, pause } from '../harness/processes.js'
-import { writeEach } from '../scenarios/failover.js'
+import { cpuSecondsOf, inParallel, pause } from '../harness/processes.js'
 import { clientTarget, valueMaker } from '../systems/client-target.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
-import { run } from '../systems/native-load.js'
 import { runLoad, type LoadTarget } from '../workloads/load.js'
 import { keyOf, type Operation } from '../workloads/workloads.js'
 import { Rng } from '../workloads/zipf.js'
@@ -40,13 +34,13 @@ const setUpMsMax = 600_000
 /** Longer than a region stays awake by default. */
 const settleMsMax = 8_000
 const settlePollMs = 600
-const messagesMetric = 'karst_raft_messages_sent_total'
+const messagesMetric = 'raft_messages_sent_total'
 
 const keyIn = (region: number, at: number): string => `${keyOf(region)}/${at}`
 
 /** A cluster whose raw or transactional keys are split into `--regions` regions, and the loads on it. */
 export class SpreadCluster {
-  readonly #processes: ProcessCluster
+  readonly options: BenchOptions
   readonly #rng: Rng
   readonly #makeValue: () => Uint8Array
   readonly #target: LoadTarget
@@ -55,14 +49,11 @@ export class SpreadCluster {
   constructor(
     readonly cluster: KarstCluster,
     readonly mode: KeyMode,
-    readonly options: BenchOptions,
-    readonly signal: AbortSignal,
   ) {
-    const { regions, seed, valueBytes } = options
-    this.#processes = cluster.processes!
+    const { regions, seed, valueBytes } = (this.options = cluster.bench.options)
     this.#rng = new Rng(seed)
     this.#makeValue = valueMaker(valueBytes, '', seed)
-    this.#target = clientTarget(cluster.connection.client, this.#makeValue)
+    this.#target = clientTarget(cluster.client, this.#makeValue)
     this.#regions = {
       few: Array.from({ length: fewRegions }, (_, at) => Math.floor((at * regions) / fewRegions)),
       all: Array.from({ length: regions }, (_, at) => at),
@@ -73,7 +64,6 @@ export class SpreadCluster {
   async prepare(): Promise<void> {
     const { cluster, mode } = this
     const boundaries = this.#regions.all.slice(1).map(keyOf)
-    await cluster.replicated(keyOf(0))
     await (mode === 'raw' ? cluster.split(boundaries) : cluster.splitTxns(boundaries))
     // One store leads most regions after the splits, and PD moves only a few leaders at a time.
     await cluster.dealLeadersOnce(this.#regions.all.map(keyOf), mode, transferLanes)
@@ -84,7 +74,7 @@ export class SpreadCluster {
       await inParallel(regions.length, setUpLanes, async index => {
         const rowAt = (_: unknown, at: number) => [keyIn(regions[index]!, at), this.#makeValue()] as const
         const rows = Array.from({ length: this.#readKeysIn(regions) }, rowAt)
-        await cluster.connection.client.raw.batchPut(rows, { timeoutMs: setUpMsMax, retryUndetermined: true })
+        await cluster.client.raw.batchPut(rows, { timeoutMs: setUpMsMax, retryUndetermined: true })
       })
   }
 
@@ -95,35 +85,16 @@ export class SpreadCluster {
   /** Uses every region once. Afterwards each has a leader, and the client has its route. */
   async visitRegions(): Promise<void> {
     const keys = this.#regions.all.map(keyOf)
-    if (this.mode === 'raw') return await writeEach(this.cluster, keys)
+    if (this.mode === 'raw') return await this.cluster.writeEach(keys)
     await inParallel(keys.length, setUpLanes, async at => {
-      await this.cluster.connection.client.snapshot().get(keys[at]!, { timeoutMs: setUpMsMax })
+      await this.cluster.client.snapshot().get(keys[at]!, { timeoutMs: setUpMsMax })
     })
-  }
-
-  async killStore(): Promise<void> {
-    await this.#processes.kill(this.#processes.stores[0]!)
-  }
-
-  async startBackup(): Promise<void> {
-    await this.#backup('create', join(this.#processes.folder, 'backup'), '--continuous')
-  }
-
-  /** @throws BenchError if the log has failed or fallen behind, because the loads then did not pay for it */
-  async stopBackup(): Promise<void> {
-    await this.#backup('status')
-    await this.#backup('stop')
-  }
-
-  #backup(...args: readonly string[]): Promise<string> {
-    const command = [programPath, 'backup', ...args, '--pd', this.cluster.pd.join()]
-    return run(process.execPath, command, setUpMsMax / 1_000, this.signal)
   }
 
   async measureLoad(work: Work, reach: Reach): Promise<LoadCost> {
     const { warmUp, seconds, inFlight } = this.options
     const next = (): Operation => this.#operation(work, this.#regions[reach])
-    const load = { next, target: this.#target, inFlight: inFlight[0]!, rate: 0, signal: this.signal }
+    const load = { next, target: this.#target, inFlight: inFlight[0]!, rate: 0, signal: this.cluster.bench.signal }
     await this.#settle()
     if (warmUp > 0) await runLoad({ ...load, seconds: warmUp })
     const { result, messages, cpuUs } = await this.#metered(() => runLoad({ ...load, seconds }))
@@ -157,28 +128,13 @@ export class SpreadCluster {
 
   /** What the servers spend during `work`. The CPU time excludes that of serving the metrics. */
   async #metered<T>(work: () => Promise<T>): Promise<{ result: T; messages: number; cpuUs: number; seconds: number }> {
-    const messagesBefore = await this.#messagesSent()
-    const cpuUsBefore = this.#cpuUs()
-    const startMs = performance.now()
+    const { cluster } = this
+    const messagesBefore = await cluster.sumOf(messagesMetric)
+    const [cpuBefore, startMs] = [cpuSecondsOf(cluster.pids), performance.now()]
     const result = await work()
-    const seconds = (performance.now() - startMs) / 1_000
-    const cpuUs = this.#cpuUs() - cpuUsBefore
-    this.signal.throwIfAborted()
-    const [crash] = this.#processes.crashes
-    if (crash !== undefined) throw new BenchError(crash.text)
-    return { result, messages: (await this.#messagesSent()) - messagesBefore, cpuUs, seconds }
-  }
-
-  #cpuUs(): number {
-    return 1e6 * this.cluster.pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
-  }
-
-  async #messagesSent(): Promise<number> {
-    const counts = this.#processes.stores.filter(isAlive).map(async ({ statusAddress }) => {
-      const count = metric(await fetchPage(statusAddress, '/metrics', undefined), messagesMetric, '')
-      if (count === undefined) throw new BenchError(`the store at ${statusAddress} does not report ${messagesMetric}`)
-      return count
-    })
-    return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0)
+    const [seconds, cpuUs] = [(performance.now() - startMs) / 1_000, 1e6 * (cpuSecondsOf(cluster.pids) - cpuBefore)]
+    cluster.bench.signal.throwIfAborted()
+    cluster.throwIfCrashed()
+    return { result, messages: (await cluster.sumOf(messagesMetric)) - messagesBefore, cpuUs, seconds }
   }
 }

@@ -1,6 +1,7 @@
-import { fork, type ChildProcess } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
+import type { ChildProcess } from 'node:child_process'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
+import { forkProgram, nextMessage } from '../harness/programs.js'
 import type { RowName } from './rows.js'
 
 export interface LoadJob {
@@ -24,7 +25,7 @@ export interface LoadCounts {
   readonly p99Ms: number
 }
 
-const program = fileURLToPath(new URL('./load-main.js', import.meta.url))
+const program = new URL('./load-main.js', import.meta.url)
 /** Thousands of requests are in flight, and each young collection copies them all. A large young generation makes that rare. */
 const execArgv = [...process.execArgv, '--min-semi-space-size=128', '--max-semi-space-size=128']
 
@@ -32,12 +33,10 @@ const execArgv = [...process.execArgv, '--min-semi-space-size=128', '--max-semi-
 export class Clients {
   readonly #children: readonly ChildProcess[]
 
-  constructor(pd: string, count: number, seed: number, valueBytes: number) {
+  constructor(bench: Bench, pd: string, count: number) {
+    const { seed, valueBytes } = bench.options
     this.#children = Array.from({ length: count }, (_, at) =>
-      fork(program, [pd, String(seed + at), String(valueBytes)], {
-        execArgv,
-        stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-      }),
+      forkProgram(bench, program, [pd, String(seed + at), String(valueBytes)], { execArgv }),
     )
   }
 
@@ -59,9 +58,6 @@ export class Clients {
   count(): Promise<LoadCounts> {
     return this.#toAll({ kind: 'count' })
   }
-  close(): void {
-    for (const child of this.#children) child.kill('SIGKILL')
-  }
 
   async #toAll(command: LoadCommand): Promise<LoadCounts> {
     const all = await Promise.all(this.#children.map(child => send(child, command)))
@@ -75,17 +71,9 @@ export class Clients {
   }
 }
 
-function send(child: ChildProcess, command: LoadCommand): Promise<LoadCounts> {
-  return new Promise((resolve, reject) => {
-    const onExit = (): void => {
-      reject(new BenchError(`a client process exited with ${child.exitCode ?? child.signalCode}`))
-    }
-    if (!child.connected) return onExit()
-    child.once('exit', onExit).once('message', response => {
-      child.off('exit', onExit)
-      if (typeof response === 'string') reject(new BenchError(`a client failed: ${response}`))
-      else resolve(response as LoadCounts)
-    })
-    child.send(command)
-  })
+async function send(child: ChildProcess, command: LoadCommand): Promise<LoadCounts> {
+  if (child.connected) child.send(command)
+  const response = await nextMessage<LoadCounts | string>(child, 'a client process')
+  if (typeof response === 'string') throw new BenchError(`a client failed: ${response}`)
+  return response
 }

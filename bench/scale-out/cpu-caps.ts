@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { cgroupFolders, textOf } from '../../src/runtime/process/cgroups.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 
 export interface CpuCaps {
@@ -48,23 +49,23 @@ export function pinToCores(pids: readonly number[], first: number): void {
     spawnSync('taskset', ['-a', '-p', '-c', String(cores[(first + at) % cores.length]), String(pid)])
 }
 
-/**
- * @param leastShare  the smallest cap that will be set
- * @param wanted  undefined: cgroups where this process may create them, else signals
- */
-export function openCpuCaps(leastShare: number, wanted: 'cgroup' | 'signals' | undefined, root = '/'): CpuCaps {
-  const groups = wanted === 'signals' ? undefined : cgroupCaps(leastShare, root)
+/** Call it before the processes start, so that it ends after them. @param leastShare  the smallest cap that will be set */
+export function openCpuCaps(bench: Bench, leastShare: number): CpuCaps {
+  const wanted = bench.options.capWith
+  const groups = wanted === 'signals' ? undefined : cgroupCaps(leastShare)
   if (groups === undefined && wanted === 'cgroup') {
     throw new BenchError(
       "cannot create a cgroup with the cpu controller below this process's own; use --cap-with signals",
     )
   }
-  return groups ?? signalCaps()
+  const caps = groups ?? signalCaps()
+  bench.teardown(() => caps.close())
+  return caps
 }
 
 /** Creates one child of this process's cgroup for each process. It changes no existing group. */
-function cgroupCaps(leastShare: number, root: string): CpuCaps | undefined {
-  const folders = cgroupFolders('cpu', root)
+function cgroupCaps(leastShare: number): CpuCaps | undefined {
+  const folders = cgroupFolders('cpu', '/')
   const v1 = folders.findLast(folder => existsSync(join(folder, 'cpu.cfs_quota_us')))
   const v2 = folders
     .slice(-1)
@@ -123,7 +124,7 @@ function removeGroup(folder: string): void {
 }
 
 /** Stops a process with SIGSTOP while it is over its share. */
-function signalCaps(): CpuCaps {
+export function signalCaps(savedMsMax = signals.savedMsMax): CpuCaps {
   const accounts = new Map<
     number,
     { readonly share: number; readonly isLoopOnly: boolean; allowedMs: number; othersMs: number; isStopped: boolean }
@@ -142,7 +143,7 @@ function signalCaps(): CpuCaps {
       if (!account.isLoopOnly && (looks + pid) % signals.allThreadsEvery === 0)
         account.othersMs = Math.max(account.othersMs, processCpuMs(pid) - loopMs)
       const usedMs = loopMs + account.othersMs
-      account.allowedMs = Math.min(account.allowedMs + share * passedMs, usedMs + signals.savedMsMax + share * passedMs)
+      account.allowedMs = Math.min(account.allowedMs + share * passedMs, usedMs + savedMsMax + share * passedMs)
       const isOver = usedMs > account.allowedMs
       if (isOver !== account.isStopped) send(pid, isOver ? 'SIGSTOP' : 'SIGCONT')
       account.isStopped = isOver

@@ -1,8 +1,8 @@
 /** The parts of `karst bench scale-out` besides its table. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { textOf } from '../../src/runtime/process/cgroups.js'
-import { BenchError, median } from '../harness/figures.js'
-import { runNative } from '../systems/native-load.js'
+import { BenchError, median, type LoadFigures } from '../harness/figures.js'
+import { keylessLoad, runNative } from '../systems/native-load.js'
 import { bytesField, frame, message, numberField } from '../systems/protobuf.js'
 import { processCpuMs } from './cpu-caps.js'
 import type { NodeCluster } from './node-cluster.js'
@@ -110,7 +110,7 @@ export interface TsoCeiling {
 const tso = { streams: 64, warmUpSeconds: 2, seconds: 3, responseBytesMin: 20 }
 
 /** Each stream has a connection of its own and one request for one timestamp in flight, like a client that has nothing to batch. */
-export async function tsoCeiling({ pdAddress, pdPid, admin }: NodeCluster, signal: AbortSignal): Promise<TsoCeiling> {
+export async function tsoCeiling({ pd, pdPid, admin }: NodeCluster, signal: AbortSignal): Promise<TsoCeiling> {
   const bytes = frame(message(bytesField(1, numberField(1, admin.connection.pd.clusterId)), numberField(2, 1)))
   const template = {
     share: 1,
@@ -121,24 +121,14 @@ export async function tsoCeiling({ pdAddress, pdPid, admin }: NodeCluster, signa
     values: { bytes: 0, at: [] },
     path: '/pdpb.PD/Tso',
   }
-  const run = (seconds: number): ReturnType<typeof runNative> =>
-    runNative(
-      {
-        program: 'etcd',
-        address: pdAddress,
-        connections: tso.streams,
-        window: 1,
-        seconds,
-        rate: 0,
-        keys: 1,
-        records: 1,
-        theta: 0,
-        seed: 1,
-        isStreaming: true,
-        templates: [template],
-      },
-      signal,
-    )
+  const load = {
+    ...keylessLoad,
+    address: pd.address,
+    connections: tso.streams,
+    isStreaming: true,
+    templates: [template],
+  }
+  const run = (seconds: number): Promise<LoadFigures> => runNative({ ...load, program: 'etcd', seconds }, signal)
   await run(tso.warmUpSeconds)
   const beforeMs = processCpuMs(pdPid)
   const { perSecond, p99, seconds, failed, firstError } = await run(tso.seconds)

@@ -1,21 +1,14 @@
 /** `karst bench scale-out frames`: what a put costs on three nodes of eight stores, whose regions PD has placed. */
-import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { BenchError, median } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import { programOf, type BenchOptions } from '../harness/options.js'
-import { withDefaults, type RunContext } from '../harness/run-context.js'
+import type { Bench } from '../harness/bench.js'
+import { median } from '../harness/figures.js'
+import { say } from '../harness/progress.js'
 import { printSection, type Section } from '../harness/section.js'
 import type { LoadJob } from './clients.js'
 import { isValidRound, measure, type Window } from './measure.js'
 import { NodeCluster } from './node-cluster.js'
 import { peersPerStore, quickMoves, regionsOf, splitAndBalance } from './placement.js'
-import { patientElections } from './run.js'
-import { stepReporter, type ReportStep } from './steps.js'
 
 const storesPerNode = 8
-/** `records` and `inFlight` are for each store. */
-const defaults = { seconds: 5, rounds: 9, records: 4_000, warmUp: 56, inFlight: [32] }
 /** A turn begins by waking the hibernating regions, so its window begins later. */
 const leadSeconds = 2
 /** The most that this tree may take, as a share of what the other checkout takes. */
@@ -34,7 +27,7 @@ const loopCpuOf = ({ storeShares, perSecond }: Window): number =>
   (1e6 * storeShares.reduce((sum, share) => sum + share, 0)) / perSecond
 
 /** @param sides  this tree, and optionally the checkout to compare with */
-export function framesSection(sides: readonly Side[]): Section & { readonly isMet: boolean } {
+export function framesSection(sides: readonly Side[]): Section {
   const [own, other] = [sides[0]!, sides[1]]
   const valid = [...own.windows.keys()].filter(at => sides.every(side => isValidRound(side.windows[at]!)))
   const isValid = 2 * valid.length > own.windows.length
@@ -64,7 +57,7 @@ export function framesSection(sides: readonly Side[]): Section & { readonly isMe
         `(required: ${required.cpu}): ${isMet ? 'met' : 'MISSED'}.`,
     )
   const heads = ['servers', 'regions', 'peers', 'puts/s', 'messages', 'frames', 'server µs', 'event loop µs']
-  return { heads, rows, left: new Set(['servers']), notes, figures: { sides, ratios, isValid }, isMet }
+  return { heads, rows, notes, figures: { sides, ratios, isValid }, isMet }
 }
 
 /** Runs the load for one window. A put that fails before or after the window makes it invalid too. */
@@ -74,7 +67,7 @@ async function takeTurn(cluster: NodeCluster, job: LoadJob, seconds: number, sig
   await clients.start(job)
   const [window] = await measure(cluster, { rounds: 1, seconds, leadSeconds }, undefined, signal)
   const { failed, firstError } = await clients.stop()
-  if (before.failed === 0 && failed > 0) process.stderr.write(`a put failed: ${firstError ?? ''}\n`)
+  if (before.failed === 0 && failed > 0) say(`a put failed: ${firstError ?? ''}`)
   return { ...window!, failed: failed - before.failed }
 }
 
@@ -86,13 +79,9 @@ const textOf = (window: Window): string =>
  * The clusters take turns, because 24 stores under load use the whole of a small machine. They alternate strictly, from the first turn of
  * the warm-up on. V8 discards optimized code after about 20 s of idleness, so neither may wait for longer than one turn.
  */
-export async function runFrames(given: BenchOptions, context: RunContext): Promise<void> {
-  const options = withDefaults(given, defaults, context)
-  const { dir, set = [], keyspace, seed, valueBytes, vs, seconds, rounds } = options
-  const { signal } = context
-  if (vs !== undefined && !existsSync(programOf(vs)))
-    throw new BenchError(`${programOf(vs)} does not exist: --vs needs the folder of a built checkout`)
-  const facts = describe(machineFacts(resolve(dir)))
+export async function runFrames(bench: Bench): Promise<void> {
+  const { options, signal } = bench
+  const { keyspace, vs, seconds, rounds } = options
   const stores = 3 * storesPerNode
   const job: LoadJob = {
     row: 'put',
@@ -100,46 +89,26 @@ export async function runFrames(given: BenchOptions, context: RunContext): Promi
     records: stores * options.records,
     inFlight: stores * options.inFlight[0]!,
   }
-  const reportStep = stepReporter()
-  const started: NodeCluster[] = []
-  const sides: Side[] = []
-  try {
-    for (const checkout of vs === undefined ? [undefined] : [undefined, vs]) {
-      const name = checkout ?? 'this tree'
-      const report: ReportStep = text => {
-        reportStep(`${name}: ${text}`)
-      }
-      report(`starting ${stores} stores`)
-      const cluster = await NodeCluster.start({
-        folder: join(resolve(dir), `karst-${process.pid}-frames-${started.length}`),
-        program: checkout === undefined ? undefined : programOf(checkout),
-        settings: [patientElections, ...quickMoves.nodes, ...set],
-        pdSettings: quickMoves.pd,
-        storesPerNode,
-        keyspace,
-        seed,
-        valueBytes,
-        clients: 1,
-      })
-      started.push(cluster)
-      await splitAndBalance(cluster, job, report, signal)
-      // The stores compete for the cores, which PD would take for differences in load.
-      await cluster.admin.connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-      sides.push({ name, regions: (await regionsOf(cluster)).length, peers: await peersPerStore(cluster), windows: [] })
-    }
-    const warmUps = Math.ceil(options.warmUp / (leadSeconds + seconds))
-    for (let round = 1 - warmUps; round <= rounds; round++) {
-      for (const [at, { name, windows }] of sides.entries()) {
-        const window = await takeTurn(started[at]!, job, seconds, signal)
-        const label = round > 0 ? `round ${round}/${rounds}` : `warm-up ${round + warmUps}/${warmUps}`
-        reportStep(`${name}: ${label}: ${textOf(window)}`)
-        if (round > 0) windows.push(window)
-      }
-    }
-    const section = framesSection(sides)
-    printSection(section, facts, options, context)
-    if (!section.isMet) process.exitCode = 1
-  } finally {
-    await Promise.all(started.map(cluster => cluster.stop()))
+  const [started, sides]: [NodeCluster[], Side[]] = [[], []]
+  for (const checkout of vs === undefined ? [undefined] : [undefined, vs]) {
+    const name = checkout ?? 'this tree'
+    say(`${name}: starting ${stores} stores`)
+    const cluster = await NodeCluster.start(bench, { ...quickMoves, checkout, storesPerNode, clients: 1 })
+    started.push(cluster)
+    await splitAndBalance(cluster, job, text => say(`${name}: ${text}`), signal)
+    // The stores compete for the cores, which PD would take for differences in load.
+    await cluster.admin.schedule('pause', 'all')
+    sides.push({ name, regions: (await regionsOf(cluster)).length, peers: await peersPerStore(cluster), windows: [] })
   }
+  const warmUps = Math.ceil(options.warmUp / (leadSeconds + seconds))
+  for (let round = 1 - warmUps; round <= rounds; round++) {
+    for (const [at, { name, windows }] of sides.entries()) {
+      const window = await takeTurn(started[at]!, job, seconds, signal)
+      say(
+        `${name}: ${round > 0 ? `round ${round}/${rounds}` : `warm-up ${round + warmUps}/${warmUps}`}: ${textOf(window)}`,
+      )
+      if (round > 0) windows.push(window)
+    }
+  }
+  printSection(bench, framesSection(sides))
 }

@@ -1,8 +1,9 @@
 /** Observations of a cluster under load. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { BenchError, metric } from '../harness/figures.js'
+import { BenchError, sumOf } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
 import { cpuSeconds } from '../harness/processes.js'
+import { metricsOf } from '../systems/karst-cluster.js'
 import type { LoadJob } from './clients.js'
 import { eventLoopCpuMs, machineTicks } from './cpu-caps.js'
 import type { NodeCluster } from './node-cluster.js'
@@ -50,7 +51,6 @@ const counters = {
 } as const
 type Counter = keyof typeof counters
 
-const sumOf = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0)
 /** Includes threads that have exited. */
 const cpuMs = (pid: number): number => 1_000 * cpuSeconds(pid)
 
@@ -58,10 +58,8 @@ async function readCounters({
   stores,
   clients,
 }: NodeCluster): Promise<{ readonly done: number; readonly of: (name: Counter) => number }> {
-  const pages = await Promise.all(
-    stores.map(async store => await (await fetch(`http://${store.statusAddress}/metrics`)).text()),
-  )
-  const of = (name: Counter): number => sumOf(pages.map(page => metric(page, `karst_${counters[name]}`, '') ?? NaN))
+  const pages = await Promise.all(stores.map(metricsOf))
+  const of = (name: Counter): number => sumOf(pages.map(page => page(counters[name])))
   return { done: (await clients.count()).done, of }
 }
 

@@ -2,9 +2,7 @@
 import type { BenchOptions } from '../harness/options.js'
 import { processParts, scaleOutParts, simulatedParts, uncappedCoresMin } from './rows.js'
 
-type Options = Pick<BenchOptions, 'simulate' | 'stores' | 'nodes' | 'charges' | 'storeCpu'> & {
-  readonly capWith?: string
-}
+type Options = Pick<BenchOptions, 'simulate' | 'stores' | 'nodes' | 'charges' | 'storeCpu' | 'capWith'>
 
 export type Method =
   | { readonly kind: 'simulated' | 'processes'; readonly parts: readonly string[] }
@@ -14,9 +12,6 @@ export type Method =
 export function methodOf(names: readonly string[], options: Options, cores: number): Method {
   const common = scaleOutParts.map(part => part.name)
   const own = simulatedParts.map(part => part.name)
-  const unknown = names.find(name => !common.includes(name) && !own.includes(name))
-  if (unknown !== undefined)
-    return { kind: 'refused', reason: `unknown part ${unknown}; choose from ${[...common, ...own].join(' ')}` }
   const { simulate, stores, nodes, charges, storeCpu, capWith } = options
   const wantsProcesses = (storeCpu ?? capWith) !== undefined
   const wantsSimulation =

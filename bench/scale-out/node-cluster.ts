@@ -2,10 +2,11 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { ProcessCluster } from '../../src/verify/process-cluster.js'
+import type { NodeProcess } from '../../src/verify/process-cluster.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { stopProcess, temporaryFolder, until } from '../harness/processes.js'
-import { KarstCluster } from '../systems/karst-cluster.js'
+import { owned, stopProcess, until } from '../harness/processes.js'
+import { anyDiskUsage, asFlags, KarstCluster, tlsFlags, type ClusterPlan } from '../systems/karst-cluster.js'
 import { Clients } from './clients.js'
 
 export interface StoreProcess {
@@ -14,85 +15,49 @@ export interface StoreProcess {
   readonly statusAddress: string
 }
 
-export interface NodePlan {
-  readonly folder: string
-  readonly storesPerNode: number
-  /** `key=value` for every node. */
-  readonly settings: readonly string[]
-  readonly pdSettings?: readonly string[]
-  readonly keyspace: number
-  readonly clients: number
-  readonly seed: number
-  readonly valueBytes: number
-  /** The `karst` command of another checkout, for PD and the nodes. */
-  readonly program?: string | undefined
+export interface NodePlan extends Pick<ClusterPlan, 'settings' | 'pdSettings' | 'checkout' | 'hasTls'> {
+  /** Default: as many as a node chooses. */
+  readonly storesPerNode?: number
+  /** The client processes. Default: none. */
+  readonly clients?: number
+  /** Otherwise the placement does not depend on how full the disk is, and the stores do not reserve 256 MiB each. */
+  readonly keepsDiskLimits?: true
 }
 
 const firstNodes = 3
-/**
- * PD balances less on a disk that is 70% full, and moves no replicas to one that is 80% full, however little the benchmark needs of it.
- * `raftstore.capacity` does not help, because a store reports at most its share of the disk's free space.
- */
-const anyDiskUsage = ['schedule.low-space-ratio=1', 'schedule.high-space-ratio=1']
-/** The reserve is a file of 256 MiB for each store. */
-const noReserve = 'storage.reserve-space=0B'
-
-const asFlags = (settings: readonly string[]): string[] => settings.flatMap(setting => ['--set', setting])
 
 /** PD, three `karst node` processes with their stores, and client processes, all on loopback. */
 export class NodeCluster {
+  readonly nodes: ChildProcess[] = []
   readonly stores: StoreProcess[] = []
   readonly clients: Clients
-  readonly #plan: NodePlan
-  readonly #pd: ProcessCluster
-  readonly #nodes: ChildProcess[] = []
-  readonly #data: { remove(): void }
-  readonly #kill = (): void => {
-    for (const node of this.#nodes) node.kill('SIGKILL')
-  }
-  #admin: KarstCluster | undefined
 
-  private constructor(plan: NodePlan, pd: ProcessCluster) {
-    this.#plan = plan
-    this.#pd = pd
-    this.#data = temporaryFolder(plan.folder)
-    this.clients = new Clients(pd.pd.address, plan.clients, plan.seed, plan.valueBytes)
-    process.prependListener('exit', this.#kill)
+  /** @param admin  has PD's process, and no stores of its own */
+  private constructor(
+    readonly admin: KarstCluster,
+    readonly plan: NodePlan,
+  ) {
+    this.clients = new Clients(admin.bench, this.pd.address, plan.clients ?? 0)
   }
 
-  static async start(plan: NodePlan): Promise<NodeCluster> {
-    const { folder, program, pdSettings = [] } = plan
-    const pdFlags = asFlags([...anyDiskUsage, ...pdSettings])
-    const cluster = new NodeCluster(plan, await ProcessCluster.start({ folder, stores: 0, program, pdFlags }))
-    try {
-      await Promise.all(Array.from({ length: firstNodes }, () => cluster.addNode()))
-      cluster.#admin = await KarstCluster.open({
-        pd: [cluster.pdAddress],
-        folder: plan.folder,
-        keyspace: plan.keyspace,
-      })
-      await until(
-        'the first region has three replicas',
-        async () => (await cluster.admin.route('', '')).voters.length === firstNodes,
-      )
-    } catch (error) {
-      await cluster.stop()
-      throw error
-    }
+  static async start(bench: Bench, plan: NodePlan): Promise<NodeCluster> {
+    const pdSettings = [...(plan.keepsDiskLimits ? [] : anyDiskUsage), ...(plan.pdSettings ?? [])]
+    const cluster = new NodeCluster(await KarstCluster.prepare(bench, { ...plan, stores: 0, pdSettings }), plan)
+    cluster.admin.launch()
+    await Promise.all(Array.from({ length: firstNodes }, () => cluster.addNode()))
+    await cluster.admin.ready()
+    await until(
+      'the first region has three replicas',
+      async () => (await cluster.admin.route('', '')).voters.length === firstNodes,
+    )
     return cluster
   }
 
-  get admin(): KarstCluster {
-    return this.#admin!
-  }
-  get pdAddress(): string {
-    return this.#pd.pd.address
-  }
-  get pdStatusAddress(): string {
-    return this.#pd.pd.statusAddress
+  get pd(): NodeProcess {
+    return this.admin.processes.pd
   }
   get pdPid(): number {
-    return this.#pd.pd.child!.pid!
+    return this.pd.child!.pid!
   }
   get storePids(): readonly number[] {
     return this.stores.map(store => store.pid)
@@ -102,8 +67,8 @@ export class NodeCluster {
   checkStores(): void {
     const exited = this.stores.find(({ pid }) => !existsSync(`/proc/${pid}`))
     if (exited === undefined) return
-    const reasons = this.#nodes.flatMap((_node, at) =>
-      readFileSync(join(this.#plan.folder, `node-${at}.log`), 'utf8')
+    const reasons = this.nodes.flatMap((_node, at) =>
+      readFileSync(join(this.admin.processes.folder, `node-${at}.log`), 'utf8')
         .split('\n')
         .filter(line => line.includes('node.store-exited')),
     )
@@ -112,30 +77,24 @@ export class NodeCluster {
 
   /** @returns its stores, once they serve */
   async addNode(): Promise<readonly StoreProcess[]> {
-    const { folder, storesPerNode, settings } = this.#plan
-    const dataDir = join(folder, `node-${this.#nodes.length}`)
+    const [{ bench, processes, own }, { storesPerNode, keepsDiskLimits, settings = [] }] = [this.admin, this.plan]
+    const dataDir = join(processes.folder, `node-${this.nodes.length}`)
     const log = openSync(`${dataDir}.log`, 'a')
-    const node = spawn(
-      process.execPath,
-      [
-        this.#pd.program,
-        'node',
-        '--pd',
-        this.pdAddress,
-        '--data-dir',
-        dataDir,
-        '--addr',
-        '127.0.0.1:0',
-        '--stores',
-        String(storesPerNode),
-        '--json',
-        '--stop-with-stdin',
-        ...asFlags([noReserve, ...settings]),
-      ],
-      { stdio: ['pipe', 'pipe', log], env: { ...process.env, HOME: folder } },
-    )
+    const args = [
+      ...[processes.program, 'node', '--json', '--stop-with-stdin'],
+      ...['--pd', this.pd.address, '--data-dir', dataDir, '--addr', '127.0.0.1:0'],
+      ...(storesPerNode === undefined ? [] : ['--stores', String(storesPerNode)]),
+      ...tlsFlags(own!.tls),
+      ...asFlags([...(keepsDiskLimits ? [] : ['storage.reserve-space=0B']), ...settings, ...(bench.options.set ?? [])]),
+    ]
+    const node = spawn(process.execPath, args, {
+      stdio: ['pipe', 'pipe', log],
+      env: { ...process.env, HOME: processes.folder },
+    })
     closeSync(log)
-    this.#nodes.push(node)
+    // A node's stores exit with it.
+    bench.teardown(() => stopProcess(node, 'SIGKILL'))
+    this.nodes.push(owned(node))
     const line = await new Promise<string>((resolve, reject) => {
       createInterface(node.stdout!)
         .once('line', resolve)
@@ -150,15 +109,5 @@ export class NodeCluster {
     const { stores } = JSON.parse(line) as { readonly stores: readonly StoreProcess[] }
     this.stores.push(...stores)
     return stores
-  }
-
-  async stop(): Promise<void> {
-    this.clients.close()
-    await this.#admin?.stop({ isUnused: true })
-    // A node's stores exit with it.
-    await Promise.all(this.#nodes.map(node => stopProcess(node, 'SIGKILL')))
-    await this.#pd.close()
-    process.off('exit', this.#kill)
-    this.#data.remove()
   }
 }

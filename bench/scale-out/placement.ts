@@ -4,16 +4,17 @@ import type { Region } from '../../src/common/cluster/region.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { BenchError } from '../harness/figures.js'
 import { inParallel } from '../harness/processes.js'
+import type { ReportStep } from '../harness/progress.js'
+import { patientElections } from '../systems/karst-cluster.js'
 import { keyOf } from '../workloads/workloads.js'
 import type { LoadJob } from './clients.js'
 import type { NodeCluster } from './node-cluster.js'
-import type { ReportStep } from './steps.js'
 
 export const regionsPerStore = 16
 /** These only shorten the set-up, because no replica moves during the rounds. A node divides its limit among its stores. */
 export const quickMoves = {
-  nodes: ['server.concurrent-send-snap-limit=64'],
-  pd: ['schedule.max-pending-peer-count=48', 'schedule.move-cooldown=2s'],
+  settings: [patientElections, 'server.concurrent-send-snap-limit=64'],
+  pdSettings: ['schedule.max-pending-peer-count=48', 'schedule.move-cooldown=2s'],
 }
 const progress = { reportSeconds: 10, stuckSeconds: 120 }
 /** These schedulers pause during the scatter. They would move the same regions away from the first stores, so that many moved twice. */
@@ -59,7 +60,7 @@ export async function splitAndScatter(
     if (refused !== undefined) throw new BenchError(`PD did not scatter region ${refused.regionId}: ${refused.reason}`)
     await countDown(cluster, 'regions to scatter', () => admin.runningOperators(), report, signal)
   }
-  for (const scheduler of rivals) await pd.changeScheduling({ action: 'pause', scheduler })
+  await cluster.admin.schedule('pause', ...rivals)
   report(`splitting into ${stores.length} regions`)
   await split(keys.filter((_key, at) => at % regionsPerStore === 0))
   await scatter(`${job.row}-parts`)
@@ -69,7 +70,7 @@ export async function splitAndScatter(
   )
   await scatter(job.row)
   await checkPlacement(cluster, report)
-  for (const scheduler of rivals) await pd.changeScheduling({ action: 'resume', scheduler })
+  await admin.schedule('resume', ...rivals)
 }
 
 /**
@@ -82,14 +83,12 @@ export async function splitAndBalance(
   report: ReportStep,
   signal: AbortSignal,
 ): Promise<void> {
-  const { pd } = cluster.admin.connection
   const keys = startKeys(cluster, job)
-  const balancers = ['balance-region', 'balance-leader']
   // A split fails if its region moves meanwhile.
-  for (const scheduler of rivals) await pd.changeScheduling({ action: 'pause', scheduler })
+  await cluster.admin.schedule('pause', ...rivals)
   report(`splitting into ${keys.length} regions`)
   await cluster.admin.split(keys)
-  for (const scheduler of balancers) await pd.changeScheduling({ action: 'resume', scheduler })
+  await cluster.admin.schedule('resume', 'balance-region', 'balance-leader')
   const missing = async (): Promise<number> => {
     const placed = (await regionsOf(cluster)).flatMap(({ peers }) => peers.filter(peer => peer.role === 'voter'))
     const wanted = Math.floor((filledShare * placed.length) / cluster.stores.length)

@@ -1,5 +1,5 @@
-import { median } from '../harness/figures.js'
-import type { Section } from '../harness/section.js'
+import { median, sumOf } from '../harness/figures.js'
+import { fixed, percent, tableOf, type Section } from '../harness/section.js'
 import type { Growth, IdleCost, TsoCeiling } from './extras.js'
 import { isValidRound, type StartedOperator, type Window } from './measure.js'
 import { growthCapFactor, type Row } from './rows.js'
@@ -43,8 +43,6 @@ const ratioMaxOf = ([small, large]: RowResult['sizes']): number => (validity.per
 const idleMax = { mib: 80, cpuPercent: 0.3 }
 const timestampsPerTxn = 2
 
-const whole = (value: number): string => Math.round(value).toLocaleString('en')
-const percent = (share: number): string => `${Math.round(100 * share)}%`
 /** The valid ones of these rounds. If there are none, the row is invalid, and shows the figures of all. */
 const validOr = <T>(all: readonly T[], isValid: (round: T) => boolean): readonly T[] =>
   all.some(isValid) ? all.filter(isValid) : all
@@ -81,58 +79,35 @@ export function verdictOf({ row: { name, required }, sizes: [small, large] }: Ro
 }
 
 export function sectionOf(results: Results): Section {
-  const heads = [
-    'workload',
-    'stores',
-    'regions',
-    'spread s',
-    'ops/s',
-    'ratio',
-    'p99 ms',
-    'busiest',
-    'mean',
-    'idle',
-    'store µs',
-    'PD µs',
-    'client µs',
-    'requests',
-    'messages',
-    'frames',
-    'syncs',
-  ]
   const rows = results.rows.flatMap(result =>
     result.sizes.map((size, at) => {
       const of = (field: Exclude<keyof Window, 'storeShares'>, digits: number): string =>
         middleOf(size, window => window[field]).toFixed(digits)
-      const mean = middleOf(size, window => window.storeShares.reduce((sum, share) => sum + share, 0) / size.stores)
-      return [
-        at === 0 ? result.row.about : '',
-        String(size.stores),
-        String(size.placement.regions),
-        size.spreadSeconds?.toFixed(0) ?? 'never',
-        whole(rateOf(size)),
-        at === 0 ? '' : verdictOf(result).ratio.toFixed(2),
-        of('p99Ms', 0),
-        percent(busiestOf(size)),
-        percent(mean),
-        percent(idleOf(size)),
-        of('storeCpuUs', 1),
-        of('pdCpuUs', 1),
-        of('clientCpuUs', 1),
-        of('requests', 2),
-        of('raftMessages', 2),
-        of('raftFrames', 3),
-        of('syncs', 3),
-      ]
+      return {
+        workload: at === 0 ? result.row.about : '',
+        stores: size.stores,
+        regions: size.placement.regions,
+        'spread s': size.spreadSeconds ?? 'never',
+        'ops/s': rateOf(size),
+        ratio: at === 0 ? '' : verdictOf(result).ratio.toFixed(2),
+        'p99 ms': of('p99Ms', 0),
+        busiest: percent(busiestOf(size)),
+        mean: percent(middleOf(size, window => sumOf(window.storeShares) / size.stores)),
+        idle: percent(idleOf(size)),
+        'store µs': of('storeCpuUs', 1),
+        'PD µs': of('pdCpuUs', 1),
+        'client µs': of('clientCpuUs', 1),
+        requests: of('requests', 2),
+        messages: of('raftMessages', 2),
+        frames: of('raftFrames', 3),
+        syncs: of('syncs', 3),
+      }
     }),
   )
-  return {
-    heads,
-    rows,
-    left: new Set(['workload']),
-    notes: notesOf(results),
-    figures: { ...results, verdicts: results.rows.map(verdictOf) },
-  }
+  const verdicts = results.rows.map(verdictOf)
+  const isStuck = results.growth !== undefined && results.growth.seconds === undefined
+  const isMet = results.failed === 0 && !isStuck && verdicts.every(verdict => verdict.isMet)
+  return { ...tableOf(rows), notes: notesOf(results), figures: { ...results, verdicts }, isMet }
 }
 
 function notesOf(results: Results): readonly string[] {
@@ -183,8 +158,8 @@ function notesOf(results: Results): readonly string[] {
     const time =
       growth.seconds === undefined ? 'NOT reached' : `reached ${growth.seconds.toFixed(0)} s after the node's start`
     notes.push(
-      `Adding a node, from ${growth.stores.join(' to ')} stores: ${whole(growth.before)} puts/s before, ${whole(growth.lowest)} at ` +
-        `the lowest and ${whole(growth.after)} at the end. Half of the possible gain was ${time}.`,
+      `Adding a node, from ${growth.stores.join(' to ')} stores: ${fixed(growth.before)} puts/s before, ${fixed(growth.lowest)} at ` +
+        `the lowest and ${fixed(growth.after)} at the end. Half of the possible gain was ${time}.`,
     )
   }
   if (idle !== undefined) {
@@ -198,13 +173,13 @@ function notesOf(results: Results): readonly string[] {
 
 function tsoNote({ streams, requestsPerSecond, p99Ms, pdShare }: TsoCeiling, { rows, cap }: Results): string {
   const ceiling =
-    `PD served ${whole(requestsPerSecond)} timestamp requests/s on ${streams} gRPC streams, with ${percent(pdShare)} of a core ` +
+    `PD served ${fixed(requestsPerSecond)} timestamp requests/s on ${streams} gRPC streams, with ${percent(pdShare)} of a core ` +
     `and a p99 of ${p99Ms.toFixed(1)} ms.`
   const large = rows.find(({ row }) => row.name === 'txn')?.sizes[1]
   if (large === undefined) return ceiling
   const perStore = rateOf(large) / large.stores / (cap?.share ?? 1)
   return (
-    `${ceiling} A store with a whole core runs ${whole(perStore)} transactions/s, with ${timestampsPerTxn} timestamps each. If clients ` +
-    `batch none, PD limits a cluster of ${whole(requestsPerSecond / timestampsPerTxn / perStore)} stores; batches of n multiply that by n.`
+    `${ceiling} A store with a whole core runs ${fixed(perStore)} transactions/s, with ${timestampsPerTxn} timestamps each. If clients ` +
+    `batch none, PD limits a cluster of ${fixed(requestsPerSecond / timestampsPerTxn / perStore)} stores; batches of n multiply that by n.`
   )
 }

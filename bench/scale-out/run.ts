@@ -1,20 +1,18 @@
 /** `karst bench scale-out` on real processes: the throughput of 12 stores over that of 3. bench/README.md describes the method. */
-import { join, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { usableCores } from '../../src/runtime/process/cpu-limit.js'
-import { describe, machineFacts } from '../harness/machine.js'
+import { wait, withDefaults, type Bench } from '../harness/bench.js'
 import type { BenchOptions } from '../harness/options.js'
-import { withDefaults, type RunContext } from '../harness/run-context.js'
+import { say, step } from '../harness/progress.js'
 import { printSection } from '../harness/section.js'
+import { patientElections } from '../systems/karst-cluster.js'
 import type { LoadJob } from './clients.js'
 import { openCpuCaps, pinToCores, type CpuCaps } from './cpu-caps.js'
 import { addNode, idleCost, tsoCeiling } from './extras.js'
 import { measure, operatorsSince, placementOf, spreadLoad } from './measure.js'
 import { NodeCluster } from './node-cluster.js'
 import { awaitRest, splitAndScatter } from './placement.js'
-import { sectionOf, verdictOf, type Results, type SizeResult } from './report.js'
+import { sectionOf, type Results, type SizeResult } from './report.js'
 import { growthCapFactor, rows, uncappedCoresMin, type Row } from './rows.js'
-import { stepReporter, type ReportStep } from './steps.js'
 
 const storesPerNode = { small: 1, large: 4 }
 /** Under gets the clients take as much CPU time as the 15 stores, and the machine must keep idle time. */
@@ -31,30 +29,14 @@ const firstMovesSecondsMax = 60
 const staleReportSeconds = 11
 /** Under their caps the stores run other code, such as that for slow requests, and compile it for about this long. */
 const cappedWarmUpSeconds = 60
-/** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
-export const patientElections = 'raftstore.raft-election-timeout-ticks=50'
-
-export type ScaleOutOptions = BenchOptions & { readonly capWith?: 'cgroup' | 'signals' | 'none' }
 
 /** @param parts  names from `scaleOutParts` */
-export async function runScaleOut(
-  parts: readonly string[],
-  options: ScaleOutOptions,
-  context: RunContext,
-): Promise<void> {
-  const facts = describe(machineFacts(resolve(options.dir)))
-  const run = new ScaleOut(options, context)
-  try {
-    await run.run(parts)
-  } finally {
-    // The parts that have finished are reported even if a later one fails or is interrupted.
-    printSection(sectionOf(run.results), facts, options, context)
-    await run.close()
-  }
-  if (run.hasFailed) process.exitCode = 1
+export async function runScaleOut(bench: Bench, parts: readonly string[]): Promise<void> {
+  const run = new ScaleOut(bench)
+  await run.run(parts).finally(() => printSection(bench, sectionOf(run.results)))
 }
 
-function shareOf({ storeCpu, capWith }: ScaleOutOptions): number | undefined {
+function shareOf({ storeCpu, capWith }: BenchOptions): number | undefined {
   if (capWith === 'none') return undefined
   const isLarge = usableCores() >= uncappedCoresMin && capWith === undefined
   return storeCpu ?? (isLarge ? undefined : Math.min(1, Number((shareOfMachine * usableCores()).toFixed(3))))
@@ -62,34 +44,24 @@ function shareOf({ storeCpu, capWith }: ScaleOutOptions): number | undefined {
 
 export class ScaleOut {
   readonly results: Results
-  readonly #options: ScaleOutOptions
-  readonly #context: RunContext
+  readonly #options: BenchOptions
   readonly #caps: CpuCaps | undefined
   readonly #clusters: NodeCluster[] = []
-  readonly #report = stepReporter()
 
-  constructor(options: ScaleOutOptions, context: RunContext) {
-    this.#options = withDefaults(options, defaults, context)
-    this.#context = context
-    const share = shareOf(options)
-    const caps = (this.#caps =
-      share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share, options.capWith))
+  constructor(readonly bench: Bench) {
+    this.#options = withDefaults(bench, defaults).options
+    const share = shareOf(bench.options)
+    const caps = (this.#caps = share === undefined ? undefined : openCpuCaps(bench, share))
     this.results = { cap: caps && { share: share!, method: caps.method }, rows: [], failed: 0 }
-  }
-
-  get hasFailed(): boolean {
-    const { failed, growth, rows: measured } = this.results
-    const isStuck = growth !== undefined && growth.seconds === undefined
-    return failed > 0 || isStuck || !measured.every(row => verdictOf(row).isMet)
   }
 
   async run(parts: readonly string[]): Promise<void> {
     const { results } = this
-    const { signal } = this.#context
+    const { signal } = this.bench
     const measured = rows.filter(row => parts.includes(row.name))
     const large = await this.#start(storesPerNode.large)
-    if (parts.includes('idle')) results.idle = await this.#step('measuring idle stores', () => idleCost(large, signal))
-    if (parts.includes('tso')) results.tso = await this.#step('requesting timestamps', () => tsoCeiling(large, signal))
+    if (parts.includes('idle')) results.idle = await step('measuring idle stores', () => idleCost(large, signal))
+    if (parts.includes('tso')) results.tso = await step('requesting timestamps', () => tsoCeiling(large, signal))
     if (measured.length === 0 && !parts.includes('add-node')) return
     const small = await this.#start(storesPerNode.small)
     for (const row of measured) results.rows.push({ row, sizes: await this.#compare(row, small, large) })
@@ -101,21 +73,7 @@ export class ScaleOut {
     const failedBefore = this.results.failed
     this.results.failed = counts.reduce((sum, { failed }) => sum + failed, 0)
     this.results.firstError = counts.find(({ failed }) => failed > 0)?.firstError
-    if (this.results.failed > failedBefore)
-      process.stderr.write(`${this.results.failed - failedBefore} operations failed\n`)
-  }
-
-  async close(): Promise<void> {
-    for (const cluster of this.#clusters) {
-      this.#caps?.set(cluster.storePids, undefined)
-      await cluster.stop()
-    }
-    this.#caps?.close()
-  }
-
-  #step<T>(what: string, work: () => Promise<T>): Promise<T> {
-    this.#report(what)
-    return work()
+    if (this.results.failed > failedBefore) say(`${this.results.failed - failedBefore} operations failed`)
   }
 
   #cap(pids: readonly number[], factor = 1): void {
@@ -125,21 +83,17 @@ export class ScaleOut {
     if (this.#caps !== undefined) pinToCores(pids, first)
   }
   #sleep(seconds: number): Promise<void> {
-    return sleep(1_000 * seconds, undefined, { signal: this.#context.signal })
+    return wait(this.bench, 1_000 * seconds)
   }
 
   #start(stores: number): Promise<NodeCluster> {
-    const { dir, set = [], keyspace, seed, valueBytes } = this.#options
-    return this.#step(`starting ${3 * stores} stores`, async () => {
-      const cluster = await NodeCluster.start({
-        folder: join(resolve(dir), `karst-${process.pid}-${stores}`),
+    return step(`starting ${3 * stores} stores`, async () => {
+      const cluster = await NodeCluster.start(this.bench, {
         storesPerNode: stores,
-        keyspace,
-        seed,
-        valueBytes,
-        settings: [...(this.#caps === undefined ? [] : [patientElections]), ...set],
+        settings: this.#caps === undefined ? [] : [patientElections],
         clients: Math.ceil(3 * stores * (this.results.cap?.share ?? 1)),
       })
+      this.bench.teardown(() => this.#caps?.set(cluster.storePids, undefined))
       this.#clusters.push(cluster)
       this.#pin(cluster.storePids)
       return cluster
@@ -149,20 +103,17 @@ export class ScaleOut {
   /** The keys and the requests in flight grow with the cluster. */
   #job({ stores }: NodeCluster, row: Row): LoadJob {
     const { keyspace, records, inFlight } = this.#options
-    const perStore = this.#context.isGiven('inFlight') ? inFlight[0]! : row.inFlight
+    const perStore = this.bench.isGiven('inFlight') ? inFlight[0]! : row.inFlight
     return { row: row.name, keyspace, records: records * stores.length, inFlight: perStore * stores.length }
   }
 
   /** Creates the regions and records, starts the load, and lets PD spread it. @returns the seconds that PD took */
   async #spread(cluster: NodeCluster, row: Row): Promise<number | undefined> {
-    const [{ signal }, job] = [this.#context, this.#job(cluster, row)]
+    const [{ signal }, job] = [this.bench, this.#job(cluster, row)]
     const hasRecords = job.row !== 'txn' && this.results.rows.some(done => done.row.name !== 'txn')
     this.#caps?.set(cluster.storePids, undefined)
     if (!hasRecords) {
-      const report: ReportStep = text => {
-        this.#report(`${cluster.stores.length} stores: ${text}`)
-      }
-      await splitAndScatter(cluster, job, report, signal)
+      await splitAndScatter(cluster, job, text => say(`${cluster.stores.length} stores: ${text}`), signal)
       await cluster.clients.fill(job)
     }
     this.#cap(cluster.storePids, hasRecords ? 1 : coldCapFactor)
@@ -183,17 +134,13 @@ export class ScaleOut {
    * differences in load, so it is paused meanwhile. The time is in proportion to the number of stores.
    */
   async #warmUp(cluster: NodeCluster, row: Row): Promise<void> {
-    await this.#schedule(cluster, 'pause')
+    await cluster.admin.schedule('pause', 'all')
     this.#caps?.set(cluster.storePids, undefined)
-    const seconds = this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds
+    const seconds = this.bench.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds
     await this.#sleep((seconds * cluster.stores.length) / (3 * storesPerNode.large))
     this.#cap(cluster.storePids)
     if (this.#caps !== undefined) await this.#sleep(staleReportSeconds)
-    await this.#schedule(cluster, 'resume')
-  }
-
-  async #schedule({ admin }: NodeCluster, action: 'pause' | 'resume'): Promise<void> {
-    await admin.connection.pd.changeScheduling({ action, scheduler: 'all' })
+    await cluster.admin.schedule('resume', 'all')
   }
 
   /**
@@ -201,18 +148,18 @@ export class ScaleOut {
    * other code and compiles it, which takes a minute under a cap.
    */
   async #compare(row: Row, small: NodeCluster, large: NodeCluster): Promise<readonly [SizeResult, SizeResult]> {
-    const { signal } = this.#context
+    const { signal } = this.bench
     const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> =>
       Promise.all([work(small), work(large)])
-    const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, row)))
-    await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row).then(() => this.#warmUp(small, row)))
-    await this.#step(`${row.about}: PD settles`, async () => {
+    const spread = await step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, row)))
+    await step(`${row.about}: warming up`, () => this.#warmUp(large, row).then(() => this.#warmUp(small, row)))
+    await step(`${row.about}: PD settles`, async () => {
       if (this.#caps !== undefined)
-        await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : cappedWarmUpSeconds)
+        await this.#sleep(this.bench.isGiven('warmUp') ? this.#options.warmUp : cappedWarmUpSeconds)
       await both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal))
     })
     const startedMs = performance.now()
-    const sizes = await this.#step(`${row.about}: measuring`, () =>
+    const sizes = await step(`${row.about}: measuring`, () =>
       both(
         async (cluster): Promise<SizeResult> => ({
           stores: cluster.stores.length,
@@ -230,18 +177,18 @@ export class ScaleOut {
 
   /** The load is that of the larger cluster from the start, so that the node is the only change. */
   async #grow(cluster: NodeCluster, hasRunPuts: boolean): Promise<void> {
-    const { signal } = this.#context
+    const { signal } = this.bench
     const puts = rows[0]!
     const own = this.#job(cluster, puts)
     const job = { ...own, inFlight: own.inFlight * (1 + storesPerNode.small / cluster.stores.length) }
-    await this.#step('raw puts before adding a node', async () => {
+    await step('raw puts before adding a node', async () => {
       if (!hasRunPuts) await this.#spread(cluster, puts)
       await cluster.clients.start(job)
       await this.#warmUp(cluster, puts)
       this.#cap(cluster.storePids, growthCapFactor)
       await awaitRest(cluster, rest.seconds, rest.secondsMax, signal)
     })
-    this.results.growth = await this.#step('adding a node', () =>
+    this.results.growth = await step('adding a node', () =>
       addNode(
         cluster,
         pids => {

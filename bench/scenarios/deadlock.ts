@@ -1,17 +1,14 @@
 import { DeadlockError } from '../../src/client/txn/errors.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
 import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { BenchError, median } from '../harness/figures.js'
-import type { KarstCluster } from '../systems/karst-cluster.js'
-import type { BenchOptions } from '../harness/options.js'
+import { inRounds, type Bench } from '../harness/bench.js'
+import { BenchError, medianOf } from '../harness/figures.js'
 import { pause } from '../harness/processes.js'
-import type { RunContext } from '../harness/run-context.js'
-import { onOwnCluster } from '../harness/section.js'
-import type { Section } from '../harness/section.js'
+import { printSection, tableOf } from '../harness/section.js'
+import { KarstCluster } from '../systems/karst-cluster.js'
 
 const names = ['a', 'b', 'c', 'd', 'e'] as const
-const roundsDefault = 10
-const killsDefault = 3
+const kills = 3
 /** So that those who wait are known when the store dies. */
 const knownMs = 100
 const waitMs = 20_000
@@ -23,40 +20,44 @@ interface Found {
 }
 
 /** Five transactions, each of which wants what the next one has. */
-export async function runDeadlock(options: BenchOptions, context: RunContext): Promise<void> {
-  await onOwnCluster(options, context, [], async cluster => {
-    await cluster.splitTxns(names)
-    const [plain, killed]: [Found[], Found[]] = [[], []]
-    const rounds = context.isGiven('rounds') ? options.rounds : roundsDefault
-    for (let round = 0; round <= rounds && !context.signal.aborted; round++) {
-      const found = await ring(cluster, () => Promise.resolve())
-      if (round > 0) plain.push(found)
-    }
-    for (let round = 0; round < killsDefault && !context.signal.aborted; round++) killed.push(await besideKill(cluster))
-    return sectionOf([
-      { name: 'all stores live', found: plain },
-      { name: 'its finder is killed when three wait', found: killed },
-    ])
-  })
+export async function runDeadlock(bench: Bench): Promise<void> {
+  const cluster = await KarstCluster.start(bench)
+  await cluster.splitTxns(names)
+  const plainRing = (): Promise<Found> => ring(cluster, () => Promise.resolve())
+  await plainRing()
+  const [plain, killed] = [await inRounds(bench, 'all stores live', plainRing), [] as Found[]]
+  while (killed.length < kills && !bench.signal.aborted) killed.push(await besideKill(cluster))
+  const kinds = [
+    { name: 'all stores live', found: plain },
+    { name: 'its finder is killed when three wait', found: killed },
+  ]
+  const rows = kinds
+    .filter(({ found }) => found.length > 0)
+    .map(({ name, found }) => ({
+      'cycle of five': name,
+      rounds: found.length,
+      'detected after ms': medianOf(found, 'ms'),
+      'max ms': Math.max(...found.map(({ ms }) => ms)),
+      victims: [...new Set(found.map(({ victims }) => victims))].join(' or '),
+      'keys in the error': found[0]!.keys,
+    }))
+  const notes = ['target: within a second, one transaction fails with an error that lists the whole cycle']
+  printSection(bench, { ...tableOf(rows), notes, figures: { kinds } })
 }
 
 /** The store that leads the first region finds deadlocks. */
 async function besideKill(cluster: KarstCluster): Promise<Found> {
-  const { pd } = cluster.connection
-  const leader = (await pd.getRegion(emptyBytes))?.leader
-  const address = (await pd.getStores()).find(store => store.storeId === leader?.storeId)?.address
-  if (address === undefined) throw new BenchError('the first region has no leader')
-  const node = cluster.processAt(address)
+  const node = cluster.processAt((await cluster.routeOf(emptyBytes, emptyBytes)).address)
   const found = await ring(cluster, async () => {
     await pause(knownMs)
-    await cluster.processes?.kill(node)
+    await cluster.processes.kill(node)
   })
   await cluster.relaunch(node)
   return found
 }
 
 /** @param between  three wait, the circle is still open */
-async function ring({ connection: { client } }: KarstCluster, between: () => Promise<void>): Promise<Found> {
+async function ring({ client }: KarstCluster, between: () => Promise<void>): Promise<Found> {
   const txns = names.map(() => client.begin({ pessimistic: true, timeoutMs: waitMs }))
   await Promise.all(txns.map((txn, at) => txn.lock([names[at]!])))
   const errors: { readonly error: DeadlockError; readonly atMs: number }[] = []
@@ -80,24 +81,5 @@ async function ring({ connection: { client } }: KarstCluster, between: () => Pro
     ms: victim.atMs - closedAtMs,
     victims: errors.length,
     keys: victim.error.circle.map(({ key }) => fromUtf8(key)).join(' '),
-  }
-}
-
-function sectionOf(kinds: readonly { readonly name: string; readonly found: readonly Found[] }[]): Section {
-  return {
-    heads: ['cycle of five', 'rounds', 'detected after ms', 'max ms', 'victims', 'keys in the error'],
-    left: new Set(['cycle of five', 'keys in the error']),
-    rows: kinds
-      .filter(({ found }) => found.length > 0)
-      .map(({ name, found }) => [
-        name,
-        String(found.length),
-        median(found.map(({ ms }) => ms)).toFixed(0),
-        Math.max(...found.map(({ ms }) => ms)).toFixed(0),
-        [...new Set(found.map(({ victims }) => victims))].join(' or '),
-        found[0]!.keys,
-      ]),
-    notes: ['target: within a second, one transaction fails with an error that lists the whole cycle'],
-    figures: { kinds },
   }
 }

@@ -11,7 +11,7 @@ const { pd, keyspace, records, valueBytes, seed } = JSON.parse(process.argv[2] ?
 const say = (answer: LargeAnswer): void => {
   process.send?.(answer)
 }
-const { client, close } = openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace, timeoutMs: 60_000 })
+const { client } = openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace, timeoutMs: 60_000 })
 const makeValue = valueMaker(valueBytes, stampOf(1), seed)
 
 try {
@@ -23,7 +23,5 @@ try {
 } catch (error) {
   say({ error: String(error) })
 }
-process.on('message', () => {
-  close()
-  process.disconnect()
-})
+// Its memory is measured until it is killed.
+process.on('message', () => {})

@@ -1,11 +1,10 @@
 import type { KarstClient } from '../../src/client/client.js'
-import { BenchError, figuresOf } from '../harness/figures.js'
-import type { LoadFigures } from '../harness/figures.js'
-import type { BenchOptions } from '../harness/options.js'
-import { inParallel, pause } from '../harness/processes.js'
-import type { RunContext } from '../harness/run-context.js'
-import { onOwnCluster } from '../harness/section.js'
-import type { Section } from '../harness/section.js'
+import type { Transaction } from '../../src/client/txn/transaction.js'
+import type { Bench } from '../harness/bench.js'
+import { BenchError, latencyFigures, type LoadFigures } from '../harness/figures.js'
+import { inParallel, msOf, pause } from '../harness/processes.js'
+import { fixed, latencyCells, printSection, tableOf, type Cells } from '../harness/section.js'
+import { KarstCluster } from '../systems/karst-cluster.js'
 
 const rowCount = 100
 const valueBytes = 256
@@ -35,26 +34,41 @@ const ranges: readonly Range[] = [
 ]
 
 /** Scans of 100 rows where many locks have just come and gone. */
-export async function runLocks(options: BenchOptions, context: RunContext): Promise<void> {
-  await onOwnCluster(options, context, [], async ({ connection: { client } }) => {
-    for (const { name } of ranges) {
-      await client.transact(txn => {
-        for (let row = 0; row < rowCount; row++) txn.put(keyOf(name, row), new Uint8Array(valueBytes))
-      })
-    }
-    const results: Result[] = []
-    for (const range of ranges) {
-      if (context.signal.aborted) break
-      const startedAt = performance.now()
-      await range.disturb(client, range.name)
-      const tookSeconds = (performance.now() - startedAt) / 1_000
-      if (tookSeconds > recentSeconds)
-        context.print(`${range.name}: acquiring and releasing the locks took ${tookSeconds.toFixed(1)} s`)
-      const seconds = Math.max(1, Math.min(options.seconds, recentSeconds - tookSeconds))
-      results.push({ range, tookSeconds, ...(await scans(client, range.name, seconds)) })
-    }
-    return sectionOf(results)
+export async function runLocks(bench: Bench): Promise<void> {
+  const { client } = await KarstCluster.start(bench)
+  for (const { name } of ranges) await client.transact(txn => putRows(txn, name))
+  const [results, rows]: [object[], Cells[]] = [[], []]
+  for (const { name, about, disturb } of ranges) {
+    if (bench.signal.aborted) break
+    const tookSeconds = (await msOf(() => disturb(client, name))) / 1_000
+    if (tookSeconds > recentSeconds)
+      bench.caveats.add(`${name}: acquiring and releasing the locks took ${fixed(tookSeconds, 1)} s`)
+    const { clean, disturbed } = await scans(
+      client,
+      name,
+      Math.max(1, Math.min(bench.options.seconds, recentSeconds - tookSeconds)),
+    )
+    results.push({ range: name, tookSeconds, clean, disturbed })
+    rows.push({
+      range: about,
+      'locks took s': fixed(tookSeconds, 1),
+      scans: disturbed.operations,
+      ...latencyCells(disturbed),
+      'clean p50 ms': fixed(clean.p50, 2),
+      'clean p99 ms': fixed(clean.p99, 2),
+      'p50 ×': fixed(disturbed.p50 / clean.p50, 2),
+      'p99 ×': fixed(disturbed.p99 / clean.p99, 2),
+    })
+  }
+  printSection(bench, {
+    ...tableOf(rows),
+    notes: ['target: at most twice the latency of a clean range'],
+    figures: { results },
   })
+}
+
+function putRows(txn: Transaction, range: string): void {
+  for (let row = 0; row < rowCount; row++) txn.put(keyOf(range, row), new Uint8Array(valueBytes))
 }
 
 async function lockBetween(client: KarstClient, name: string): Promise<void> {
@@ -70,25 +84,16 @@ async function lockBetween(client: KarstClient, name: string): Promise<void> {
 }
 
 async function writeRows(client: KarstClient, name: string): Promise<void> {
-  for (let turn = 0; turn < lockCount / rowCount; turn++) {
-    await client.transact(
-      txn => {
-        for (let row = 0; row < rowCount; row++) txn.put(keyOf(name, row), new Uint8Array(valueBytes))
-      },
-      { onePc: false },
-    )
-  }
-}
-
-interface Result {
-  readonly range: Range
-  readonly tookSeconds: number
-  readonly clean: LoadFigures
-  readonly disturbed: LoadFigures
+  for (let turn = 0; turn < lockCount / rowCount; turn++)
+    await client.transact(txn => putRows(txn, name), { onePc: false })
 }
 
 /** By turns of the range and of the clean one, so that both meet the same cluster. */
-async function scans(client: KarstClient, name: string, seconds: number): Promise<Pick<Result, 'clean' | 'disturbed'>> {
+async function scans(
+  client: KarstClient,
+  name: string,
+  seconds: number,
+): Promise<Record<'clean' | 'disturbed', LoadFigures>> {
   const taken = { clean: [] as number[], disturbed: [] as number[] }
   const scan = async (range: string, microseconds: number[]): Promise<void> => {
     const startedAt = performance.now()
@@ -104,33 +109,5 @@ async function scans(client: KarstClient, name: string, seconds: number): Promis
     await scan('clean', taken.clean)
     await scan(name, taken.disturbed)
   }
-  const figures = (microseconds: readonly number[]): LoadFigures =>
-    figuresOf(Float64Array.from(microseconds).sort(), {
-      operations: microseconds.length,
-      failed: 0,
-      seconds,
-      cpuSeconds: NaN,
-    })
-  return { clean: figures(taken.clean), disturbed: figures(taken.disturbed) }
-}
-
-function sectionOf(results: readonly Result[]): Section {
-  const ms = (value: number): string => value.toFixed(2)
-  return {
-    heads: ['range', 'locks took s', 'scans', 'p50 ms', 'p99 ms', 'clean p50 ms', 'clean p99 ms', 'p50 ×', 'p99 ×'],
-    left: new Set(['range']),
-    rows: results.map(({ range, tookSeconds, clean, disturbed }) => [
-      range.about,
-      tookSeconds.toFixed(1),
-      String(disturbed.operations),
-      ms(disturbed.p50),
-      ms(disturbed.p99),
-      ms(clean.p50),
-      ms(clean.p99),
-      ms(disturbed.p50 / clean.p50),
-      ms(disturbed.p99 / clean.p99),
-    ]),
-    notes: ['target: at most twice the latency of a clean range'],
-    figures: { results: results.map(({ range, ...rest }) => ({ range: range.name, ...rest })) },
-  }
+  return { clean: latencyFigures(taken.clean, seconds, NaN), disturbed: latencyFigures(taken.disturbed, seconds, NaN) }
 }

@@ -1,25 +1,22 @@
 /** Three real PD members around modelled stores, and the measures of their leader. */
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { openConnection } from '../../src/client/connect/connection.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { noLog } from '../../src/runtime/process/logging.js'
 import { defaultClusterSecretFile, readClusterSecret } from '../../src/security/cluster-secret.js'
 import { openNodeEnv } from '../../src/server/process/node-env.js'
-import { ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
-import { mainThreadCpuSeconds, temporaryFolder, until } from '../harness/processes.js'
-import { figureOf } from '../systems/karst-cluster.js'
+import type { NodeProcess, ProcessCluster } from '../../src/verify/process-cluster.js'
+import type { Bench } from '../harness/bench.js'
+import { mainThreadCpuSeconds, until } from '../harness/processes.js'
+import { say } from '../harness/progress.js'
+import { figureOf, KarstCluster } from '../systems/karst-cluster.js'
 import { ModelledCluster, type ModelledShape } from '../systems/modelled-cluster.js'
 
 export type Row = readonly [what: string, measured: string]
 
-/** A run takes minutes, so it says on standard error what it is doing, and what it has measured so far. */
-export function tell(text: string): void {
-  process.stderr.write(`${(performance.now() / 1_000).toFixed(0).padStart(4)} s  ${text}\n`)
-}
-
+/** A run takes minutes, so it shows each figure at once. */
 export function told(rows: Row[]): Row[] {
-  for (const [what, value] of rows) tell(`  ${what}: ${value}`)
+  for (const [what, value] of rows) say(`  ${what}: ${value}`)
   return rows
 }
 
@@ -29,28 +26,24 @@ export interface PdRig {
   readonly cluster: ModelledCluster
 }
 
-export async function withPdRig<T>(folder: string, shape: ModelledShape, run: (rig: PdRig) => Promise<T>): Promise<T> {
-  const environment = {
+export async function startPdRig(bench: Bench, shape: ModelledShape): Promise<PdRig> {
+  const environment = (folder: string): Record<string, string> => ({
     NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} --import ${new URL('pd-stretch-hook.js', import.meta.url).href}`,
     KARST_BENCH_STRETCHES: folder,
-  }
-  tell(`starting PD, with ${shape.hosts * shape.storesPerHost} stores and ${shape.regions} regions`)
-  const processes = await ProcessCluster.start({ folder, stores: 0, members: 3, environment })
-  const { pdAddresses } = processes
-  const [data, node] = [temporaryFolder(folder), openNodeEnv({ name: 'stores', log: noLog })]
-  const { pd, close } = openConnection({ name: 'bench', log: noLog, pdAddresses, timeoutMs: 60_000 })
-  let cluster: ModelledCluster | undefined
-  try {
-    await pd.tso(1)
-    const secret = readClusterSecret(defaultClusterSecretFile(folder))
-    cluster = new ModelledCluster({ env: node.env, secret, pdAddresses })
-    await cluster.create(shape)
-    return await run({ processes, pd, cluster })
-  } finally {
-    for (const one of [cluster, { close }, node]) one?.close()
-    await processes.close()
-    data.remove()
-  }
+  })
+  say(`starting PD, with ${shape.hosts * shape.storesPerHost} stores and ${shape.regions} regions`)
+  const karst = await KarstCluster.prepare(bench, { stores: 0, members: 3, environment, timeoutMs: 60_000 })
+  const [{ processes }, { pd }] = [karst, karst.connection]
+  karst.launch()
+  await pd.tso(1)
+  const node = openNodeEnv({ name: 'stores', log: noLog })
+  const secret = readClusterSecret(defaultClusterSecretFile(processes.folder))
+  const cluster = new ModelledCluster({ env: node.env, secret, pdAddresses: karst.pd })
+  bench.teardown(() => {
+    for (const one of [cluster, node]) one.close()
+  })
+  await cluster.create(shape)
+  return { processes, pd, cluster }
 }
 
 /** Waits through an election, since PD's leader moves when it is short of CPU. */
@@ -76,7 +69,7 @@ async function takeStretchMs({ processes }: PdRig, { child }: NodeProcess): Prom
 
 /** Measures PD's leader while `run` runs. */
 export async function measured(rig: PdRig, phase: string, run: () => Promise<void>): Promise<Row[]> {
-  tell(`measuring: ${phase}`)
+  say(`measuring: ${phase}`)
   const leader = await leaderOf(rig)
   const pid = leader.child!.pid!
   const term = await figureOf(leader, 'pd_raft_term')

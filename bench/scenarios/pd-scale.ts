@@ -1,7 +1,7 @@
 /** Three real PD members with default settings under the work of a very large cluster (bench/README.md, "PD"). */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { programPath } from '#package'
 import { physicalOf } from '../../src/common/ids.js'
 import { apiPrefix } from '../../src/dashboard/api.js'
@@ -10,15 +10,14 @@ import { PdUnavailableError } from '../../src/pd/api.js'
 import { youngMs } from '../../src/server/store/store-pd.js'
 import { keyOf } from '../../src/sim/pd-model/model-region.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
+import { scoped, type Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
 import { cpuSeconds, inParallel, pause, residentBytes, startProcess, until } from '../harness/processes.js'
-import { withDefaults, type RunContext } from '../harness/run-context.js'
+import { say } from '../harness/progress.js'
 import { printSection } from '../harness/section.js'
 import { figureOf } from '../systems/karst-cluster.js'
 import { firstSuccess } from './failover.js'
-import { leaderOf, measured, tell, told, withPdRig, type PdRig, type Row } from './pd-rig.js'
+import { leaderOf, measured, startPdRig, told, type PdRig, type Row } from './pd-rig.js'
 
 const hosts = 12
 const storesPerHost = { usual: 9, idle: 40 }
@@ -29,41 +28,36 @@ const routesAsked = 100
 const pages = ['overview', 'series?seconds=600', 'heat?measure=writes&seconds=600', 'regions']
 const everyMs = { timestamp: 10, split: 200, dashboard: 1_000, watch: 1_000, status: 15_000 }
 
-export async function runPdScale(given: BenchOptions, context: RunContext): Promise<void> {
-  const options = withDefaults(given, { regions: 500_000, seconds: 70 }, context)
-  const { regions } = options
-  const facts = describe(machineFacts(resolve(options.dir)))
-  const folder = join(resolve(options.dir), `karst-${process.pid}`)
+export async function runPdScale(bench: Bench): Promise<void> {
+  const { regions, seconds } = bench.options
   const perHost = regions >= fullRegionsMin ? storesPerHost : { usual: 1, idle: 4 }
-  const phaseMs = 1_000 * options.seconds
-  const busy = await withPdRig(folder, { hosts, storesPerHost: perHost.usual, regions }, async rig => [
-    ...told(await hearAll(rig, regions)),
-    ...(await underLoad(rig, phaseMs)),
-    ...told([['peak RSS of the members, MiB', rig.processes.members.map(peakMib).join(', ')]]),
-    ...told(await killLeader(rig)),
-  ])
-  const idleShape = { hosts, storesPerHost: perHost.idle, regions: Math.min(regions, idleRegionsMax) }
-  const idle = await withPdRig(`${folder}-idle`, idleShape, async rig => {
-    await pause(youngMs + 1_000)
-    tell('the stores report all regions')
-    for (const store of rig.cluster.stores) await rig.cluster.reportAll(store)
-    rig.cluster.startReports()
-    await counted(rig)
-    return await measured(rig, `${hosts * perHost.idle} idle stores`, () => pause(phaseMs / 3))
+  const rows = await scoped(bench, async inner => {
+    const rig = await startPdRig(inner, { hosts, storesPerHost: perHost.usual, regions })
+    return [
+      ...told(await hearAll(rig, regions)),
+      ...(await underLoad(rig, 1_000 * seconds)),
+      ...told([['peak RSS of the members, MiB', rig.processes.members.map(peakMib).join(', ')]]),
+      ...told(await killLeader(rig)),
+    ]
   })
-  const rows = [...busy, ...idle]
+  const rig = await startPdRig(bench, {
+    hosts,
+    storesPerHost: perHost.idle,
+    regions: Math.min(regions, idleRegionsMax),
+  })
+  await pause(youngMs + 1_000)
+  say('the stores report all regions')
+  for (const store of rig.cluster.stores) await rig.cluster.reportAll(store)
+  rig.cluster.startReports()
+  await counted(rig)
+  rows.push(...(await measured(rig, `${hosts * perHost.idle} idle stores`, () => pause((1_000 * seconds) / 3))))
   const heads = [`${regions} regions on ${hosts * perHost.usual} stores`, 'measured']
-  printSection(
-    { heads, rows, left: new Set(heads.slice(0, 1)), notes: [], figures: Object.fromEntries(rows) },
-    facts,
-    options,
-    context,
-  )
+  printSection(bench, { heads, rows, notes: [], figures: Object.fromEntries(rows) })
 }
 
 /** Waits until PD has checked all regions that it has heard of. */
 async function counted({ pd }: PdRig): Promise<void> {
-  tell('waiting until PD has checked all regions')
+  say('waiting until PD has checked all regions')
   await until('PD has counted all regions', async () => (await pd.getHealth()).countedMsAgo < 2_000)
 }
 
@@ -72,7 +66,7 @@ async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
   const leader = await leaderOf(rig)
   const pid = leader.child!.pid!
   const rate = async (): Promise<string> => {
-    tell('the stores report all regions')
+    say('the stores report all regions')
     const before = cpuSeconds(pid)
     await inParallel(cluster.stores.length, 8, at => cluster.reportAll(cluster.stores[at]!))
     return (regions / (cpuSeconds(pid) - before)).toFixed(0)
@@ -80,7 +74,7 @@ async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
   const hasMoved = async (): Promise<boolean> => (await leaderOf(rig)) !== leader
   const first = await rate()
   cluster.startReports()
-  tell('waiting until the other members have copied them')
+  say('waiting until the other members have copied them')
   for (const member of processes.members.filter(one => one !== leader)) {
     const hasAll = async (): Promise<boolean> =>
       (await figureOf(member, 'pd_region_sync_regions').catch(() => 0)) === regions
@@ -197,7 +191,7 @@ async function killLeader(rig: PdRig): Promise<Row[]> {
     (_, at) => regions[Math.floor((at * regions.length) / routesAsked)]!,
   )
   const leader = await leaderOf(rig)
-  tell("killing PD's leader")
+  say("killing PD's leader")
   const killedAtMs = performance.now()
   const since = (): string => (performance.now() - killedAtMs).toFixed(0)
   await processes.kill(leader)

@@ -1,18 +1,16 @@
 /** A store is away while much is written and the leaders move, and then catches up under load. */
 import { randomBytes } from 'node:crypto'
-import { join, resolve } from 'node:path'
-import { regionId } from '../../src/common/ids.js'
 import type { StoreId } from '../../src/common/ids.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
-import { BenchError } from '../harness/figures.js'
-import type { BenchOptions } from '../harness/options.js'
-import { inParallel, pause } from '../harness/processes.js'
-import { withDefaults, type RunContext } from '../harness/run-context.js'
-import { onOwnCluster } from '../harness/section.js'
-import { isMet, sectionOf, type Measure } from '../harness/verdicts.js'
-import { figureOf, KarstCluster, untilReady } from '../systems/karst-cluster.js'
+import { scoped, type Bench } from '../harness/bench.js'
+import { BenchError, type LoadFigures } from '../harness/figures.js'
+import { inParallel, loadWhile, pause } from '../harness/processes.js'
+import { say } from '../harness/progress.js'
+import { printSection } from '../harness/section.js'
+import { sectionOf, type Measure } from '../harness/verdicts.js'
+import { figureOf, KarstCluster } from '../systems/karst-cluster.js'
 import { keyOf } from '../workloads/workloads.js'
 
 const mebibyte = 1 << 20
@@ -48,20 +46,18 @@ async function write(cluster: KarstCluster, data: Data, from: number, to: number
       key: `${keyOf(isHot ? 0 : at % data.regions)}/${row}`,
       value: valueOf(data, row),
     }))
-    await cluster.connection.client.raw.batchPut(pairs, patient)
+    await cluster.client.raw.batchPut(pairs, patient)
   })
 }
 
 async function prepare(cluster: KarstCluster, data: Data): Promise<void> {
-  const keys = Array.from({ length: data.regions }, (_, at) => keyOf(at))
-  await cluster.split(keys.slice(1))
-  await cluster.dealLeadersOnce(keys, 'raw', lanes)
+  await cluster.dealLeadersOnce(await cluster.splitInto(data.regions), 'raw', lanes)
   await write(cluster, data, 0, data.regions)
 }
 
 /** @param choose  the new leader's store, given the present one */
 async function moveLeaders(cluster: KarstCluster, choose: (now: number) => StoreId): Promise<void> {
-  const replicas = await replicasOn(cluster, cluster.processes!.stores[0]!)
+  const replicas = await cluster.replicasOn(cluster.processes.stores[0]!)
   const first = engineKeyOf(wireKeyOfText(cluster.keyspace, keyOf(0)))
   await inParallel(replicas.length, 2 * lanes, async at => {
     const { startKey } = replicas[at]!.region
@@ -71,49 +67,24 @@ async function moveLeaders(cluster: KarstCluster, choose: (now: number) => Store
   })
 }
 
-async function replicasOn({ connection }: KarstCluster, { address }: NodeProcess): Promise<readonly PeerInfo[]> {
-  for (let tries = 0; tries < 10; tries++, await pause(500)) {
-    const call = await connection.channel(address).call('ListPeers', { regionId: regionId(0) }, { timeoutMs: 30_000 })
-    if (call.answered && call.result.ok) return call.result.value.peers
-  }
-  throw new BenchError(`the store at ${address} does not list its replicas`)
-}
-
-/** Gets and puts in equal shares over all regions, for as long as `work` takes. The rate leaves out `leadIn`, and the errors do not. */
-async function underLoad(
-  { connection }: KarstCluster,
+/** Gets and puts in equal shares over all regions. */
+function underLoad(
+  { client: { raw } }: KarstCluster,
   { regions }: Data,
   work: () => Promise<void>,
-  leadIn: () => Promise<void> = async () => {},
-): Promise<{ readonly perSecond: number; readonly seconds: number; readonly errors: readonly string[] }> {
-  const { raw } = connection.client
-  const [errors, state] = [[] as string[], { calls: 0, startMs: 0, isOver: false }]
-  const loops = Array.from({ length: loadInFlight }, async () => {
-    while (!state.isOver) {
-      const key = keyOf(Math.floor(Math.random() * regions))
-      await (Math.random() < 0.5 ? raw.put(key, noise.subarray(0, loadValueBytes)) : raw.get(key)).then(
-        () => state.calls++,
-        (error: unknown) => errors.push(String(error)),
-      )
-    }
-  })
-  try {
-    await leadIn()
-    Object.assign(state, { calls: 0, startMs: performance.now() })
-    await work()
-  } finally {
-    state.isOver = true
+  leadIn?: () => Promise<void>,
+): Promise<LoadFigures> {
+  const request = (): Promise<unknown> => {
+    const key = keyOf(Math.floor(Math.random() * regions))
+    return Math.random() < 0.5 ? raw.put(key, noise.subarray(0, loadValueBytes)) : raw.get(key)
   }
-  const seconds = (performance.now() - state.startMs) / 1_000
-  const perSecond = state.calls / seconds
-  await Promise.all(loops)
-  return { perSecond, seconds, errors }
+  return loadWhile(loadInFlight, request, work, leadIn)
 }
 
 /** Waits until the store has applied all that was committed in `before`. */
 async function catchUp(cluster: KarstCluster, node: NodeProcess, before: readonly PeerInfo[]): Promise<void> {
   for (const untilMs = performance.now() + catchUpMsMax; performance.now() < untilMs; await pause(1_000)) {
-    const applied = new Map((await replicasOn(cluster, node)).map(peer => [peer.region.regionId, peer.applied]))
+    const applied = new Map((await cluster.replicasOn(node)).map(peer => [peer.region.regionId, peer.applied]))
     if (before.every(({ region, committed }) => (applied.get(region.regionId) ?? 0) >= committed)) return
   }
   throw new BenchError(`the store has not caught up within ${catchUpMsMax / 1_000} s`)
@@ -123,25 +94,18 @@ async function catchUp(cluster: KarstCluster, node: NodeProcess, before: readonl
 async function settledLogs(cluster: KarstCluster, enoughBytes = Infinity): Promise<{ bytes: number; ms: number }> {
   for (const startMs = performance.now(); ; ) {
     for (let count = 0; count < 50; count++, await pause(100))
-      await cluster.connection.client.raw.put(keyOf(0), 'trickle', patient)
-    const sizes = await Promise.all(cluster.processes!.stores.map(node => figureOf(node, 'raft_log_disk_bytes')))
-    const [bytes, ms] = [sizes.reduce((sum, size) => sum + size), performance.now() - startMs]
+      await cluster.client.raw.put(keyOf(0), 'trickle', patient)
+    const [bytes, ms] = [await cluster.sumOf('raft_log_disk_bytes'), performance.now() - startMs]
     if (ms >= settleMs.most || (ms >= settleMs.least && bytes <= enoughBytes)) return { bytes, ms }
   }
 }
 
 /** The logs of another checkout after the same writes, with no store away. */
-async function healthyLogBytes(checkout: string, data: Data, { dir, keyspace }: BenchOptions): Promise<number> {
-  const folder = join(resolve(dir), `karst-${process.pid}-vs`)
-  const cluster = await KarstCluster.open({ pd: [], folder, keyspace, program: join(checkout, 'bin/karst.mjs') })
-  try {
-    await cluster.replicated('')
-    await prepare(cluster, data)
-    await write(cluster, data, data.regions, data.writes)
-    return (await settledLogs(cluster)).bytes
-  } finally {
-    await cluster.stop()
-  }
+async function healthyLogBytes(bench: Bench, data: Data): Promise<number> {
+  const cluster = await KarstCluster.start(bench, { checkout: bench.options.vs, set: [] })
+  await prepare(cluster, data)
+  await write(cluster, data, data.regions, data.writes)
+  return (await settledLogs(cluster)).bytes
 }
 
 /** @throws BenchError unless each written row is read back */
@@ -159,23 +123,20 @@ async function audit({ connection }: KarstCluster, data: Data): Promise<void> {
 
 const mibText = (bytes: number): string => `${Math.round(bytes / mebibyte)} MiB`
 
-export async function runReboot(hotShare: number, given: BenchOptions, context: RunContext): Promise<void> {
-  const options = withDefaults(given, { regions: 2_000, mib: 1_024, valueBytes: 4_096 }, context)
-  const { regions, valueBytes, vs } = options
-  const missedWrites = Math.ceil((options.mib * mebibyte) / (entryRows * valueBytes))
-  const data = { regions, valueBytes, hotShare, writes: regions + missedWrites }
-  const startMs = performance.now()
-  const say = (text: string): void => {
-    process.stderr.write(`${((performance.now() - startMs) / 1_000).toFixed(0)} s: ${text}\n`)
-  }
-  const healthyBytes = vs === undefined ? undefined : await healthyLogBytes(vs, data, options)
-  if (healthyBytes !== undefined) say(`the healthy logs of ${vs} have ${mibText(healthyBytes)}`)
-  await onOwnCluster(options, context, [], async cluster => {
-    const processes = cluster.processes!
+export const runReboot =
+  (hotShare: number) =>
+  async (bench: Bench): Promise<void> => {
+    const { options } = bench
+    const { regions, valueBytes, vs } = options
+    const missedWrites = Math.ceil((options.mib * mebibyte) / (entryRows * valueBytes))
+    const data = { regions, valueBytes, hotShare, writes: regions + missedWrites }
+    const healthyBytes = vs === undefined ? undefined : await scoped(bench, inner => healthyLogBytes(inner, data))
+    if (healthyBytes !== undefined) say(`the healthy logs of ${vs} have ${mibText(healthyBytes)}`)
+    const cluster = await KarstCluster.start(bench)
+    const { processes } = cluster
     const away = processes.stores[2]!
-    const stores = await cluster.connection.pd.getStores()
-    const idOf = ({ address }: NodeProcess): StoreId => stores.find(store => store.address === address)!.storeId
-    const [one, other] = [idOf(processes.stores[0]!), idOf(processes.stores[1]!)]
+    const idOf = async (at: number): Promise<StoreId> => (await cluster.storeOf(processes.stores[at]!)).storeId
+    const [one, other, awayId] = [await idOf(0), await idOf(1), await idOf(2)]
     const steady = () => underLoad(cluster, data, () => pause(1_000 * Math.max(healthySecondsMin, options.seconds)))
     await prepare(cluster, data)
     await underLoad(cluster, data, () => pause(1_000 * options.seconds))
@@ -187,14 +148,15 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
     await write(cluster, data, regions, movedAt)
     await moveLeaders(cluster, now => (now === one ? other : one))
     await write(cluster, data, movedAt, data.writes)
-    const missed = await replicasOn(cluster, processes.stores[0]!)
+    const missed = await cluster.replicasOn(processes.stores[0]!)
     say(`${options.mib} MiB are written, and the leaders have moved`)
 
-    const start = async (): Promise<void> => {
-      processes.launch(away)
-      await untilReady(away)
-    }
-    const during = await underLoad(cluster, data, () => catchUp(cluster, away, missed), start)
+    const during = await underLoad(
+      cluster,
+      data,
+      () => catchUp(cluster, away, missed),
+      () => cluster.relaunch(away),
+    )
     const snapshots = await figureOf(away, 'snapshots_received_total')
     const receivedBytes = await figureOf(away, 'transport_received_bytes_total')
     if (receivedBytes === 0) throw new BenchError('the store does not report the bytes that it has received')
@@ -207,8 +169,8 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
     const logs = await settledLogs(cluster, logsRatioMax * (healthyBytes ?? Infinity))
     const logsNote = `${mibText(logs.bytes)} on three stores after ${Math.round(logs.ms / 1_000)} s`
     say(`the logs have ${logsNote}`)
-    await cluster.connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-    await moveLeaders(cluster, () => idOf(away))
+    await cluster.schedule('pause', 'all')
+    await moveLeaders(cluster, () => awayId)
     await audit(cluster, data)
 
     const ratio = (name: string, value: number, required: number, note: string): Measure => ({
@@ -224,14 +186,15 @@ export async function runReboot(hotShare: number, given: BenchOptions, context: 
       ratio('snapshots ÷ regions', snapshots / missed.length, 0.01, `${snapshots} of ${missed.length}`),
       ratio('bytes received ÷ missed', receivedBytes / (options.mib * mebibyte), 1.5, 'with the load on that store'),
       { ...ratio('calls while it catches up ÷ healthy', during.perSecond / healthyRate, 0.5, rates), isRate: true },
-      ratio('failed calls', during.errors.length, 0, during.errors[0] ?? 'none'),
+      ratio('failed calls', during.failed, 0, during.firstError ?? 'none'),
       ...(healthyBytes === undefined
         ? []
         : [ratio('logs ÷ healthy', logs.bytes / healthyBytes, logsRatioMax, logsNote)]),
     ]
-    if (!measures.every(isMet)) process.exitCode = 1
     const section = sectionOf(measures)
     const verified = `all ${data.writes * entryRows} rows were read back from the store that was away`
-    return { ...section, notes: [...section.notes, ...(vs === undefined ? [`logs: ${logsNote}`] : []), verified] }
-  })
-}
+    printSection(bench, {
+      ...section,
+      notes: [...section.notes, ...(vs === undefined ? [`logs: ${logsNote}`] : []), verified],
+    })
+  }

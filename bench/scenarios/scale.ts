@@ -1,12 +1,11 @@
 /** `karst bench scale`: far more data than cache and open files, through the life of a cluster. */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, statfsSync } from 'node:fs'
-import { BenchError } from '../harness/figures.js'
-import type { BenchOptions } from '../harness/options.js'
-import { inParallel, pause } from '../harness/processes.js'
-import { asTable } from '../harness/report.js'
-import type { RunContext } from '../harness/run-context.js'
-import { untilReady } from '../systems/karst-cluster.js'
+import { withDefaults, type Bench } from '../harness/bench.js'
+import { BenchError, sumOf } from '../harness/figures.js'
+import { inParallel, msOf, pause } from '../harness/processes.js'
+import { say } from '../harness/progress.js'
+import { tableOf } from '../harness/section.js'
 import { MovingCluster } from '../systems/moving-cluster.js'
 import { watchUsage } from '../systems/store-watch.js'
 import { shuffled } from '../workloads/random-writes.js'
@@ -15,7 +14,6 @@ import { Rng } from '../workloads/zipf.js'
 import { untilBalanced } from './scheduling.js'
 
 const totalBytesDefault = 10 * 2 ** 30
-const valueBytesDefault = { ascending: 4 << 10, random: 1 << 10 }
 const openFilesMax = 1_024
 /** 10 GiB in regions of the default size. Less data gets smaller regions, so that there are as many to balance. */
 const regions = 40
@@ -23,50 +21,26 @@ const regionBytesMax = 256 << 20
 const batchesInFlight = 8
 /** Three replicas, the fourth store's share, and what compaction has not reclaimed yet. */
 const diskFactor = 4.5
-const heads = [
-  'phase',
-  'seconds',
-  'stalled',
-  'ServerIsBusy',
-  'compaction backlog MiB',
-  'store MiB',
-  'PD MiB',
-  'open files',
-  'store disk MiB',
-]
 
 const mib = (bytes: number): string => (bytes / 2 ** 20).toFixed(0)
-const secondsSince = (startMs: number): string => ((performance.now() - startMs) / 1_000).toFixed(1)
 
-export async function runScale(given: BenchOptions, context: RunContext): Promise<void> {
-  const valueBytes = context.isGiven('valueBytes')
-    ? given.valueBytes
-    : valueBytesDefault[given.randomOrder ? 'random' : 'ascending']
-  const records = context.isGiven('records') ? given.records : Math.ceil(totalBytesDefault / valueBytes)
-  const options = { ...given, records, valueBytes, seconds: context.isGiven('seconds') ? given.seconds : 20 }
-  checkDisk(options.dir, records * valueBytes * diskFactor)
+export async function runScale(given: Bench): Promise<void> {
+  const { valueBytes } = withDefaults(given, given.options.randomOrder ? { valueBytes: 1 << 10 } : {}).options
+  const bench = withDefaults(given, { valueBytes, records: Math.ceil(totalBytesDefault / valueBytes) })
+  const { dir, records, seed, set = [] } = bench.options
+  checkDisk(dir, records * valueBytes * diskFactor)
   limitOpenFiles()
   const regionKib = Math.max(64, Math.floor(Math.min(regionBytesMax, (records * valueBytes) / regions) / 1_024))
-  const settings = [
-    'storage.block-cache.capacity=256MiB',
-    `coprocessor.region-split-size=${regionKib}KiB`,
-    ...(options.set ?? []),
-  ]
-  const flagsOf = (isOfPd: boolean): string[] =>
-    settings.flatMap(one => (one.startsWith('schedule.') === isOfPd ? ['--set', one] : []))
-  const rng = new Rng(options.seed)
-  await MovingCluster.run(
-    options,
-    context,
-    {
-      flags: flagsOf(false),
-      pdFlags: flagsOf(true),
-      nextRecord: () => rng.below(records),
-      writeShare: 0.05,
-      startsEmpty: true,
-    },
-    story,
-  )
+  const rng = new Rng(seed)
+  const cluster = await MovingCluster.start(bench, {
+    settings: ['storage.block-cache.capacity=256MiB', `coprocessor.region-split-size=${regionKib}KiB`],
+    set: set.filter(one => !one.startsWith('schedule.')),
+    pdSettings: set.filter(one => one.startsWith('schedule.')),
+    nextRecord: () => rng.below(records),
+    writeShare: 0.05,
+    startsEmpty: true,
+  })
+  await story(cluster)
 }
 
 export function checkDisk(folder: string, neededBytes: number, remedy = 'fewer --records'): void {
@@ -88,35 +62,26 @@ function limitOpenFiles(): void {
     throw new BenchError(`prlimit (util-linux) did not set the open-file limit: ${error?.message ?? stderr}`)
 }
 
-async function story(cluster: MovingCluster): Promise<string[]> {
-  const {
-    processes,
-    options,
-    connection: { pd },
-  } = cluster
-  const [rows, notes]: [string[][], string[]] = [[], []]
+async function story(cluster: MovingCluster): Promise<void> {
+  const { karst, processes, options } = cluster
+  const [rows, notes]: [Record<string, string>[], string[]] = [[], []]
   const watched = async (name: string, work: () => Promise<string | void>): Promise<void> => {
-    const startMs = performance.now()
-    let seconds = ''
-    const usage = await watchUsage(processes, async () => {
-      const note = await work()
-      seconds = secondsSince(startMs)
-      if (note) notes.push(`${name}: ${note}`)
-      if (note) process.stderr.write(`${note}\n`)
+    let [ms, note] = [0, '']
+    const usage = await watchUsage(processes, async () => (ms = await msOf(async () => (note = (await work()) ?? ''))))
+    karst.throwIfCrashed()
+    if (note) notes.push(`${name}: ${note}`)
+    rows.push({
+      phase: name,
+      seconds: (ms / 1_000).toFixed(1),
+      stalled: `${(100 * usage.stalledShare).toFixed(1)} %`,
+      ServerIsBusy: String(usage.refused),
+      'compaction backlog MiB': mib(usage.compactionBytes),
+      'store MiB': mib(usage.storeBytes),
+      'PD MiB': mib(usage.pdBytes),
+      'open files': String(usage.openFiles),
+      'store disk MiB': mib(usage.diskBytes),
     })
-    if (processes.crashes[0]) throw new BenchError(processes.crashes[0].text)
-    rows.push([
-      name,
-      seconds,
-      `${(100 * usage.stalledShare).toFixed(1)} %`,
-      String(usage.refused),
-      mib(usage.compactionBytes),
-      mib(usage.storeBytes),
-      mib(usage.pdBytes),
-      String(usage.openFiles),
-      mib(usage.diskBytes),
-    ])
-    process.stderr.write(`${rows.at(-1)!.join('  ')}\n`)
+    say([...Object.values(rows.at(-1)!), note].join('  '))
   }
   const underLoad = (name: string, work: () => Promise<string | void>): Promise<void> =>
     watched(name, () => cluster.phase(name, work))
@@ -127,30 +92,22 @@ async function story(cluster: MovingCluster): Promise<string[]> {
     return untilBalanced(cluster, 4)
   })
   await underLoad('remove a store', async () => {
-    const [node, storeId] = [processes.stores[0]!, await cluster.storeIdAt(0)]
-    await pd.putStore({ ...(await pd.getStores()).find(store => store.storeId === storeId)!, state: 'offline' })
+    const node = processes.stores[0]!
+    await karst.connection.pd.putStore({ ...(await karst.storeOf(node)), state: 'offline' })
     // A tombstoned store may exit by itself.
     node.isEnding = true
     await cluster.until('the store is drained', stores => stores.length === 3)
     await processes.kill(node)
   })
-  await underLoad('kill and restart a store', async () => {
-    await processes.kill(processes.stores[1]!)
-    processes.launch(processes.stores[1]!)
-    await untilReady(processes.stores[1]!)
-  })
+  await underLoad('kill and restart a store', () => karst.relaunch(processes.stores[1]!))
   await watched('kill and restart all nodes', () => restartAll(cluster))
   await watched('scan all rows', () => cluster.audit())
-  return [asTable(heads, rows), ...notes]
+  cluster.report(notes, tableOf(rows))
 }
 
 async function load(cluster: MovingCluster): Promise<string> {
-  const {
-    options: { records, valueBytes, randomOrder },
-    processes,
-  } = cluster
-  const stores = processes.stores.slice(0, 3)
-  const diskWrites = (): number => stores.reduce((sum, { child }) => sum + bytesWrittenBy(child!.pid!), 0)
+  const [{ records, valueBytes, randomOrder }, stores] = [cluster.options, cluster.karst.storePids]
+  const diskWrites = (): number => sumOf(stores.map(bytesWrittenBy))
   const [startMs, writtenBefore, bytes] = [performance.now(), diskWrites(), records * valueBytes]
   const { slowestMs, tenthsMs } = await cluster.fill(0, batchesInFlight, randomOrder ? shuffled(records) : undefined)
   const perSecond = (records * 1_000) / (performance.now() - startMs)
@@ -170,15 +127,10 @@ export const bytesWrittenBy = (pid: number): number =>
   Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1])
 
 /** Ends when keys all over the data have been read and written again. */
-async function restartAll({
-  processes,
-  options: { records },
-  connection: {
-    client: { raw },
-  },
-}: MovingCluster): Promise<void> {
+async function restartAll({ karst, processes, options: { records } }: MovingCluster): Promise<void> {
+  const { raw } = karst.client
   await processes.stopAll()
-  for (const node of [processes.pd, ...processes.stores.slice(1)]) processes.launch(node)
+  karst.launch([processes.pd, ...processes.stores.slice(1)])
   const [probes, patience] = [regions * 4, { timeoutMs: 120_000 }]
   await inParallel(probes, 16, async at => {
     const key = keyOf(Math.floor((at * records) / probes))

@@ -1,16 +1,16 @@
 /** Deletes and rewrites data, and measures how the number of regions follows. Registers between the records are checked throughout. */
+import type { KarstClient } from '../../src/client/client.js'
 import { HistoryRecorder } from '../../src/verify/history.js'
 import { checkRegister } from '../../src/verify/linearizability/register.js'
 import { seededRandom } from '../../src/verify/random.js'
 import { registerClient } from '../../src/verify/register-run.js'
 import { runRegister } from '../../src/verify/register-workload.js'
 import { classify } from '../../src/verify/waiting.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 import { MovingCluster } from '../systems/moving-cluster.js'
-import type { BenchOptions } from '../harness/options.js'
-import type { RunContext } from '../harness/run-context.js'
-import { ycsbB } from './scheduling.js'
 import { keyOf } from '../workloads/workloads.js'
+import { ycsbB } from './scheduling.js'
 
 /** What goes is cut into so many stretches, with a register before each. */
 const stretches = 32
@@ -18,42 +18,31 @@ const deleteBatchKeys = 1_000
 /** The count of regions has come to rest when it stays for so long. */
 const restMs = 20_000
 
-export async function runShrink(options: BenchOptions, context: RunContext): Promise<void> {
+export async function runShrink(bench: Bench): Promise<void> {
+  const { options } = bench
   const kept = Math.ceil(options.records / 10)
   const borders = Array.from(
     { length: stretches + 1 },
     (_, at) => kept + Math.floor((at * (options.records - kept)) / stretches),
   )
-  const plan = {
+  const cluster = await MovingCluster.start(bench, {
     ...ycsbB(options),
     nextRecord: ycsbB({ ...options, records: kept }).nextRecord,
-    pdFlags: ['--set', 'schedule.split-merge-interval=30s'],
-  }
-  await MovingCluster.run(options, context, plan, async cluster => {
-    const checked = await withRegisters(
-      cluster,
-      borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`),
-      async () => {
-        const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
-        await cluster.phase('90 % are deleted', () => deleteStretches(cluster, borders))
-        await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / 5))
-        await cluster.phase('written again', () => cluster.fill(kept))
-        await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
-      },
-    )
-    return [checked, await cluster.audit()]
+    pdSettings: ['schedule.split-merge-interval=30s'],
   })
+  const registers = borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`)
+  const checked = await withRegisters(cluster, registers, async () => {
+    const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
+    await cluster.phase('90 % are deleted', () => deleteStretches(cluster.karst.client, borders))
+    await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / 5))
+    await cluster.phase('written again', () => cluster.fill(kept))
+    await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
+  })
+  cluster.report([checked, await cluster.audit()])
 }
 
 /** Every other one as a range, the others key by key. */
-async function deleteStretches(
-  {
-    connection: {
-      client: { raw },
-    },
-  }: MovingCluster,
-  borders: readonly number[],
-): Promise<void> {
+async function deleteStretches({ raw }: KarstClient, borders: readonly number[]): Promise<void> {
   for (let at = 0; at < stretches; at++) {
     const [from, to] = [borders[at]!, borders[at + 1]!]
     if (at % 2 === 0) {

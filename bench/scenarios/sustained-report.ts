@@ -1,4 +1,5 @@
 /** The table and the verdict of `karst bench sustained`. */
+import type { Cells } from '../harness/section.js'
 import type { Usage } from '../systems/store-watch.js'
 import type { Written } from '../workloads/random-writes.js'
 
@@ -43,36 +44,22 @@ function totalOf(intervals: readonly Interval[]): Total {
 
 const fixed = (value: number, digits = 0): string => (Number.isFinite(value) ? value.toFixed(digits) : '–')
 
-export const heads = [
-  'phase',
-  'until s',
-  'MiB/s',
-  'p99 ms',
-  'failed',
-  'write amplification',
-  'backlog MiB',
-  'stalled',
-  'ServerIsBusy',
-  'store MiB',
-  'disk MiB',
-]
-
-export function rowOf(interval: Interval): string[] {
+export function rowOf(interval: Interval): Cells {
   const { mibPerSecond, p99Ms, failed, writeAmplification } = totalOf([interval])
   const { compactionBytes, stalledShare, refused, storeBytes, diskBytes } = interval.usage
-  return [
-    interval.phase,
-    fixed(interval.endSeconds),
-    fixed(mibPerSecond, 1),
-    fixed(p99Ms),
-    String(failed),
-    fixed(writeAmplification, 1),
-    fixed(compactionBytes / mib),
-    `${fixed(100 * stalledShare)} %`,
-    String(refused),
-    fixed(storeBytes / mib),
-    fixed(diskBytes / mib),
-  ]
+  return {
+    phase: interval.phase,
+    'until s': fixed(interval.endSeconds),
+    'MiB/s': fixed(mibPerSecond, 1),
+    'p99 ms': fixed(p99Ms),
+    failed,
+    'write amplification': fixed(writeAmplification, 1),
+    'backlog MiB': fixed(compactionBytes / mib),
+    stalled: `${fixed(100 * stalledShare)} %`,
+    ServerIsBusy: refused,
+    'store MiB': fixed(storeBytes / mib),
+    'disk MiB': fixed(diskBytes / mib),
+  }
 }
 
 const textOf = ({ seconds, mibPerSecond, rowsPerSecond, p99Ms, writeAmplification, failed }: Total): string =>

@@ -1,14 +1,11 @@
 import type { Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
-import { BenchError, figuresOf, median } from '../harness/figures.js'
-import type { LoadFigures } from '../harness/figures.js'
-import type { KarstCluster } from '../systems/karst-cluster.js'
-import { runNative } from '../systems/native-load.js'
-import type { BenchOptions } from '../harness/options.js'
+import { eachRound, type Bench } from '../harness/bench.js'
+import { BenchError, figuresOf, median, medianOf, sumOf, type LoadFigures } from '../harness/figures.js'
 import { cpuSeconds } from '../harness/processes.js'
-import type { RunContext } from '../harness/run-context.js'
-import { onOwnCluster } from '../harness/section.js'
-import type { Section } from '../harness/section.js'
+import { fixed, printSection, rangeOf, tableOf } from '../harness/section.js'
+import { KarstCluster } from '../systems/karst-cluster.js'
+import { keylessLoad, runNative } from '../systems/native-load.js'
 import { helloFrame, timestampTemplate } from '../workloads/templates.js'
 
 const callers = 1_000
@@ -34,26 +31,32 @@ const rows: readonly Row[] = [
 ]
 
 /** Timestamps: how many PD gives, and how long one takes. */
-export async function runTso(options: BenchOptions, context: RunContext): Promise<void> {
-  await onOwnCluster(options, context, [], async cluster => {
-    const results: { row: Row; figures: LoadFigures[]; pdCpuUs: number[] }[] = rows.map(row => ({
-      row,
-      figures: [],
-      pdCpuUs: [],
-    }))
-    const pdPid = cluster.processes?.pd.child?.pid ?? 0
-    for (let round = 0; round <= options.rounds; round++) {
-      for (const { row, figures, pdCpuUs } of results) {
-        if (context.signal.aborted) break
-        const before = cpuSeconds(pdPid)
-        const figure = await row.run(cluster, round === 0 ? options.warmUp : options.seconds, context.signal)
-        if (round === 0) continue
-        figures.push(figure)
-        pdCpuUs.push(((cpuSeconds(pdPid) - before) * 1e6) / figure.operations)
-      }
+export async function runTso(bench: Bench): Promise<void> {
+  const { options, signal } = bench
+  const cluster = await KarstCluster.start(bench)
+  const pdPid = cluster.pids[0]!
+  const results = rows.map(({ name }) => ({ name, figures: [] as LoadFigures[], pdCpuUs: [] as number[] }))
+  for (const { run } of rows) await run(cluster, options.warmUp, signal)
+  for (const _ of eachRound(bench, 'timestamps')) {
+    for (const [at, { figures, pdCpuUs }] of results.entries()) {
+      if (signal.aborted) break
+      const before = cpuSeconds(pdPid)
+      figures.push(await rows[at]!.run(cluster, options.seconds, signal))
+      pdCpuUs.push(((cpuSeconds(pdPid) - before) * 1e6) / figures.at(-1)!.operations)
     }
-    return sectionOf(results)
-  })
+  }
+  const table = results.map(({ name, figures, pdCpuUs }, at) => ({
+    callers: name,
+    'timestamps/s': medianOf(figures, 'perSecond'),
+    'min–max': rangeOf(figures.map(one => one.perSecond)),
+    'p50 ms': fixed(medianOf(figures, 'p50'), 3),
+    'p99 ms': fixed(medianOf(figures, 'p99'), 2),
+    'PD µs/ts': fixed(median(pdCpuUs), 2),
+    'client µs/ts': fixed(medianOf(figures, 'clientCpuUs'), 2),
+    target: rows[at]!.goal,
+    failed: sumOf(figures.map(one => one.failed)),
+  }))
+  printSection(bench, { ...tableOf(table), notes: [], figures: { results } })
 }
 
 /** As programs do it: whoever needs a timestamp asks for one, and waits for it. */
@@ -89,66 +92,9 @@ async function batched({ connection: { pd } }: KarstCluster, count: number, seco
 
 /** Clients that know nothing of each other have nothing to gather. */
 function unbatched(cluster: KarstCluster, seconds: number, signal: AbortSignal): Promise<LoadFigures> {
+  const requests = { hello: helloFrame(cluster.connection.pd.clusterId), templates: [timestampTemplate()] }
   return runNative(
-    {
-      program: 'karst',
-      address: cluster.pd[0]!,
-      connections: clients,
-      window: 1,
-      seconds,
-      rate: 0,
-      keys: 1,
-      records: 1,
-      theta: 0,
-      seed: 1,
-      hello: helloFrame(cluster.connection.pd.clusterId),
-      templates: [timestampTemplate()],
-    },
+    { ...keylessLoad, ...requests, program: 'karst', address: cluster.pd[0]!, connections: clients, seconds },
     signal,
   )
-}
-
-function sectionOf(
-  results: readonly {
-    readonly row: Row
-    readonly figures: readonly LoadFigures[]
-    readonly pdCpuUs: readonly number[]
-  }[],
-): Section {
-  const heads = [
-    'callers',
-    'timestamps/s',
-    'min–max',
-    'p50 ms',
-    'p99 ms',
-    'PD µs/ts',
-    'client µs/ts',
-    'target',
-    'failed',
-  ]
-  const whole = (value: number): string => Math.round(value).toLocaleString('en')
-  const cells = results
-    .filter(({ figures }) => figures.length > 0)
-    .map(({ row, figures, pdCpuUs }) => {
-      const of = (field: 'perSecond' | 'p50' | 'p99' | 'clientCpuUs'): number => median(figures.map(one => one[field]))
-      const rates = figures.map(one => one.perSecond)
-      return [
-        row.name,
-        whole(of('perSecond')),
-        `${whole(Math.min(...rates))}–${whole(Math.max(...rates))}`,
-        of('p50').toFixed(3),
-        of('p99').toFixed(2),
-        median(pdCpuUs).toFixed(2),
-        of('clientCpuUs').toFixed(2),
-        row.goal,
-        String(figures.reduce((sum, one) => sum + one.failed, 0)),
-      ]
-    })
-  return {
-    heads,
-    rows: cells,
-    left: new Set(['callers']),
-    notes: [],
-    figures: { results: results.map(({ row, ...rest }) => ({ name: row.name, ...rest })) },
-  }
 }

@@ -1,17 +1,12 @@
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { wireKeyOfText } from '../../src/rawkv/codec.js'
 import type { RequestContext } from '../../src/wire/messages.js'
-import { BenchError } from '../harness/figures.js'
+import { scoped, type Bench } from '../harness/bench.js'
+import { peakMibDuring, residentMib } from '../harness/memory-watch.js'
+import { pause } from '../harness/processes.js'
+import { forkProgram, nextMessage } from '../harness/programs.js'
+import { say } from '../harness/progress.js'
+import { fixed, latencyCells, printSection, tableOf } from '../harness/section.js'
 import { KarstCluster, smallCache } from '../systems/karst-cluster.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
-import { pause, residentBytes } from '../harness/processes.js'
-import { asTable, markdownTable } from '../harness/report.js'
-import type { RunContext } from '../harness/run-context.js'
 
 /** The load that unauthenticated clients put on one server. */
 export interface Siege {
@@ -27,10 +22,8 @@ export interface Siege {
   readonly pageBytes: number
 }
 
-const secondsDefault = 10
 const connectionCount = 10_000
 const givenBackMs = 10_000
-const sampleMs = 250
 const preloadKeys = 4_096
 const preloadValueBytes = 16 << 10
 const pageBytes = 4 << 20
@@ -54,31 +47,43 @@ interface Phase {
 }
 
 /** A healthy client beside greedy ones, and beside ten thousand unauthenticated connections. */
-export async function runUnauthenticated(options: BenchOptions, context: RunContext): Promise<void> {
-  const folder = resolve(options.dir)
-  const facts = describe(machineFacts(folder))
-  const cluster = await KarstCluster.open({
-    pd: [],
-    folder: join(folder, `karst-${process.pid}`),
-    keyspace: options.keyspace,
-    flags: smallCache,
+export async function runUnauthenticated(bench: Bench): Promise<void> {
+  const cluster = await KarstCluster.start(bench, { settings: [smallCache] })
+  await preload(cluster)
+  const plans = Object.entries<(inner: Bench) => Promise<Siege[]>>({
+    alone: () => Promise.resolve([]),
+    greedy: () => siegesOf(cluster, 'greedy'),
+    // The flood shares the processors but targets another server, so a healthy client's loss here is due to the machine.
+    'crowd next door': async inner => {
+      const sieges = await siegesOf(cluster, 'crowd')
+      return await Promise.all(
+        sieges.map(async siege => ({ ...siege, address: await lay(inner, { ...siege, kind: 'neighbour' }) })),
+      )
+    },
+    crowd: () => siegesOf(cluster, 'crowd'),
   })
-  try {
-    await cluster.replicated(keyOf(0))
-    await preload(cluster)
-    const seconds = context.isGiven('seconds') ? options.seconds : secondsDefault
-    const phases = [await phase(cluster, 'alone', [], seconds)]
-    if (!context.signal.aborted) phases.push(await phase(cluster, 'greedy', await siegesOf(cluster, 'greedy'), seconds))
-    if (!context.signal.aborted) phases.push(await besideNeighbour(cluster, seconds))
-    if (!context.signal.aborted) phases.push(await phase(cluster, 'crowd', await siegesOf(cluster, 'crowd'), seconds))
-    show(
-      phases,
-      cluster.named().map(one => one.name),
-      { options, context, facts },
-    )
-  } finally {
-    await cluster.stop()
-  }
+  const phases: Phase[] = []
+  for (const [name, sieges] of plans)
+    if (!bench.signal.aborted)
+      phases.push(await scoped(bench, async inner => await phase(cluster, name, await sieges(inner))))
+  const rows = phases.flatMap(one =>
+    cluster.names.map((node, at) => {
+      const lane = one.lanes[at]
+      return {
+        beside: at === 0 ? one.name : '',
+        ...(lane && { healthy: lanes[at]!, ...latencyCells(lane), 'max ms': fixed(lane.max, 1), failed: lane.failed }),
+        node,
+        'RSS peak MiB': one.peakMib[at]!,
+        '10 s later': one.laterMib[at]!,
+      }
+    }),
+  )
+  const notes = [
+    'greedy: 10 connections that never read, 10 that read at full speed, 1 that sends 16 MiB batches of tiny frames; to a store and to PD',
+    `crowd: ${connectionCount} unauthenticated connections to each: idle, half upgraded, sending partial frames or garbage`,
+    'next door: the same connections to two plain servers on this machine, as a control',
+  ]
+  printSection(bench, { ...tableOf(rows), notes, figures: { phases } })
 }
 
 const keyOf = (at: number): string => `strangers/${String(at).padStart(6, '0')}`
@@ -101,68 +106,26 @@ async function siegesOf(cluster: KarstCluster, kind: Siege['kind']): Promise<Sie
   ]
 }
 
-/** The flood shares the processors but targets another server, so a healthy client's loss here is due to the machine. */
-async function besideNeighbour(cluster: KarstCluster, seconds: number): Promise<Phase> {
-  const sieges = await siegesOf(cluster, 'crowd')
-  const neighbours = sieges.map(siege => lay({ ...siege, kind: 'neighbour' }))
-  try {
-    const addresses = await Promise.all(neighbours.map(there))
-    return await phase(
-      cluster,
-      'crowd next door',
-      sieges.map((siege, at) => ({ ...siege, address: addresses[at]! })),
-      seconds,
-    )
-  } finally {
-    for (const one of neighbours) one.kill('SIGKILL')
-  }
-}
-
-async function phase(cluster: KarstCluster, name: string, sieges: readonly Siege[], seconds: number): Promise<Phase> {
-  const pids = cluster.named().map(one => one.pid)
-  const peakMib = pids.map(() => 0)
-  const sample = (): void => {
-    for (const [at, pid] of pids.entries()) peakMib[at] = Math.max(peakMib[at]!, mibOf(pid))
-  }
-  const timer = setInterval(sample, sampleMs)
-  const flooders = sieges.map(lay)
-  try {
-    await Promise.all(flooders.map(there))
-    const figures = await Promise.all(lanes.map(lane => run(cluster, lane, seconds)))
-    sample()
-    for (const one of flooders) one.kill('SIGKILL')
-    await pause(givenBackMs)
-    return { name, lanes: figures, peakMib, laterMib: pids.map(mibOf) }
-  } finally {
-    clearInterval(timer)
-    for (const one of flooders) one.kill('SIGKILL')
-  }
-}
-
-function mibOf(pid: number): number {
-  try {
-    return residentBytes(pid) / 2 ** 20
-  } catch {
-    throw new BenchError(`process ${pid} exited under the unauthenticated load`)
-  }
-}
-
-const lay = (siege: Siege): ChildProcess =>
-  fork(fileURLToPath(new URL('./unauthenticated-main.js', import.meta.url)), [JSON.stringify(siege)])
-
-/** @returns what they say when they are: a neighbour its address */
-function there(flooders: ChildProcess): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(
-      () => reject(new BenchError(`the unauthenticated clients did not connect within ${siegeMsMax / 1_000} s`)),
-      siegeMsMax,
-    )
-    flooders.once('message', said => {
-      clearTimeout(timer)
-      resolve(String(said))
+async function phase(cluster: KarstCluster, name: string, sieges: readonly Siege[]): Promise<Phase> {
+  const { bench, pids } = cluster
+  let figures: Lane[] = []
+  say(name)
+  const peakMib = await peakMibDuring(pids, async () => {
+    await scoped(bench, async inner => {
+      await Promise.all(sieges.map(siege => lay(inner, siege)))
+      figures = await Promise.all(lanes.map(lane => run(cluster, lane, bench.options.seconds)))
     })
-    flooders.once('exit', code => reject(new BenchError(`the process of unauthenticated clients exited with ${code}`)))
+    await pause(givenBackMs)
   })
+  return { name, lanes: figures, peakMib, laterMib: pids.map(residentMib) }
+}
+
+/** Resolves when the clients have connected. @returns a neighbour's address */
+async function lay(bench: Bench, siege: Siege): Promise<string> {
+  const child = forkProgram(bench, new URL('./unauthenticated-main.js', import.meta.url), [JSON.stringify(siege)])
+  const timer = setTimeout(() => child.kill('SIGKILL'), siegeMsMax)
+  const what = `the process of unauthenticated clients, which has ${siegeMsMax / 1_000} s to connect,`
+  return await nextMessage<string>(child, what).finally(() => clearTimeout(timer))
 }
 
 async function run(cluster: KarstCluster, lane: (typeof lanes)[number], seconds: number): Promise<Lane> {
@@ -190,34 +153,4 @@ async function run(cluster: KarstCluster, lane: (typeof lanes)[number], seconds:
   const quantile = (share: number): number =>
     latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * share))] ?? NaN
   return { p50: quantile(0.5), p99: quantile(0.99), max: quantile(1), count: latencies.length, failed }
-}
-
-interface Report {
-  readonly options: BenchOptions
-  readonly context: RunContext
-  readonly facts: string
-}
-
-function show(phases: readonly Phase[], nodes: readonly string[], to: Report): void {
-  const heads = ['beside', 'healthy', 'p50 ms', 'p99 ms', 'max ms', 'failed', 'node', 'RSS peak MiB', '10 s later']
-  const rows = phases.flatMap(phase =>
-    nodes.map((node, at) => {
-      const lane = phase.lanes[at]
-      const cells =
-        lane === undefined
-          ? ['', '', '', '', '']
-          : [lanes[at]!, lane.p50.toFixed(2), lane.p99.toFixed(2), lane.max.toFixed(1), String(lane.failed)]
-      return [at === 0 ? phase.name : '', ...cells, node, phase.peakMib[at]!.toFixed(0), phase.laterMib[at]!.toFixed(0)]
-    }),
-  )
-  const { options, context, facts } = to
-  const left = new Set(['beside', 'healthy', 'node'])
-  context.print(asTable(heads, rows, left))
-  context.print(`greedy: 10 connections that never read, 10 that read at full speed, 1 that sends 16 MiB batches of tiny frames; to a store and to PD
-crowd: ${connectionCount} unauthenticated connections to each: idle, half upgraded, sending partial frames or garbage;
-next door: the same connections to two plain servers on this machine, as a control; ${facts}`)
-  if (options.markdown)
-    context.print(`\n### ${facts}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n`)
-  if (options.json !== undefined)
-    writeFileSync(options.json, `${JSON.stringify({ command: context.command, facts, phases }, undefined, 1)}\n`)
 }

@@ -1,22 +1,17 @@
-import { writeFileSync } from 'node:fs'
-import { connect, constants } from 'node:http2'
-import type { ClientHttp2Session } from 'node:http2'
-import { join, resolve } from 'node:path'
-import { utf8 } from '../../src/common/encoding/bytes.js'
+import { once } from 'node:events'
+import { connect, constants, type ClientHttp2Session } from 'node:http2'
 import { openConnection } from '../../src/client/connect/connection.js'
-import type { Connection } from '../../src/client/connect/connection.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { noLog } from '../../src/runtime/process/logging.js'
+import { eachRound, inOrderOf, type Bench } from '../harness/bench.js'
+import { withOwner, type Owner } from '../harness/cli-service.js'
+import { BenchError, medianOf } from '../harness/figures.js'
+import { cpuSecondsOf, pause } from '../harness/processes.js'
+import { fixed, printSection, tableOf } from '../harness/section.js'
 import { EtcdCluster } from '../systems/etcd.js'
-import { BenchError, median } from '../harness/figures.js'
 import { KarstCluster } from '../systems/karst-cluster.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
-import { cpuSeconds, pause } from '../harness/processes.js'
 import { bytesField, fieldsOf, frame, message } from '../systems/protobuf.js'
-import { asTable, markdownTable } from '../harness/report.js'
-import type { RunContext } from '../harness/run-context.js'
 import { etcdPut } from '../workloads/templates.js'
-import { missingForEtcd } from '../harness/tools.js'
 
 /** Somebody who is told of each value under `watched/`. */
 type Hear = (value: Uint8Array) => void
@@ -25,10 +20,9 @@ type Hear = (value: Uint8Array) => void
 interface WatchedSystem {
   readonly name: string
   readonly pids: readonly number[]
-  /** @param connections  the watchers are spread over them */
-  watch(watchers: number, connections: number, hear: Hear): Promise<{ stop(): Promise<void> }>
+  /** The watchers are spread over the connections, and end with their owner. */
+  watch(owner: Owner, watchers: number, connections: number, hear: Hear): void
   put(key: string, value: string): Promise<void>
-  stop(): Promise<void>
 }
 
 interface Plan {
@@ -48,19 +42,14 @@ interface Figures {
 }
 
 const writers = 64
-const defaultRate = 100
-const settleMs = 500
+const settleMs = 1_000
 const lastMsMax = 60_000
 const keys = 1_000
 const prefix = 'watched/'
 
 /** Commits and watchers: how long until a change is in a watcher's hand, and how many a second there may be. */
-export async function runWatch(options: BenchOptions, context: RunContext): Promise<void> {
-  const missing = options.vs === 'etcd' ? missingForEtcd() : []
-  if (missing.length > 0) throw new BenchError(`--vs etcd needs ${missing.join(' and ')}`)
-  const folder = resolve(options.dir)
-  const machine = machineFacts(folder)
-  const rate = options.rate === 0 ? defaultRate : options.rate
+export async function runWatch(bench: Bench): Promise<void> {
+  const { rate, vs, seconds } = bench.options
   const plans: readonly Plan[] = [
     { watchers: 1, connections: 1, rate },
     { watchers: 100, connections: 1, rate },
@@ -70,51 +59,26 @@ export async function runWatch(options: BenchOptions, context: RunContext): Prom
     { watchers: 100, connections: 1, rate: 0 },
     { watchers: 1_000, connections: 1, rate: 0 },
   ]
-  const systems: WatchedSystem[] = []
-  const results = new Map<string, Figures[]>()
-  try {
-    systems.push(await karst(join(folder, `karst-${process.pid}`), options))
-    if (options.vs === 'etcd') systems.push(await etcd(join(folder, `etcd-${process.pid}`)))
-    for (let round = 0; round < options.rounds && !context.signal.aborted; round++) {
-      for (const plan of plans) {
-        for (const system of round % 2 === 0 ? systems : systems.toReversed()) {
-          const figures = await measure(system, plan, options.seconds)
-          const name = rowName(plan, system)
-          results.set(name, [...(results.get(name) ?? []), figures])
-          context.print(
-            `${name}: ${figures.events.toFixed(0)} events/s, p50 ${figures.p50Ms.toFixed(1)} ms, p99 ${figures.p99Ms.toFixed(1)} ms`,
-          )
-        }
-      }
+  const systems = [await karst(bench), ...(vs === 'etcd' ? [await etcd(bench)] : [])]
+  const runs: Record<string, Figures[]> = {}
+  for (const round of eachRound(bench, 'watchers')) {
+    for (const plan of plans) {
+      for (const system of inOrderOf(round, systems))
+        (runs[rowName(plan, system)] ??= []).push(await withOwner(owner => measure(owner, system, plan, seconds)))
     }
-  } finally {
-    await Promise.all(systems.map(system => system.stop()))
   }
-  const heads = ['watchers', 'writes/s', 'events/s', 'p50 ms', 'p99 ms', 'server cores', 'client cores']
-  const rows = [...results]
-    .sort(([left], [right]) => (left < right ? -1 : 1))
-    .map(([name, runs]) => {
-      const of = (pick: (one: Figures) => number, digits: number): string => median(runs.map(pick)).toFixed(digits)
-      return [
-        name,
-        of(one => one.writes, 0),
-        of(one => one.events, 0),
-        of(one => one.p50Ms, 1),
-        of(one => one.p99Ms, 1),
-        of(one => one.serverCores, 2),
-        of(one => one.clientCores, 2),
-      ]
-    })
-  context.print(asTable(heads, rows))
-  context.print(describe(machine))
-  if (options.markdown)
-    context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows)}\n`)
-  if (options.json !== undefined) {
-    writeFileSync(
-      options.json,
-      `${JSON.stringify({ command: context.command, machine, runs: Object.fromEntries(results) }, undefined, 1)}\n`,
-    )
-  }
+  const rows = Object.keys(runs)
+    .sort()
+    .map(name => ({
+      watchers: name,
+      'writes/s': medianOf(runs[name]!, 'writes'),
+      'events/s': medianOf(runs[name]!, 'events'),
+      'p50 ms': fixed(medianOf(runs[name]!, 'p50Ms'), 1),
+      'p99 ms': fixed(medianOf(runs[name]!, 'p99Ms'), 1),
+      'server cores': fixed(medianOf(runs[name]!, 'serverCores'), 2),
+      'client cores': fixed(medianOf(runs[name]!, 'clientCores'), 2),
+    }))
+  printSection(bench, { ...tableOf(rows), notes: [], figures: { runs } })
 }
 
 const rowName = ({ watchers, connections, rate }: Plan, { name }: WatchedSystem): string =>
@@ -128,12 +92,12 @@ function numberIn(value: Uint8Array): number {
 }
 
 /** From the answer of a write to each watcher's hand; an event that comes before the answer took no time. */
-async function measure(system: WatchedSystem, plan: Plan, seconds: number): Promise<Figures> {
+async function measure(owner: Owner, system: WatchedSystem, plan: Plan, seconds: number): Promise<Figures> {
   const answeredMs: number[] = []
   const delays: number[] = []
   const early = new Map<number, number>()
   const seen = { events: 0, isCounting: true }
-  const watching = await system.watch(plan.watchers, plan.connections, value => {
+  system.watch(owner, plan.watchers, plan.connections, value => {
     const at = numberIn(value)
     seen.events++
     const answered = answeredMs[at]
@@ -141,7 +105,7 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
     else delays.push(performance.now() - answered)
   })
   await pause(settleMs)
-  const cpu = (): number => system.pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
+  const cpu = (): number => cpuSecondsOf(system.pids)
   const [serverBefore, clientBefore, startMs] = [cpu(), process.cpuUsage(), performance.now()]
   let next = 0
   const write = async (): Promise<void> => {
@@ -173,7 +137,6 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
     await pause(5)
   const allSeconds = (performance.now() - startMs) / 1_000
   const [serverSeconds, client] = [cpu() - serverBefore, process.cpuUsage(clientBefore)]
-  await watching.stop()
   if (seen.events !== next * plan.watchers)
     throw new BenchError(`${system.name}: ${seen.events} events of ${next * plan.watchers}`)
   const sorted = Float64Array.from(delays).sort()
@@ -187,21 +150,15 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
   }
 }
 
-async function karst(folder: string, { keyspace, pd }: BenchOptions): Promise<WatchedSystem> {
-  const cluster = await KarstCluster.open({ pd: pd ?? [], folder, keyspace })
-  await cluster.replicated(prefix)
-  const { client } = cluster.connection
+async function karst(bench: Bench): Promise<WatchedSystem> {
+  const { client, pids, pd, keyspace } = await KarstCluster.start(bench)
   return {
     name: 'karst',
-    pids: cluster.pids,
-    put: async (key, value) => {
-      await client.transact(txn => {
-        txn.put(key, value)
-      })
-    },
-    watch: async (watchers, connections, hear) => {
-      const others: Connection[] = Array.from({ length: connections - 1 }, () =>
-        openConnection({ name: 'bench', log: noLog, pdAddresses: cluster.pd, keyspace }),
+    pids,
+    put: (key, value) => client.transact(txn => txn.put(key, value)),
+    watch: (owner, watchers, connections, hear) => {
+      const others = Array.from({ length: connections - 1 }, () =>
+        openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace }),
       )
       const stop = new AbortController()
       const all = Array.from({ length: watchers }, async (_, at) => {
@@ -209,69 +166,53 @@ async function karst(folder: string, { keyspace, pd }: BenchOptions): Promise<Wa
         for await (const { value } of of.watch({ prefix, signal: stop.signal })) hear(value!)
       })
       const ended = Promise.allSettled(all)
-      await pause(settleMs)
-      return {
-        stop: async () => {
-          stop.abort()
-          await ended
-          for (const other of others) other.close()
-        },
-      }
+      owner.teardown(async () => {
+        stop.abort()
+        await ended
+        for (const other of others) other.close()
+      })
     },
-    stop: () => cluster.stop(),
   }
 }
 
 /** Field numbers are those of etcd's rpc.proto and kv.proto. */
-async function etcd(folder: string): Promise<WatchedSystem> {
-  const cluster = await EtcdCluster.start(folder)
+async function etcd(bench: Bench): Promise<WatchedSystem> {
+  const cluster = await EtcdCluster.start(bench)
   const { url } = await cluster.leader()
-  const writer = openSession(url)
+  const writer = openSession(bench, url)
   return {
     name: 'etcd',
     pids: cluster.pids(),
-    put: (key, value) =>
-      new Promise((done, reject) => {
-        const stream = request(writer, 'etcdserverpb.KV/Put')
-        stream
-          .on('error', reject)
-          .on('data', () => undefined)
-          .on('end', done)
-        stream.end(frame(etcdPut(utf8(key), utf8(value))))
-      }),
-    watch: async (watchers, connections, hear) => {
-      const sessions = Array.from({ length: connections }, () => openSession(url))
-      const streams = sessions.map(session => request(session, 'etcdserverpb.Watch/Watch'))
-      for (const stream of streams)
-        readFrames(stream, body => {
-          hearEvents(body, hear)
-        })
-      const [start, end] = [utf8(prefix), utf8('watched0')]
-      // WatchRequest: 1 create_request; WatchCreateRequest: 1 key, 2 range_end.
-      const create = frame(message(bytesField(1, message(bytesField(1, start), bytesField(2, end)))))
-      for (let at = 0; at < watchers; at++) streams[at % connections]!.write(create)
-      await pause(settleMs)
-      return {
-        stop: () => {
-          for (const session of sessions) session.destroy()
-          return Promise.resolve()
-        },
-      }
+    put: async (key, value) => {
+      await once(
+        request(writer, 'etcdserverpb.KV/Put')
+          .end(frame(etcdPut(utf8(key), utf8(value))))
+          .resume(),
+        'end',
+      )
     },
-    stop: async () => {
-      writer.close()
-      await cluster.stop()
+    watch: (owner, watchers, connections, hear) => {
+      const streams = Array.from({ length: connections }, () =>
+        request(openSession(owner, url), 'etcdserverpb.Watch/Watch'),
+      )
+      for (const stream of streams) readFrames(stream, body => hearEvents(body, hear))
+      // WatchRequest: 1 create_request; WatchCreateRequest: 1 key, 2 range_end.
+      const create = frame(
+        message(bytesField(1, message(bytesField(1, utf8(prefix)), bytesField(2, utf8('watched0'))))),
+      )
+      for (let at = 0; at < watchers; at++) streams[at % connections]!.write(create)
     },
   }
 }
 
-function openSession(url: string): ClientHttp2Session {
+function openSession(owner: Owner, url: string): ClientHttp2Session {
   // A window as etcd's own client has it: else the default of 64 KiB is what is measured.
   const session = connect(url, { settings: { initialWindowSize: 16 << 20 } })
   session.on('connect', () => {
     session.setLocalWindowSize(16 << 20)
   })
   session.on('error', () => undefined) // Each request under way says so itself.
+  owner.teardown(() => session.destroy())
   return session
 }
 

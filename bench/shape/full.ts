@@ -4,11 +4,11 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import type { RequestContext, Responses } from '../../src/wire/messages.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import type { BenchOptions } from '../harness/options.js'
 import { dropPageCache } from '../harness/page-cache.js'
 import { inParallel } from '../harness/processes.js'
-import { withDefaults, type RunContext } from '../harness/run-context.js'
+import { say } from '../harness/progress.js'
 import { Rng } from '../workloads/zipf.js'
 import { mib, type Cost } from './bounds.js'
 import { dataIn, keyAfter, keyOf, orderBytes, type Rows } from './data.js'
@@ -192,13 +192,13 @@ async function moveReplica(full: Full): Promise<void> {
 }
 
 async function measure(full: Full, parts: readonly FullPart[], tableBytes: number): Promise<void> {
-  const { cluster, progress, record } = full
+  const { cluster, record } = full
   const { store } = cluster
   const cacheAt = (ratio: number): number => Math.max(cacheBytesMin, Math.round(tableBytes / ratio))
   const readsOnLoop = async (): Promise<number> => await store.probe('metric', 'engine_table_reads_on_loop_total')
   let onLoop = 0
   const afterRestart = async (ratio: number, more: Settings, work: () => Promise<void>): Promise<void> => {
-    progress(`starting the store with ${mib(cacheAt(ratio))} MiB of cache, and no table in the page cache`)
+    say(`starting the store with ${mib(cacheAt(ratio))} MiB of cache, and no table in the page cache`)
     dropPageCache(store.path)
     store.settings = { ...settings, ...more, 'storage.block-cache.capacity': cacheAt(ratio) }
     await cluster.open()
@@ -221,7 +221,7 @@ async function measure(full: Full, parts: readonly FullPart[], tableBytes: numbe
     run('reads', () => getAndInsert(full, Math.round(tableBytes / cacheAt(ratio)), cacheAt(ratio)))
   await afterRestart(ratios.besideTidb, {}, async () => {
     full.notes.push(`The store has ${shapeText(await cluster.shape())}.`)
-    progress(full.notes.at(-1)!)
+    say(full.notes.at(-1)!)
     await run('gc', () => collect(full))
     await run('jobs', () => runJobs(full))
     await readAt(ratios.besideTidb)
@@ -234,8 +234,8 @@ async function measure(full: Full, parts: readonly FullPart[], tableBytes: numbe
   record({ name: 'table reads on the event loop', unit: '', required: 0, note: 'in all parts' }, onLoop)
 }
 
-export async function runFull(parts: readonly FullPart[], given: BenchOptions, context: RunContext): Promise<void> {
-  const options = withDefaults(given, { mib: 8_192 }, context)
+export async function runFull(bench: Bench, parts: readonly FullPart[]): Promise<void> {
+  const { options } = bench
   const rowCount = (options.mib * 2 ** 20) / orderBytes
   // Rows this small reach the limit on a region's keys before that on its size.
   const regionRows = Math.min(defaultStoreConfig.regionSplitKeys, Math.floor(rowCount / regionsMin))
@@ -250,7 +250,7 @@ export async function runFull(parts: readonly FullPart[], given: BenchOptions, c
     valueShift: 1_000,
   }
   const large = { name: `full-${options.mib}`, data, updates: [updates], settings }
-  await runLarge(large, options, context, async (cluster, reporter) => {
+  await runLarge(large, bench, async (cluster, reporter) => {
     const tables = tablesOf(cluster.store.path)
     // The updates are in level 0, as after a flush.
     const tableBytes = (cf: Cf, isLevel0: boolean): number =>

@@ -1,10 +1,9 @@
 /** What `shape full` and `shape miniature` share: a load that can be kept, and measures that are printed as they come. */
 import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
-import type { RunContext } from '../harness/run-context.js'
+import { say } from '../harness/progress.js'
 import { printSection, saveFigures } from '../harness/section.js'
 import { isMet, sectionOf, type Measure } from '../harness/verdicts.js'
 import type { Data } from './data.js'
@@ -23,7 +22,6 @@ export interface LargeStore {
 }
 
 export interface Reporter {
-  readonly progress: (text: string) => void
   /** A value that is not finite could not be measured, and misses its requirement. */
   readonly record: (measure: Omit<Measure, 'rounds'>, value: number) => void
   readonly notes: string[]
@@ -35,8 +33,8 @@ export const settingsText = (settings: Settings): string =>
     .join(', ')
 
 /** Creates the regions, stops the store, and ingests the rows. */
-async function load(cluster: ShapeCluster, { data, updates }: LargeStore, { progress }: Reporter): Promise<void> {
-  progress(`creating ${count(data.raw.regions + data.txn.regions)} regions`)
+async function load(cluster: ShapeCluster, { data, updates }: LargeStore): Promise<void> {
+  say(`creating ${count(data.raw.regions + data.txn.regions)} regions`)
   await cluster.start({ txn: 0, raw: 0 })
   const [commitTs, updateTs] = [await cluster.pd.tso(1), await cluster.pd.tso(1)]
   await cluster.store.stop('SIGTERM')
@@ -46,7 +44,7 @@ async function load(cluster: ShapeCluster, { data, updates }: LargeStore, { prog
     loaded += rows
     const { user, system } = process.cpuUsage(cpuBefore)
     const rate = count((1_000 * loaded) / (performance.now() - startedMs))
-    progress(`loaded ${count(loaded)} rows: ${rate} a second, ${((user + system) / loaded).toFixed(1)} µs of CPU each`)
+    say(`loaded ${count(loaded)} rows: ${rate} a second, ${((user + system) / loaded).toFixed(1)} µs of CPU each`)
   }
   const common = { path: cluster.store.path, data, signal: cluster.signal, onIngested }
   for (const levels of ['lowest', 'upper'] as const) await loadLevels({ ...common, levels, commitTs })
@@ -56,41 +54,32 @@ async function load(cluster: ShapeCluster, { data, updates }: LargeStore, { prog
 /** @param measure  gets the loaded cluster, whose store is stopped */
 export async function runLarge(
   large: LargeStore,
-  options: BenchOptions,
-  context: RunContext,
+  bench: Bench,
   measure: (cluster: ShapeCluster, reporter: Reporter) => Promise<void>,
 ): Promise<void> {
-  const folder = resolve(options.dir)
-  const facts = describe(machineFacts(folder))
-  const kept = join(folder, `shape-${large.name}-seed-${options.seed}`)
+  const { options } = bench
+  const kept = resolve(options.dir, `shape-${large.name}-seed-${options.seed}`)
   const isReused = options.keep === true && existsSync(kept)
   const results: Measure[] = []
-  const startedMs = performance.now()
   const reporter: Reporter = {
-    progress: text => {
-      process.stderr.write(`${((performance.now() - startedMs) / 1_000).toFixed(0).padStart(4)} s  ${text}\n`)
-    },
     record: (one, value) => {
       const result = { ...one, rounds: Number.isFinite(value) ? [value] : [] }
       results.push(result)
-      reporter.progress(`${one.name}: ${value.toFixed(2)} ${one.unit} ${isMet(result) ? 'met' : 'MISSED'}; ${one.note}`)
-      saveFigures({ results }, facts, options, context)
+      say(`${one.name}: ${value.toFixed(2)} ${one.unit} ${isMet(result) ? 'met' : 'MISSED'}; ${one.note}`)
+      saveFigures(bench, { results })
     },
     notes: [`Changed in the store: ${settingsText(large.settings)}.`, `Changed in PD: ${pdSettings.join(', ')}.`],
   }
-  const own = join(folder, `shape-${process.pid}`)
-  const cluster = await ShapeCluster.prepare(own, large.data, context.signal, isReused ? kept : undefined)
+  const cluster = await ShapeCluster.prepare(bench, large.data, isReused ? kept : undefined)
   try {
     cluster.store.settings = large.settings
-    if (!isReused) await load(cluster, large, reporter)
+    if (!isReused) await load(cluster, large)
     if (!isReused && options.keep === true) await cluster.keep(kept)
-    if (options.keep === true) reporter.progress(`the load is kept in ${kept}`)
+    if (options.keep === true) say(`the load is kept in ${kept}`)
     await measure(cluster, reporter)
   } finally {
     const section = sectionOf(results)
-    if (results.length > 0)
-      printSection({ ...section, notes: [...section.notes, ...reporter.notes] }, facts, options, context)
-    await cluster.close()
+    if (results.length > 0) printSection(bench, { ...section, notes: [...section.notes, ...reporter.notes] })
   }
   const missed = results.filter(result => !isMet(result)).map(({ name }) => name)
   if (missed.length > 0) throw new BenchError(`these measures miss their required values: ${missed.join('; ')}`)

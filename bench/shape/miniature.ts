@@ -3,15 +3,16 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { KarstError } from '../../src/client/errors.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import type { BenchOptions } from '../harness/options.js'
 import { inParallel } from '../harness/processes.js'
-import { withDefaults, type RunContext } from '../harness/run-context.js'
+import { say } from '../harness/progress.js'
 import { Rng } from '../workloads/zipf.js'
 import { mib } from './bounds.js'
 import { dataIn, keyAfter, keyOf, rowBytes } from './data.js'
 import { runLarge, type Reporter } from './large-run.js'
 import { count, shapeText } from './report.js'
+import { usualRegions } from './rows.js'
 import { debtLimitKey, sizesAt } from './scale.js'
 import type { ShapeCluster } from './shape-cluster.js'
 import { checkRows, loaded, range, type Expected } from './work.js'
@@ -21,7 +22,6 @@ import { checkRows, loaded, range, type Expected } from './work.js'
  * would exceed the scaled limit.
  */
 const scale = 1_024
-const usualRegions = 13_000
 const regionRows = defaultStoreConfig.regionSplitBytes / scale / rowBytes
 const bulk = { lanes: 4, rows: 8 } as const
 const dropMsMax = 600_000
@@ -97,9 +97,8 @@ async function dropTable(cluster: ShapeCluster, { record }: Reporter, limitBytes
   )
 }
 
-export async function runMiniature(given: BenchOptions, context: RunContext): Promise<void> {
-  const options = withDefaults(given, { regions: usualRegions, seconds: 20 }, context)
-  const { regions, seconds, seed } = options
+export async function runMiniature(bench: Bench): Promise<void> {
+  const { regions, seconds, seed } = bench.options
   // The files of the two lowest levels get the sizes that compactions give them in a store of 13,000 regions.
   const loadScales = { lowest: scale / 8, upper: scale / 4 }
   const data = dataIn(regions, seed, { scale, loadScales, regionRows, oldRegions: Math.round(regions / 10) })
@@ -115,37 +114,33 @@ export async function runMiniature(given: BenchOptions, context: RunContext): Pr
     'raftstore.pd-store-heartbeat-tick-interval': '500ms',
     'raftstore.consistency-check-interval': 0,
   }
-  await runLarge(
-    { name: `miniature-${regions}`, data, updates: [], settings },
-    options,
-    context,
-    async (cluster, reporter) => {
-      const [{ store }, { txn }, { progress, record, notes }, rng] = [cluster, data, reporter, new Rng(seed)]
-      progress('starting the store')
-      await cluster.open()
-      progress('warming up, and waiting for compactions')
-      await writeBulk(cluster, rng, seconds / 2)
-      await awaitCompactions(cluster)
-      notes.push(`Sizes are divided by ${count(scale)}. The store has ${shapeText(await cluster.shape())}.`)
-      progress(notes.at(-1)!)
-      const before = await writeBulk(cluster, rng, seconds)
-      if (before === 0) throw new BenchError('no transaction was committed before the drop')
-      progress(`the bulk writer wrote ${count(before)} rows a second; waiting for compactions`)
-      await awaitCompactions(cluster)
-      progress(`dropping ${count(txn.oldCount / regionRows)} regions`)
-      await dropTable(cluster, reporter, limitBytes)
-      const after = await writeBulk(cluster, rng, seconds)
-      const backlog = mib((await store.probe('stats')).pendingCompactionBytes)
-      const note = `${count(after)} and ${count(before)} rows a second; the backlog was ${backlog} MiB at the end`
-      record(
-        { name: "a bulk writer's rate after a drop ÷ before", unit: '×', required: 0.5, isRate: true, note },
-        after / before,
-      )
-      const sample = (first: number, end: number): number[] => range(0, 100).map(() => first + rng.below(end - first))
-      const dropped = [txn.oldCount - 1, ...sample(0, txn.oldCount)].map(at => [keyOf(at), undefined] as const)
-      await checkRows(cluster, txn, [...dropped, ...loaded(txn, [txn.oldCount, ...sample(txn.oldCount, txn.count)])])
-      const onLoop = await store.probe('metric', 'engine_table_reads_on_loop_total')
-      record({ name: 'table reads on the event loop', unit: '', required: 0, note: 'since the store started' }, onLoop)
-    },
-  )
+  const large = { name: `miniature-${regions}`, data, updates: [], settings }
+  await runLarge(large, bench, async (cluster, reporter) => {
+    const [{ store }, { txn }, { record, notes }, rng] = [cluster, data, reporter, new Rng(seed)]
+    say('starting the store')
+    await cluster.open()
+    say('warming up, and waiting for compactions')
+    await writeBulk(cluster, rng, seconds / 2)
+    await awaitCompactions(cluster)
+    notes.push(`Sizes are divided by ${count(scale)}. The store has ${shapeText(await cluster.shape())}.`)
+    say(notes.at(-1)!)
+    const before = await writeBulk(cluster, rng, seconds)
+    if (before === 0) throw new BenchError('no transaction was committed before the drop')
+    say(`the bulk writer wrote ${count(before)} rows a second; waiting for compactions`)
+    await awaitCompactions(cluster)
+    say(`dropping ${count(txn.oldCount / regionRows)} regions`)
+    await dropTable(cluster, reporter, limitBytes)
+    const after = await writeBulk(cluster, rng, seconds)
+    const backlog = mib((await store.probe('stats')).pendingCompactionBytes)
+    const note = `${count(after)} and ${count(before)} rows a second; the backlog was ${backlog} MiB at the end`
+    record(
+      { name: "a bulk writer's rate after a drop ÷ before", unit: '×', required: 0.5, isRate: true, note },
+      after / before,
+    )
+    const sample = (first: number, end: number): number[] => range(0, 100).map(() => first + rng.below(end - first))
+    const dropped = [txn.oldCount - 1, ...sample(0, txn.oldCount)].map(at => [keyOf(at), undefined] as const)
+    await checkRows(cluster, txn, [...dropped, ...loaded(txn, [txn.oldCount, ...sample(txn.oldCount, txn.count)])])
+    const onLoop = await store.probe('metric', 'engine_table_reads_on_loop_total')
+    record({ name: 'table reads on the event loop', unit: '', required: 0, note: 'since the store started' }, onLoop)
+  })
 }

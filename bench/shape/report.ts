@@ -29,7 +29,6 @@ export function sectionOf(results: readonly RowResult[]): Section {
       ...columns.map(([, cell]) => [tenth, full].map(({ cost }) => (cost ? cell(cost) : '-')).join(' → ')),
       misses.length === 0 ? 'met' : tenth.cost && full.cost ? 'MISSED' : 'INVALID',
     ]),
-    left: new Set(['Row', 'Bounds']),
     notes: [
       `Each cell is a tenth of the size → the full size. Sizes are divided by ${scale}: a region has ${mib(regionBytes)} MiB.`,
       ...shapes(

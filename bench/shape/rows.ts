@@ -15,9 +15,17 @@ export type RowName = (typeof shapeRows)[number]['name']
 export const shapeMibMin = 120
 
 /** The parts of `karst bench shape full`, in the order in which they run. */
-export const fullParts = ['gc', 'jobs', 'reads', 'move'] as const
+export const fullParts = [
+  { name: 'gc', about: "collect old versions of a third of one region's rows" },
+  { name: 'jobs', about: 'other background jobs, each over one region' },
+  { name: 'reads', about: 'gets and inserts with two sizes of the block cache' },
+  { name: 'move', about: 'move a replica to another store' },
+] as const
 
-export type FullPart = (typeof fullParts)[number]
+export type FullPart = (typeof fullParts)[number]['name']
+
+/** Of the miniature. */
+export const usualRegions = 13_000
 
 /** With less, a region of the full store is too small for a file, or the miniature has no old table. */
 export const sizesMin = { mib: 8, regions: 40 } as const

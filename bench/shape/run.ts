@@ -1,9 +1,7 @@
 /** `karst bench shape`: the background work of a large store in miniature, at two sizes. */
-import { join, resolve } from 'node:path'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
-import type { RunContext } from '../harness/run-context.js'
+import { say } from '../harness/progress.js'
 import { printSection } from '../harness/section.js'
 import { missesOf, type RowResult, type Run } from './bounds.js'
 import { dataOf } from './data.js'
@@ -13,17 +11,15 @@ import { InvalidRow } from './scaled-store.js'
 import { ShapeCluster } from './shape-cluster.js'
 import { runRow } from './work.js'
 
-export async function runShape(names: readonly RowName[], options: BenchOptions, context: RunContext): Promise<void> {
-  const folder = resolve(options.dir)
-  const facts = describe(machineFacts(folder))
+export async function runShape(bench: Bench, names: readonly RowName[]): Promise<void> {
+  const { options } = bench
   const failure = new AbortController()
-  const signal = AbortSignal.any([context.signal, failure.signal])
+  const signal = AbortSignal.any([bench.signal, failure.signal])
   const clusters: ShapeCluster[] = []
   const results: RowResult[] = []
-  const startedMs = performance.now()
   /** Runs a step on both clusters at once, since they mostly wait. A failure ends the step on both before it is thrown. */
   const onBoth = async <T>(what: string, step: (cluster: ShapeCluster) => Promise<T>): Promise<T[]> => {
-    process.stderr.write(`${((performance.now() - startedMs) / 1_000).toFixed(0).padStart(4)} s  ${what}\n`)
+    say(what)
     const steps = clusters.map(step)
     await Promise.all(steps.map(one => one.catch((error: unknown) => failure.abort(error))))
     signal.throwIfAborted()
@@ -34,12 +30,8 @@ export async function runShape(names: readonly RowName[], options: BenchOptions,
     results.push({ name, tenth: tenth!, full: full! })
   }
   try {
-    for (const [size, mib] of [
-      ['tenth', options.mib / 10],
-      ['full', options.mib],
-    ] as const) {
-      const data = dataOf(mib, options.seed)
-      clusters.push(await ShapeCluster.prepare(join(folder, `shape-${process.pid}-${size}`), data, signal))
+    for (const mib of [options.mib / 10, options.mib]) {
+      clusters.push(await ShapeCluster.prepare({ ...bench, signal }, dataOf(mib, options.seed)))
     }
     await onBoth('creating the regions', cluster => cluster.start())
     // An import leaves all rows in the lowest level. That is the worst case for a compaction, which meets no level on
@@ -56,8 +48,7 @@ export async function runShape(names: readonly RowName[], options: BenchOptions,
       )
     for (const name of others) await measure(name)
   } finally {
-    if (results.length > 0) printSection(sectionOf(results), facts, options, context)
-    await Promise.all(clusters.map(cluster => cluster.close()))
+    if (results.length > 0) printSection(bench, sectionOf(results))
   }
   const missed = results.filter(result => missesOf(result).length > 0).map(({ name }) => name)
   if (missed.length > 0) throw new BenchError(`these rows are invalid or miss their bounds: ${missed.join(', ')}`)

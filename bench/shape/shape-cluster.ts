@@ -1,15 +1,15 @@
 /** PD and the scaled-down store, which holds the only replica of every region. */
 import { cpSync, linkSync, renameSync, rmSync } from 'node:fs'
+import type { KarstClient } from '../../src/client/client.js'
 import { errorText } from '../../src/common/error-text.js'
 import type { StoreId } from '../../src/common/ids.js'
-import type { KarstClient } from '../../src/client/client.js'
 import { Cf } from '../../src/engine/api.js'
 import type { PdClient } from '../../src/pd/api.js'
-import { ProcessCluster } from '../../src/verify/process-cluster.js'
+import type { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { temporaryFolder } from '../harness/processes.js'
-import { KarstCluster, untilReady } from '../systems/karst-cluster.js'
+import { KarstCluster } from '../systems/karst-cluster.js'
 import type { Shape } from './bounds.js'
 import { keyspace, type Data, type Mode, type Rows } from './data.js'
 import { loadLevels, type Load } from './load.js'
@@ -44,47 +44,51 @@ export class ShapeCluster {
   readonly store: ScaledStore
   /** The loaded transactional rows that a row has overwritten or dropped. */
   readonly changed = new Set<number>()
+  readonly signal: AbortSignal
   readonly #processes: ProcessCluster
-  readonly #folder: { remove(): void }
   #hasUpperLevels = false
-  #cluster: KarstCluster | undefined
+  #isOpen = false
 
   private constructor(
-    processes: ProcessCluster,
+    readonly karst: KarstCluster,
     readonly data: Data,
-    readonly signal: AbortSignal,
   ) {
-    this.#processes = processes
-    this.#folder = temporaryFolder(processes.folder)
-    this.store = new ScaledStore(processes, processes.stores[0]!, data.txn.layout.scale, signal)
+    const processes = (this.#processes = karst.processes)
+    this.signal = karst.bench.signal
+    this.store = new ScaledStore(processes, processes.stores[0]!, data.txn.layout.scale, this.signal)
+    karst.bench.teardown(() => this.store.stop('SIGKILL'))
   }
 
-  /** Starts nothing yet. The caller must `close` the result. @param kept  a folder that `keep` has written */
-  static async prepare(folder: string, data: Data, signal: AbortSignal, kept?: string): Promise<ShapeCluster> {
-    if (kept !== undefined) copyCluster(kept, folder)
-    const pdFlags = pdSettings.flatMap(setting => ['--set', setting])
-    const flags = ['--set', 'storage.reserve-space=0', '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms']
-    return new ShapeCluster(
-      await ProcessCluster.prepare({ folder, stores: 2, pdFlags, flags, mapsSources: false }),
-      data,
-      signal,
-    )
+  /** Starts nothing yet. @param kept  a folder that `keep` has written */
+  static async prepare(bench: Bench, data: Data, kept?: string): Promise<ShapeCluster> {
+    const settings = ['storage.reserve-space=0', 'raftstore.pd-store-heartbeat-tick-interval=500ms']
+    const karst = await KarstCluster.prepare(bench, {
+      name: 'shape',
+      stores: 2,
+      settings,
+      pdSettings,
+      keyspace,
+      timeoutMs,
+    })
+    if (kept !== undefined) copyCluster(kept, karst.processes.folder)
+    return new ShapeCluster(karst, data)
   }
 
   get client(): KarstClient {
-    return this.#cluster!.connection.client
+    return this.karst.client
   }
   get pd(): PdClient {
-    return this.#cluster!.connection.pd
+    return this.karst.connection.pd
   }
 
-  /** Starts the store, and PD unless it is running, and connects to them. */
+  /** Starts the store, and PD unless it is running. */
   async open(): Promise<KarstCluster> {
-    const { pd, folder } = this.#processes
-    this.#processes.launch(pd)
+    this.karst.launch(this.#processes.members)
     await this.store.start()
     await this.untilServing()
-    return (this.#cluster ??= await KarstCluster.open({ pd: [pd.address], folder, keyspace, timeoutMs }))
+    if (!this.#isOpen) await this.karst.ready()
+    this.#isOpen = true
+    return this.karst
   }
 
   /** Starts a new cluster, and creates the empty regions. */
@@ -119,9 +123,8 @@ export class ShapeCluster {
   /** Starts an ordinary, empty store. @returns its id */
   async addStore(): Promise<StoreId> {
     const node = this.#processes.stores[1]!
-    this.#processes.launch(node)
-    await untilReady(node)
-    const { storeId } = (await this.pd.getStores()).find(({ address }) => address === node.address)!
+    await this.karst.relaunch(node)
+    const { storeId } = await this.karst.storeOf(node)
     await this.store.until('PD has a heartbeat of the new store', async () =>
       (await this.pd.getHealth()).stores.some(store => store.storeId === storeId && store.liveness === 'up'),
     )
@@ -155,12 +158,12 @@ export class ShapeCluster {
   }
 
   routeOf(key: Uint8Array): ReturnType<KarstCluster['routeOf']> {
-    return this.#cluster!.routeOf(key, key)
+    return this.karst.routeOf(key, key)
   }
 
   /** Sends a request to the scaled-down store. */
   async call<Name extends RpcName>(name: Name, request: Requests[Name]): Promise<Responses[Name]> {
-    const channel = this.#cluster!.connection.channel(this.store.address)
+    const channel = this.karst.connection.channel(this.store.address)
     const answer = await channel.call(name, request, { timeoutMs })
     if (!answer.answered) throw new BenchError(`${name} failed: ${answer.failure.kind} ${answer.failure.reason}`)
     if (!answer.result.ok) throw new BenchError(`${name} failed: ${errorText(answer.result.error)}`)
@@ -179,13 +182,5 @@ export class ShapeCluster {
       regions: await this.store.probe('metric', 'store_regions'),
       levelFiles,
     }
-  }
-
-  /** Kills the processes and deletes their data. */
-  async close(): Promise<void> {
-    await this.#cluster?.stop({ isUnused: true })
-    await this.store.stop('SIGKILL')
-    await this.#processes.close()
-    this.#folder.remove()
   }
 }

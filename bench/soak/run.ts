@@ -1,19 +1,22 @@
 /** `karst bench soak`: TPC-C through TiDB on nodes, with TLS and GC. bench/README.md describes the method. */
 import { readdirSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
+import { commandTls } from '../../src/security/command-tls.js'
+import { untilSettled } from '../../src/server/settled.js'
+import { tidbProgram, type TidbProcess } from '../../src/supervisor/tidb-process.js'
+import type { Bench } from '../harness/bench.js'
+import { fetchPage } from '../harness/fetch-page.js'
 import { BenchError, metric, type LoadFigures } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
 import { residentMib } from '../harness/memory-watch.js'
 import type { BenchOptions } from '../harness/options.js'
-import type { RunContext } from '../harness/run-context.js'
-import { printSection, type Section } from '../harness/section.js'
+import { say } from '../harness/progress.js'
+import { fixed, printSection, type Section } from '../harness/section.js'
+import { NodeCluster } from '../scale-out/node-cluster.js'
 import { querySql } from '../systems/sql-query.js'
+import { startTidb } from '../systems/tidb-system.js'
 import { buildGoTpc, Tpcc, tpccTables } from '../systems/tpcc.js'
 import { tidbName, trendsOf, type Sample, type Usage } from './level.js'
-import { TlsNodes } from './tls-nodes.js'
 
-const defaultThreads = 8
+const settleMsMax = 300_000
 const sampleCount = 120
 const intervalSecondsMin = 2
 /** TiDB collects every ten minutes, and keeps ten minutes of versions. Its safe point may stay before the start of a shorter run. */
@@ -25,37 +28,19 @@ const settings = [
   'raftstore.capacity=64GiB',
 ]
 
-export async function runSoak(options: BenchOptions, context: RunContext): Promise<void> {
-  const { signal } = context
-  const program = await tidbProgram()
+export async function runSoak(bench: Bench): Promise<void> {
+  const { options, signal } = bench
+  await tidbProgram()
   await buildGoTpc(signal)
-  const facts = describe(machineFacts(resolve(options.dir)))
-  const folder = join(resolve(options.dir), `karst-${process.pid}`)
-  const cluster = await TlsNodes.start(folder, [...settings, ...(options.set ?? [])], signal)
-  let soak: Soak | undefined
-  try {
-    soak = new Soak(
-      cluster,
-      await TidbProcess.spawn({
-        program,
-        folder: join(folder, 'tidb'),
-        pd: cluster.processes.pdAddresses,
-        tls: cluster.tls,
-      }),
-      options,
-    )
-    const { problems } = soak
-    await soak
-      .run(context.isGiven('inFlight') ? options.inFlight[0]! : defaultThreads, signal)
-      .catch((error: Error) => {
-        problems.push(signal.aborted ? 'the run was interrupted' : error.message)
-      })
-    printSection(soak.section(), facts, options, context)
-    if (!soak.hasPassed) throw new BenchError('the soak failed; see above')
-  } finally {
-    await soak?.tidb.kill()
-    await cluster.stop()
-  }
+  const cluster = await NodeCluster.start(bench, { settings, hasTls: true, keepsDiskLimits: true })
+  const { pd, own, connection } = cluster.admin
+  await untilSettled(connection.pd, cluster.nodes.length, settleMsMax)
+  const soak = new Soak(cluster, await startTidb(bench, { pd, tls: own!.tls }), options)
+  await soak.run(options.inFlight[0]!, signal).catch((error: Error) => {
+    soak.problems.push(signal.aborted ? 'the run was interrupted' : error.message)
+  })
+  printSection(bench, soak.section())
+  if (!soak.hasPassed) throw new BenchError('the soak failed; see above')
 }
 
 const usageOf = (pid: number): Usage => ({ mib: residentMib(pid), files: readdirSync(`/proc/${pid}/fd`).length })
@@ -68,7 +53,7 @@ class Soak {
   #figures: LoadFigures | undefined
 
   constructor(
-    readonly cluster: TlsNodes,
+    readonly cluster: NodeCluster,
     readonly tidb: TidbProcess,
     readonly options: BenchOptions,
   ) {
@@ -97,9 +82,9 @@ class Soak {
   async #load(tpcc: Tpcc, threads: number): Promise<void> {
     const { cluster } = this
     const pids = Object.entries<number>({
-      PD: cluster.processes.pd.child!.pid!,
-      ...Object.fromEntries(cluster.nodes.map(({ index, child }) => [`node ${index + 1}`, child!.pid!])),
-      ...Object.fromEntries((await cluster.stores()).map(({ storeId, pid }) => [`store ${storeId}`, pid!])),
+      PD: cluster.pdPid,
+      ...Object.fromEntries(cluster.nodes.map(({ pid }, at) => [`node ${at + 1}`, pid!])),
+      ...Object.fromEntries(cluster.stores.map(({ storeId, pid }) => [`store ${storeId}`, pid])),
       [tidbName]: this.tidb.pid!,
     })
     const interval = Math.max(intervalSecondsMin, this.#seconds / sampleCount)
@@ -107,11 +92,12 @@ class Soak {
     const figures = (this.#figures = await tpcc.run(threads, this.#seconds, {
       seconds: interval,
       report: ({ perSecond, p99 }) => {
-        cluster.throwIfCrashed()
+        cluster.admin.throwIfCrashed()
+        cluster.checkStores()
         const processes = Object.fromEntries(pids.map(([name, pid]) => [name, usageOf(pid)]))
         const sample = { seconds: (performance.now() - startedMs) / 1_000, perSecond, p99, processes }
         this.#samples.push(sample)
-        process.stderr.write(`${lineOf(sample)}\n`)
+        say(lineOf(sample))
       },
     }))
     this.#notes.push(
@@ -126,9 +112,8 @@ class Soak {
   }
 
   async #checkGc(startedMs: number): Promise<void> {
-    const pages = await Promise.all(
-      (await this.cluster.stores()).map(store => this.cluster.page(store.statusAddress, '/metrics')),
-    )
+    const tls = commandTls(this.cluster.admin.own!.tls)
+    const pages = await Promise.all(this.cluster.stores.map(store => fetchPage(store.statusAddress, '/metrics', tls)))
     const safePoint = Math.min(...pages.map(page => metric(page, 'karst_gc_safe_point_seconds', '') ?? NaN))
     const minutes = (safePoint - startedMs / 1_000) / 60
     if (minutes > 0) this.#notes.push(`Every store's GC safe point reached minute ${minutes.toFixed(0)} of the run.`)
@@ -139,15 +124,13 @@ class Soak {
 
   section(): Section {
     const trends = trendsOf(this.#samples, this.#seconds)
-    const whole = (value: number): string => (Number.isNaN(value) ? '–' : Math.round(value).toLocaleString('en'))
     return {
       heads: ['figure', 'second quarter', 'last quarter', 'limit', 'level'],
-      left: new Set(['figure']),
       rows: trends.map(({ name, early, late, limit, isLevel }) => [
         name,
-        whole(early),
-        whole(late),
-        whole(limit),
+        fixed(early),
+        fixed(late),
+        fixed(limit),
         isLevel ? 'yes' : 'NO',
       ]),
       notes: [...this.#notes, ...this.problems.map(problem => `FAILED: ${problem}`)],
@@ -162,9 +145,9 @@ class Soak {
   }
 }
 
-function lineOf({ seconds, perSecond, p99, processes }: Sample): string {
+function lineOf({ perSecond, p99, processes }: Sample): string {
   const usage = Object.entries(processes)
     .filter(([name]) => !name.startsWith('node'))
     .map(([name, { mib, files }]) => `${name} ${Math.round(mib)} MiB, ${files} files`)
-  return `${seconds.toFixed(0).padStart(5)} s  ${Math.round(60 * perSecond)} tpmC, p99 ${p99} ms; ${usage.join('; ')}`
+  return `${Math.round(60 * perSecond)} tpmC, p99 ${p99} ms; ${usage.join('; ')}`
 }

@@ -40,10 +40,9 @@ export function statementDriver(port: number, client: typeof statementClient | t
 
 /** The connection closes when TiDB exits. */
 async function openSession(port: number, signal: AbortSignal): Promise<Session> {
-  const sql = await openSql(port, signal)
+  const sql = await openSql(port, signal, 'test')
   // mysql2 sends a plain number as a double, for which TiDB does not cache the plan.
   const { TypedParameter } = await import('mysql2/promise')
-  await sql.query('use test')
   return {
     run: async (statement, ...values) => {
       const [result] = await sql.execute(

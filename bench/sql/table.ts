@@ -1,7 +1,6 @@
-import { median } from '../harness/figures.js'
-import { ratioOf, type Ratio } from '../harness/paired.js'
+import { comparedIn, pairsOf, ratioText, type Ratio } from '../harness/paired.js'
 import type { Measurement } from '../harness/report.js'
-import type { Section } from '../harness/section.js'
+import { fixed, type Table } from '../harness/section.js'
 import { baselineClient } from './driver.js'
 import { findStatement } from './statements.js'
 
@@ -32,23 +31,15 @@ export function sqlOutcomesOf(name: string, measurements: readonly Measurement[]
     { against: findStatement(name)?.baseline?.title, runs: runsOf('karst', true) },
   ].filter(({ runs }) => runs.length > 0)
   return (others.length > 0 ? others : [undefined]).flatMap(other => {
-    const pairs = own
-      .map(one => ({ one, peer: other?.runs.find(run => run.round === one.round) }))
-      .filter(({ peer }) => other === undefined || peer !== undefined)
+    const pairs = pairsOf(own, other?.runs ?? own)
     if (pairs[0] === undefined) return []
     const compare = (figure: FigureName): Compared => {
-      const values = pairs.map(({ one, peer }) => [one[figure] ?? NaN, peer?.[figure] ?? NaN] as const)
-      return {
-        karst: median(values.map(([value]) => value)),
-        ...(other && {
-          other: median(values.map(([, value]) => value)),
-          ratio: ratioOf(values.map(([value, peer]) => value / peer)),
-        }),
-      }
+      const compared = comparedIn(pairs, figure)
+      return other === undefined ? { karst: compared.karst } : compared
     }
     return {
       name,
-      inFlight: pairs[0].one.inFlight,
+      inFlight: pairs[0][0].inFlight,
       ...(other?.against !== undefined && { against: other.against }),
       rounds: pairs.length,
       serverCpuUs: compare('serverCpuUs'),
@@ -60,25 +51,22 @@ export function sqlOutcomesOf(name: string, measurements: readonly Measurement[]
 }
 
 const both = ({ karst, other }: Compared, digits = 0): string =>
-  (other === undefined ? [karst] : [karst, other])
-    .map(value => value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits }))
+  [karst, other ?? []]
+    .flat()
+    .map(value => fixed(value, digits))
     .join(' / ')
 
-const interval = ({ ratio }: Compared): string =>
-  ratio === undefined ? '–' : `${ratio.median.toFixed(2)} (${ratio.low.toFixed(2)}–${ratio.high.toFixed(2)})`
-
-export const sqlTableOf = (outcomes: readonly SqlOutcome[]): Pick<Section, 'heads' | 'rows' | 'left'> => ({
+export const sqlTableOf = (outcomes: readonly SqlOutcome[]): Table => ({
   heads: ['row', 'in flight', 'against', 'CPU µs/op', 'ratio (95%)', 'event loop µs/op', 'ratio (95%)', 'ops/s', 'MiB'],
   rows: outcomes.map(({ name, inFlight, against = '–', serverCpuUs, loopCpuUs, perSecond, serverMib }) => [
     name,
     String(inFlight),
     against,
     both(serverCpuUs),
-    interval(serverCpuUs),
+    ratioText(serverCpuUs.ratio),
     both(loopCpuUs),
-    interval(loopCpuUs),
+    ratioText(loopCpuUs.ratio),
     both(perSecond, perSecond.karst < 100 ? 1 : 0),
     both(serverMib),
   ]),
-  left: new Set(['row', 'against']),
 })

@@ -1,17 +1,18 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { utf8 } from '../../src/common/encoding/bytes.js'
+import type { Bench } from '../harness/bench.js'
+import { BenchError, figuresOf, type LoadFigures } from '../harness/figures.js'
+import { inParallel, pause } from '../harness/processes.js'
+import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
+import { hasCommand } from '../harness/tools.js'
+import { etcdPut, etcdRange, etcdTemplates } from '../workloads/templates.js'
+import { isTxn, keyOf } from '../workloads/workloads.js'
 import { ClientProcess, jobOf } from './client-process.js'
 import { EtcdCluster, gateway } from './etcd.js'
-import { BenchError, figuresOf, type LoadFigures } from '../harness/figures.js'
 import { goDriver } from './go-load.js'
-import { run, runNative, scratchFolder } from './native-load.js'
-import { inParallel, pause } from '../harness/processes.js'
+import { nativeLoadOf, run, runNative, scratchFolder } from './native-load.js'
 import { frame } from './protobuf.js'
-import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
-import { etcdPut, etcdRange, etcdTemplates } from '../workloads/templates.js'
-import { hasH2load } from '../harness/tools.js'
-import { isTxn, keyOf } from '../workloads/workloads.js'
 
 const preloadBatchKeys = 100
 /** etcd takes requests of 1.5 MiB; base64 of JSON makes 4 bytes of 3. */
@@ -60,8 +61,10 @@ export class EtcdSystem implements System {
     ]
   }
 
-  static async start(folder: string): Promise<EtcdSystem> {
-    return new EtcdSystem(await EtcdCluster.start(folder))
+  static async start(bench: Bench): Promise<EtcdSystem> {
+    const system = new EtcdSystem(await EtcdCluster.start(bench))
+    bench.teardown(() => system.#client?.process.close())
+    return system
   }
 
   serverPids(): readonly number[] {
@@ -102,11 +105,6 @@ export class EtcdSystem implements System {
       : undefined
   }
 
-  async stop(): Promise<void> {
-    await this.#client?.process.close()
-    await this.cluster.stop()
-  }
-
   /** To whoever leads now. */
   async #typescript(cell: Cell, settings: RunSettings): Promise<LoadFigures> {
     const { url } = await this.cluster.leader()
@@ -118,23 +116,12 @@ export class EtcdSystem implements System {
   }
 
   async #native(cell: Cell, settings: RunSettings, connections: number): Promise<LoadFigures> {
-    const { work, inFlight, rate } = cell
+    const { work } = cell
     if (!work.mix) throw new BenchError(`${work.name} has no prepared requests`)
     const address = (await this.cluster.leader()).url.replace('http://', '')
+    const templates = etcdTemplates(work.mix, settings)
     return await runNative(
-      {
-        program: 'etcd',
-        address,
-        connections,
-        window: Math.max(1, Math.floor(inFlight / connections)),
-        seconds: settings.seconds,
-        rate,
-        keys: work.mix.keys(settings),
-        records: settings.records,
-        theta: work.mix.isZipf ? settings.theta : 0,
-        seed: settings.seed,
-        templates: etcdTemplates(work.mix, settings),
-      },
+      { program: 'etcd', address, ...nativeLoadOf(cell, settings, connections), templates },
       settings.signal,
     )
   }
@@ -152,20 +139,13 @@ export class EtcdSystem implements System {
       const body = isPut ? etcdPut(key, new Uint8Array(settings.valueBytes).fill(0x61)) : etcdRange(key)
       writeFileSync(join(folder, 'body'), frame(body))
       const args = [
-        '-D',
-        String(seconds),
-        '-c',
-        '4',
-        '-m',
-        String(cell.inFlight / 4),
-        '-t',
-        '1',
-        '-d',
-        join(folder, 'body'),
-        '-H',
-        'content-type: application/grpc',
-        '-H',
-        'te: trailers',
+        `--duration=${seconds}`,
+        '--clients=4',
+        `--max-concurrent-streams=${cell.inFlight / 4}`,
+        '--threads=1',
+        `--data=${join(folder, 'body')}`,
+        '--header=content-type: application/grpc',
+        '--header=te: trailers',
         `--log-file=${join(folder, 'log')}`,
         `${url}/etcdserverpb.KV/${isPut ? 'Put' : 'Range'}`,
       ]
@@ -196,7 +176,9 @@ async function withRetries(run: () => Promise<void>): Promise<void> {
 
 function skipsH2load(cell: Cell): string | undefined {
   if (cell.rate > 0 || (cell.work.name !== 'put' && cell.work.name !== 'get') || cell.inFlight % 4 !== 0) return ''
-  return hasH2load() ? undefined : 'h2load is not installed (Debian: nghttp2-client); the native client is used alone'
+  return hasCommand('h2load')
+    ? undefined
+    : 'h2load is not installed (Debian: nghttp2-client); the native client is used alone'
 }
 
 export function readH2load(output: string, latencies: Float64Array, seconds: number): LoadFigures {

@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../src/verify/free-ports.js'
+import { newFolder, type Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { pause, startProcess, stopProcess, temporaryFolder } from '../harness/processes.js'
+import { pause, startProcess, stopProcess } from '../harness/processes.js'
 
 export interface EtcdNode {
   readonly name: string
@@ -23,61 +23,37 @@ const electionWaitMs = 15_000
  * default load meets: operations of a transaction, and the size of the database.
  */
 export class EtcdCluster {
-  readonly #data: { remove(): void }
-
   private constructor(
     readonly folder: string,
     readonly nodes: readonly EtcdNode[],
     readonly launch: (at: number) => ChildProcess,
-  ) {
-    this.#data = temporaryFolder(folder)
-  }
+  ) {}
 
-  static async start(folder: string): Promise<EtcdCluster> {
-    const ports = await freePorts(6)
-    const peers = [0, 1, 2].map(i => `n${i}=http://127.0.0.1:${ports[i + 3]}`).join(',')
-    mkdirSync(folder, { recursive: true })
-    const launch = (i: number): ChildProcess =>
-      startProcess(
-        'etcd',
-        [
-          '--name',
-          `n${i}`,
-          '--data-dir',
-          join(folder, `n${i}`),
-          '--log-level',
-          'error',
-          '--listen-client-urls',
-          `http://127.0.0.1:${ports[i]}`,
-          '--advertise-client-urls',
-          `http://127.0.0.1:${ports[i]}`,
-          '--listen-peer-urls',
-          `http://127.0.0.1:${ports[i + 3]}`,
-          '--initial-advertise-peer-urls',
-          `http://127.0.0.1:${ports[i + 3]}`,
-          '--initial-cluster',
-          peers,
-          '--initial-cluster-state',
-          'new',
-          '--initial-cluster-token',
-          'karst-bench',
-          '--max-txn-ops',
-          '10240',
-          '--max-request-bytes',
-          String(64 << 20),
-          '--quota-backend-bytes',
-          String(16 * 2 ** 30),
-        ],
-        join(folder, `n${i}.log`),
-      )
-    const nodes = [0, 1, 2].map(i => ({ name: `n${i}`, url: `http://127.0.0.1:${ports[i]}`, child: launch(i) }))
-    const cluster = new EtcdCluster(folder, nodes, launch)
-    try {
-      await cluster.leader()
-    } catch (error) {
-      await cluster.stop()
-      throw error
+  static async start(bench: Bench): Promise<EtcdCluster> {
+    const folder = newFolder(bench, 'etcd')
+    const urls = (await freePorts(6)).map(port => `http://127.0.0.1:${port}`)
+    const launch = (at: number): ChildProcess => {
+      const flags = [
+        `--name=n${at}`,
+        `--data-dir=${join(folder, `n${at}`)}`,
+        '--log-level=error',
+        `--listen-client-urls=${urls[at]}`,
+        `--advertise-client-urls=${urls[at]}`,
+        `--listen-peer-urls=${urls[at + 3]}`,
+        `--initial-advertise-peer-urls=${urls[at + 3]}`,
+        `--initial-cluster=${[0, 1, 2].map(one => `n${one}=${urls[one + 3]}`).join()}`,
+        '--initial-cluster-state=new',
+        '--initial-cluster-token=karst-bench',
+        '--max-txn-ops=10240',
+        `--max-request-bytes=${64 << 20}`,
+        `--quota-backend-bytes=${16 * 2 ** 30}`,
+      ]
+      return startProcess('etcd', flags, join(folder, `n${at}.log`))
     }
+    const nodes = [0, 1, 2].map(at => ({ name: `n${at}`, url: urls[at]!, child: launch(at) }))
+    bench.teardown(() => Promise.all(nodes.map(node => stopProcess(node.child, 'SIGKILL'))))
+    const cluster = new EtcdCluster(folder, nodes, launch)
+    await cluster.leader()
     return cluster
   }
 
@@ -112,11 +88,10 @@ export class EtcdCluster {
   relaunch(node: EtcdNode): void {
     node.child = this.launch(this.nodes.indexOf(node))
   }
+}
 
-  async stop(): Promise<void> {
-    await Promise.all(this.nodes.map(node => stopProcess(node.child)))
-    this.#data.remove()
-  }
+export async function putInEtcd({ url }: EtcdNode, key: string, timeoutMs: number): Promise<void> {
+  await gateway(url, 'kv/put', { key: btoa(key), value: btoa('value') }, timeoutMs)
 }
 
 /** etcd's JSON gateway; bytes are base64. */

@@ -11,7 +11,7 @@ import { isTxn, type CommitOptions } from '../workloads/workloads.js'
 
 /** It pins the same versions as the compatibility test of this client. */
 const moduleFolder = sourcePath('client-go')
-const programPath = (name: string): string => builtPath(`go-${name}`)
+export const goProgramPath = (name: string): string => builtPath(`go-${name}`)
 const buildSecondsMax = 1_200
 /** Drawn here, so that all clients run the same workloads. */
 const operationsDrawn = 50_000
@@ -21,11 +21,11 @@ export async function buildGoProgram(name: 'load' | 'geo' | 'feed' | 'overload',
   if (!hasCommand('go')) throw new BenchError('client-go needs Go 1.23 or later: https://go.dev/dl')
   await run(
     'go',
-    ['build', '-C', moduleFolder, '-buildvcs=false', '-o', programPath(name), `./${name}`],
+    ['build', '-C', moduleFolder, '-buildvcs=false', '-o', goProgramPath(name), `./${name}`],
     buildSecondsMax,
     signal,
   )
-  return programPath(name)
+  return goProgramPath(name)
 }
 
 export async function buildGoLoader(signal: AbortSignal): Promise<void> {
@@ -61,7 +61,7 @@ function writePlan(plan: GoPlan & { readonly leadIn?: LeadIn & { readonly gate: 
 }
 
 export const runGo = (plan: GoPlan, signal?: AbortSignal): Promise<LoadFigures> =>
-  runLoader(programPath('load'), folder => writePlan(plan, folder), plan.seconds, signal)
+  runLoader(goProgramPath('load'), folder => writePlan(plan, folder), plan.seconds, signal)
 
 /** What a client does before it is measured: each of `operations` once, and then the plan's load for `seconds`. */
 export interface LeadIn {
@@ -82,7 +82,7 @@ export async function startGo(plan: GoPlan, leadIn: LeadIn, signal: AbortSignal)
     gate = join(folder, 'gate')
     return writePlan({ ...plan, leadIn: { ...leadIn, gate } }, folder)
   }
-  const figures = runLoader(programPath('load'), prepare, plan.seconds + leadInSecondsMax, signal)
+  const figures = runLoader(goProgramPath('load'), prepare, plan.seconds + leadInSecondsMax, signal)
   void Promise.allSettled([figures]).then(() => (hasEnded = true))
   while (!hasEnded && !existsSync(gate)) await pause(10)
   if (hasEnded) await figures

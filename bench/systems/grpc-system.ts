@@ -1,10 +1,9 @@
-import { freePorts } from '../../src/verify/free-ports.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
-import type { BenchOptions } from '../harness/options.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { isTxn, keyDigits } from '../workloads/workloads.js'
 import { drawOperations, goRunsTxns, runGo, startGo, type GoPlan } from './go-load.js'
-import { KarstCluster, type KarstOptions } from './karst-cluster.js'
+import { KarstCluster, type ClusterPlan } from './karst-cluster.js'
 
 type Mode = 'raw' | 'txn'
 
@@ -51,44 +50,42 @@ export class GrpcSystem implements System {
   /** The client that waits for the next run. */
   #started: (() => Promise<LoadFigures>) | undefined
 
-  private constructor(
+  /** @param cluster  serves API V2, and is split through its own protocol */
+  constructor(
     readonly name: string,
-    readonly address: string,
-    readonly isV1: boolean,
+    readonly target: Pick<GoPlan, 'address' | 'isV1' | 'tls'>,
     readonly regions: number,
     readonly cluster?: KarstCluster,
-    readonly tls?: KarstOptions['tls'],
-  ) {}
-
-  static at(
-    pd: readonly string[],
-    { api, regions }: Pick<BenchOptions, 'api' | 'regions'>,
-    name: string,
-    tls?: KarstOptions['tls'],
-  ): GrpcSystem {
+  ) {
     if (regions > regionsMax)
       throw new BenchError(`client-go supports at most ${regionsMax} regions, not ${regions}; lower --regions`)
-    return new GrpcSystem(name, pd.join(','), api === 1, regions, undefined, tls)
   }
 
-  /** Uses API V2 on the `--grpc-addr` ports, which every release serves. */
-  static async start(options: KarstOptions, regions: number, name: string): Promise<GrpcSystem> {
-    const address = `127.0.0.1:${(await freePorts(1))[0]}`
-    const flags = [...(options.flags ?? []), '--grpc-addr', '127.0.0.1:0']
-    const pdFlags = [...(options.pdFlags ?? []), '--grpc-addr', address]
-    const cluster = await KarstCluster.open({ ...options, keyspace: 0, flags, pdFlags })
-    return new GrpcSystem(name, address, false, regions, cluster, options.tls)
+  /** The cluster of `--pd`. Its records are deleted at the end. */
+  static at(bench: Bench, name: string, regions: number): GrpcSystem {
+    const system = new GrpcSystem(name, { address: bench.options.pd!.join(), isV1: bench.options.api === 1 }, regions)
+    bench.teardown(async () => {
+      const { signal } = new AbortController()
+      for (const [mode, settings] of system.#loaded)
+        await system.#onAllRecords('delete', mode, { ...settings, signal }, [])
+    })
+    return system
+  }
+
+  static async start(
+    bench: Bench,
+    plan: ClusterPlan & { readonly name: string },
+    regions: number,
+  ): Promise<GrpcSystem> {
+    const cluster = await KarstCluster.start(bench, { ...plan, hasGrpc: true })
+    return new GrpcSystem(plan.name, { address: cluster.own!.grpcAddress!, tls: cluster.own!.tls }, regions, cluster)
   }
 
   serverPids(): readonly number[] {
     return this.cluster?.pids ?? []
   }
 
-  /** The records are written by `prepare`, which knows whether they are raw or transactional. */
-  async preload(): Promise<void> {
-    await this.cluster?.replicated('')
-  }
-
+  /** Writes the records, now that the cell shows whether they are raw or transactional. */
   async prepare(cell: Cell, settings: RunSettings): Promise<void> {
     const mode = modeOf(cell)
     if (this.#loaded.has(mode)) return
@@ -98,17 +95,6 @@ export class GrpcSystem implements System {
     await this.#onAllRecords('write', mode, settings, cluster ? [] : starts)
     this.#loaded.set(mode, settings)
     await cluster?.dealLeaders(starts, mode)
-  }
-
-  /** A get without its value already counts as a failure. */
-  audit(): Promise<undefined> {
-    return Promise.resolve(undefined)
-  }
-
-  async stop(): Promise<void> {
-    if (this.cluster) return await this.cluster.stop()
-    const { signal } = new AbortController()
-    for (const [mode, settings] of this.#loaded) await this.#onAllRecords('delete', mode, { ...settings, signal }, [])
   }
 
   #regionsOf(mode: Mode): number {
@@ -144,15 +130,7 @@ export class GrpcSystem implements System {
   }
 
   #plan(mode: Mode, { seconds, valueBytes }: RunSettings): Omit<GoPlan, 'inFlight' | 'operations'> {
-    return {
-      system: 'karst',
-      address: this.address,
-      tls: this.tls,
-      isV1: this.isV1,
-      isRaw: mode === 'raw',
-      seconds,
-      valueBytes,
-    }
+    return { system: 'karst', ...this.target, isRaw: mode === 'raw', seconds, valueBytes }
   }
 
   async #onAllRecords(
@@ -181,6 +159,6 @@ export class GrpcSystem implements System {
     }
     const { failed, firstError } = await runGo(plan, signal)
     if (failed > 0)
-      throw new BenchError(`cannot ${does} the records at ${this.address}: ${firstError ?? 'no reason given'}`)
+      throw new BenchError(`cannot ${does} the records at ${this.target.address}: ${firstError ?? 'no reason given'}`)
   }
 }

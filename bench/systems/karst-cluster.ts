@@ -1,18 +1,26 @@
 import { join } from 'node:path'
-import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
-import { toTxnKey } from '../../src/client/txn/keys.js'
-import { emptyBytes, equalBytes, toHex } from '../../src/common/encoding/bytes.js'
-import type { StoreId } from '../../src/common/ids.js'
-import { regionCovers } from '../../src/common/cluster/region.js'
-import { defaultScheduleConfig } from '../../src/pd/core/schedule/config.js'
-import { ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
-import type { RequestContext } from '../../src/wire/messages.js'
+import type { KarstClient } from '../../src/client/client.js'
 import { openConnection, type Connection } from '../../src/client/connect/connection.js'
+import { toTxnKey } from '../../src/client/txn/keys.js'
+import { regionCovers } from '../../src/common/cluster/region.js'
+import { emptyBytes, equalBytes, toHex } from '../../src/common/encoding/bytes.js'
+import { regionId, type StoreId } from '../../src/common/ids.js'
+import type { PdClient } from '../../src/pd/api.js'
+import { defaultScheduleConfig } from '../../src/pd/core/schedule/config.js'
+import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
+import { noLog } from '../../src/runtime/process/logging.js'
 import { commandTls } from '../../src/security/command-tls.js'
 import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
-import { noLog } from '../../src/runtime/process/logging.js'
-import { BenchError, metric } from '../harness/figures.js'
-import { inParallel, pause, temporaryFolder } from '../harness/processes.js'
+import { freePorts } from '../../src/verify/free-ports.js'
+import { isAlive, ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
+import type { PeerInfo, RequestContext } from '../../src/wire/messages.js'
+import { newFolder, wait, type Bench } from '../harness/bench.js'
+import { fetchPage } from '../harness/fetch-page.js'
+import { BenchError, metric, sumOf } from '../harness/figures.js'
+import { programOf } from '../harness/options.js'
+import { inParallel, msOf, pause } from '../harness/processes.js'
+import { keyOf } from '../workloads/workloads.js'
+import { run } from './native-load.js'
 
 export interface LeaderRoute {
   readonly address: string
@@ -31,133 +39,174 @@ const replicatedMsMax = 60_000
 const spreadMsMax = 600_000
 /** A store gets PD's operators with its heartbeat, every 5 s. */
 const dealsMax = 12
-const ownStores = 3
+const commandSecondsMax = 3_600
+const replicas = 3
 
-export interface KarstOptions {
-  /** Addresses of a cluster that runs already; empty: three stores and PD of our own in `folder`. */
-  readonly pd: readonly string[]
-  readonly folder: string
-  readonly keyspace: number
-  readonly environment?: Readonly<Record<string, string>>
-  /** `bin/karst.mjs` of another checkout: a version to compare with. */
-  readonly program?: string | undefined
-  /** The Node.js binary of the servers. Default: that of this process. */
-  readonly runtime?: string | undefined
-  /** The size of a cluster that the benchmark starts. Default: one PD member and three stores. */
+/** What a scenario changes in its cluster. By default that is one PD member and three stores of this checkout. */
+export interface ClusterPlan {
+  /** Of its folder, and of its rows in a table. */
+  readonly name?: string
   readonly members?: number
   readonly stores?: number
-  /** Extra flags of the stores of our own. */
+  /** `key=value` for the stores, and for PD. */
+  readonly settings?: readonly string[]
+  readonly pdSettings?: readonly string[]
+  /** The stores get these last. Default: those of `--set`. */
+  readonly set?: readonly string[]
+  /** Other flags of the stores. */
   readonly flags?: readonly string[]
-  readonly pdFlags?: readonly string[]
-  /** The client certificate. Default: the command's. */
-  readonly tls?: CertificateFiles
+  readonly environment?: (folder: string) => Readonly<Record<string, string>>
+  /** The folder of another checkout, whose servers run. */
+  readonly checkout?: string | undefined
+  /** The Node.js binary of the servers. Default: that of this process. */
+  readonly runtime?: string | undefined
+  /** Mutual TLS, with one certificate for all nodes and clients. */
+  readonly hasTls?: boolean
+  /** Opens the `--grpc-addr` ports, which every release has. TiKV's clients know only keyspace 0 there. */
+  readonly hasGrpc?: boolean
+  readonly isEncrypted?: boolean
+  /** Default: `--keyspace`. */
+  readonly keyspace?: number
   /** The time limit of the client's operations and of requests to PD. Default 10 s. */
   readonly timeoutMs?: number
 }
 
-/** The same cluster with mutual TLS. Its nodes and clients share one certificate, which is kept in its folder. */
-export function withTls<Options extends KarstOptions>(options: Options): Options {
-  const tls = new TestAuthority(join(options.folder, 'certificates')).create().issue('node')
-  const flags = ['--ca-path', tls.caPath, '--cert-path', tls.certPath, '--key-path', tls.keyPath]
-  return {
-    ...options,
-    tls,
-    flags: [...(options.flags ?? []), ...flags],
-    pdFlags: [...(options.pdFlags ?? []), ...flags],
-  }
-}
-
 /** For figures about memory and disks, which a machine with more memory would change. */
-export const smallCache: readonly string[] = ['--set', 'storage.block-cache.capacity=64MiB']
+export const smallCache = 'storage.block-cache.capacity=64MiB'
+/** Otherwise ten seconds of load split a region. */
+export const unsplit = 'split.qps-threshold=100000000'
+/** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
+export const patientElections = 'raftstore.raft-election-timeout-ticks=50'
+/**
+ * PD balances less on a disk that is 70% full, and moves no replicas to one that is 80% full, however little the benchmark needs of it.
+ * `raftstore.capacity` does not help, because a store reports at most its share of the disk's free space.
+ */
+export const anyDiskUsage = ['schedule.low-space-ratio=1', 'schedule.high-space-ratio=1']
+export const oneReplica = { stores: 1, pdSettings: ['replication.max-replicas=1'] } as const
 
-/** The karst cluster under measurement: one of ours, or one that others run. */
+export const asFlags = (settings: readonly string[]): string[] => settings.flatMap(setting => ['--set', setting])
+export const newCertificate = (folder: string): CertificateFiles =>
+  new TestAuthority(join(folder, 'certificates')).create().issue('node')
+export const tlsFlags = (tls: CertificateFiles | undefined): string[] =>
+  tls === undefined ? [] : ['--ca-path', tls.caPath, '--cert-path', tls.certPath, '--key-path', tls.keyPath]
+
+/** The karst cluster under measurement. One that the benchmark has started ends with it, and its data is deleted. */
 export class KarstCluster {
-  #data: { remove(): void } | undefined
+  readonly connection: Connection
 
   private constructor(
+    readonly bench: Bench,
     readonly pd: readonly string[],
     readonly keyspace: number,
-    readonly processes: ProcessCluster | undefined,
-    readonly connection: Connection,
+    readonly own?: { processes: ProcessCluster; tls: CertificateFiles | undefined; grpcAddress: string | undefined },
+    timeoutMs?: number,
   ) {
-    if (processes) this.#data = temporaryFolder(processes.folder)
+    const limit = timeoutMs !== undefined && { timeoutMs }
+    this.connection = openConnection({
+      name: 'bench',
+      log: noLog,
+      pdAddresses: pd,
+      keyspace,
+      tls: commandTls(own?.tls),
+      ...limit,
+    })
+    bench.teardown(() => this.connection.close())
   }
 
-  /** Ready for writes when it resolves; rejects with BenchError when it does not get there. */
-  static async open(options: KarstOptions): Promise<KarstCluster> {
-    const { folder, keyspace, environment = {}, program, runtime, flags = [], pdFlags = [] } = options
-    const isOwn = options.pd.length === 0
-    const { members = 1, stores = ownStores } = options
-    const own = { folder, members, stores, environment, program, runtime, flags, pdFlags, mapsSources: false }
-    const processes = isOwn ? await ProcessCluster.start(own) : undefined
-    const pd = processes ? processes.pdAddresses : options.pd
-    let connection: Connection
-    try {
-      connection = openConnection({
-        name: 'bench',
-        log: noLog,
-        pdAddresses: pd,
-        keyspace,
-        tls: commandTls(options.tls),
-        ...(options.timeoutMs !== undefined && { timeoutMs: options.timeoutMs }),
-      })
-    } catch (error) {
-      await processes?.close()
-      if (processes) temporaryFolder(folder).remove()
-      throw error
-    }
-    const cluster = new KarstCluster(pd, keyspace, processes, connection)
-    try {
-      await cluster.ready()
-    } catch (error) {
-      await cluster.stop({ isUnused: true })
-      throw error
-    }
+  /** Resolves when it accepts writes, and the first region has all its replicas. */
+  static async start(bench: Bench, plan: ClusterPlan = {}): Promise<KarstCluster> {
+    const cluster = await KarstCluster.prepare(bench, plan)
+    cluster.launch()
+    await cluster.ready()
+    await cluster.replicated()
     return cluster
   }
 
-  get pids(): readonly number[] {
-    return this.processes?.pids ?? []
+  /** Launches nothing yet. */
+  static async prepare(bench: Bench, plan: ClusterPlan = {}): Promise<KarstCluster> {
+    const { name, settings = [], pdSettings = [], set = bench.options.set ?? [], hasGrpc = false, checkout } = plan
+    const folder = newFolder(bench, name)
+    const tls = plan.hasTls === true ? newCertificate(folder) : undefined
+    const grpcAddress = hasGrpc ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined
+    const ports = (address = '127.0.0.1:0'): string[] => [
+      ...tlsFlags(tls),
+      ...(hasGrpc ? ['--grpc-addr', address] : []),
+    ]
+    const processes = await ProcessCluster.prepare({
+      stores: replicas,
+      ...plan,
+      folder,
+      flags: [...ports(), ...asFlags([...settings, ...set]), ...(plan.flags ?? [])],
+      pdFlags: [...ports(grpcAddress), ...asFlags(pdSettings)],
+      environment: plan.environment?.(folder) ?? {},
+      program: checkout && programOf(checkout),
+      mapsSources: false,
+    })
+    bench.teardown(async () => {
+      if (!bench.signal.aborted) await Promise.all(processes.nodes.map(node => processes.stop(node, stopMsMax)))
+      await processes.close()
+    })
+    const keyspace = hasGrpc ? 0 : (plan.keyspace ?? bench.options.keyspace)
+    return new KarstCluster(bench, processes.pdAddresses, keyspace, { processes, tls, grpcAddress }, plan.timeoutMs)
   }
 
-  /** Waits for the first write. @returns milliseconds it took from now on */
-  async ready(withinMs = readyMsMax): Promise<number> {
-    const started = performance.now()
+  /** A cluster that others run. Only the benchmark's keys are deleted at the end. */
+  static async at(bench: Bench, pd: readonly string[]): Promise<KarstCluster> {
+    const cluster = new KarstCluster(bench, pd, bench.options.keyspace)
+    await cluster.ready()
+    bench.teardown(() => cluster.connection.client.raw.deleteRange({ prefix: '' }))
+    return cluster
+  }
+
+  get processes(): ProcessCluster {
+    if (this.own === undefined) throw new BenchError('this needs a cluster that the benchmark starts; remove --pd')
+    return this.own.processes
+  }
+  get client(): KarstClient {
+    return this.connection.client
+  }
+  /** Of PD, and then of the stores. */
+  get pids(): readonly number[] {
+    return this.own?.processes.pids ?? []
+  }
+  get names(): readonly string[] {
+    return this.processes.nodes.map(({ kind, index }) => `${kind} ${index}`)
+  }
+  get storePids(): readonly number[] {
+    return this.processes.stores.flatMap(({ child }) => child?.pid ?? [])
+  }
+
+  launch(nodes = this.processes.nodes): void {
+    for (const node of nodes) this.processes.launch(node)
+  }
+
+  /** @throws BenchError if a process has exited by itself */
+  throwIfCrashed(): void {
+    const crash = this.own?.processes.crashes[0]
+    if (crash !== undefined) throw new BenchError(crash.text)
+  }
+
+  /** Waits for the first write. */
+  async ready(): Promise<void> {
     let reason = ''
-    while (performance.now() - started < withinMs) {
+    for (const untilMs = performance.now() + readyMsMax; performance.now() < untilMs; await wait(this.bench, 50)) {
       try {
-        await this.connection.client.raw.put('bench/ready', 'yes', {
-          timeoutMs: probeTimeoutMs,
-          retryUndetermined: true,
-        })
-        return performance.now() - started
+        return await this.client.raw.put('bench/ready', 'yes', { timeoutMs: probeTimeoutMs, retryUndetermined: true })
       } catch (error) {
         reason = String(error)
-        const dead = this.processes?.dead[0]
-        if (dead)
-          throw new BenchError(
-            `${dead.kind} ${dead.index} exited; last lines of its log:\n${this.processes?.tail(dead) ?? ''}`,
-          )
+        this.throwIfCrashed()
       }
-      await pause(50)
     }
-    throw new BenchError(`karst accepted no write within ${withinMs / 1_000} s: ${reason}`)
+    throw new BenchError(`karst accepted no write within ${readyMsMax / 1_000} s: ${reason}`)
   }
 
-  /**
-   * Waits until the region of a key is on all three stores of ours: before that a put is on fewer disks than etcd's.
-   * @returns milliseconds it took from now on
-   */
-  async replicated(key: string): Promise<number> {
-    const started = performance.now()
-    for (;;) {
-      const {
-        voters: { length: voters },
-      } = await this.route(key, key)
-      if (voters >= ownStores || this.processes === undefined) return performance.now() - started
-      if (performance.now() - started > replicatedMsMax)
-        throw new BenchError(`the region still has ${voters} of ${ownStores} replicas`)
-      await pause(100)
+  /** Waits until the first region has all its replicas. Before that a put is on fewer disks than etcd's. */
+  async replicated(wanted = Math.min(replicas, this.processes.stores.length)): Promise<void> {
+    for (const untilMs = performance.now() + replicatedMsMax; ; await pause(100)) {
+      const { voters } = await this.route('', '')
+      if (voters.length >= wanted) return
+      if (performance.now() > untilMs)
+        throw new BenchError(`the region still has ${voters.length} of ${wanted} replicas`)
     }
   }
 
@@ -197,6 +246,13 @@ export class KarstCluster {
     await this.#split(keys.map(key => this.#engineKey(key)))
   }
 
+  /** Gives each of the first records a region. @returns their keys */
+  async splitInto(regions: number): Promise<string[]> {
+    const keys = Array.from({ length: regions }, (_, at) => keyOf(at))
+    await this.split(keys.slice(1))
+    return keys
+  }
+
   /** As split, for keys of transactions. */
   async splitTxns(keys: readonly string[]): Promise<void> {
     await this.#split(keys.map(key => engineKeyOf(toTxnKey(this.keyspace, key))))
@@ -225,7 +281,7 @@ export class KarstCluster {
       const isPdIdle = (await this.runningOperators().catch(() => 0)) === 0
       if (!(await this.dealLeadersOnce(keys, mode, 16)) && isPdIdle) return
     }
-    process.stderr.write(`karst: PD still moves leaders after ${dealsMax} s, so the stores may lead unequal shares\n`)
+    this.bench.caveats.add(`PD still moved leaders after ${dealsMax} s, so the stores may lead unequal shares`)
   }
 
   /** @param lanes  the transfers at a time @returns whether a leader had to move */
@@ -285,49 +341,78 @@ export class KarstCluster {
     return engineKeyOf(wireKeyOfText(this.keyspace, key))
   }
 
-  /** SIGKILL of all, start of all. @returns ms from the first start to the first write */
-  async restart(): Promise<number> {
-    const { processes } = this
-    if (!processes) throw new BenchError('only a cluster that the benchmark started can be restarted')
-    await processes.stopAll()
-    const started = performance.now()
-    for (const node of [processes.pd, ...processes.stores]) processes.launch(node)
-    await this.ready()
-    return performance.now() - started
+  async schedule(action: 'pause' | 'resume', ...schedulers: readonly string[]): Promise<void> {
+    for (const scheduler of schedulers) await this.connection.pd.changeScheduling({ action, scheduler })
   }
 
+  async writeEach(keys: readonly string[]): Promise<void> {
+    await inParallel(keys.length, 1_000, at =>
+      this.client.raw.put(keys[at]!, 'value', { timeoutMs: 60_000, retryUndetermined: true }),
+    )
+  }
+
+  /** Runs a command of the servers' `karst`, or of another checkout's, on this cluster. @returns its output */
+  command(args: readonly string[], checkout?: string): Promise<string> {
+    const program = checkout === undefined ? this.processes.program : programOf(checkout)
+    return run(process.execPath, [program, ...args, '--pd', this.pd.join()], commandSecondsMax, this.bench.signal)
+  }
+
+  /** SIGKILL of all, start of all. @returns ms from the first start to the first write */
+  async restart(): Promise<number> {
+    await this.processes.stopAll()
+    return await msOf(() => {
+      this.launch()
+      return this.ready()
+    })
+  }
+
+  /** Kills the process if it runs, and starts it. */
   async relaunch(node: NodeProcess): Promise<void> {
-    await this.processes?.kill(node)
-    this.processes?.launch(node)
+    await this.processes.kill(node)
+    this.processes.launch(node)
     await untilReady(node)
   }
 
-  named(): { readonly name: string; readonly pid: number }[] {
-    const { processes } = this
-    return processes
-      ? [processes.pd, ...processes.stores].map(node => ({
-          name: `${node.kind} ${node.index}`,
-          pid: node.child?.pid ?? 0,
-        }))
-      : []
+  /** A rolling restart with SIGTERM. */
+  async restartInTurn(nodes = this.processes.nodes): Promise<void> {
+    for (const node of nodes) {
+      if ((await this.processes.stop(node)) !== 0)
+        throw new BenchError(`${node.kind} ${node.index} did not stop cleanly:\n${this.processes.tail(node)}`)
+      await this.relaunch(node)
+    }
   }
 
-  /** The process of a store of ours. */
   processAt(address: string): NodeProcess {
-    const node = this.processes?.stores.find(one => one.address === address)
+    const node = this.processes.stores.find(one => one.address === address)
     if (!node) throw new BenchError(`none of the benchmark's stores listens at ${address}`)
     return node
   }
 
-  /** Ends processes that are ours and removes their data; of a cluster of others only our keys go. */
-  async stop({ isUnused = false } = {}): Promise<void> {
-    const { processes } = this
-    if (processes === undefined && !isUnused) await this.connection.client.raw.deleteRange({ prefix: '' })
-    this.connection.close()
-    if (processes === undefined) return
-    await Promise.all([...processes.stores, processes.pd].map(node => processes.stop(node, stopMsMax)))
-    await processes.close()
-    this.#data?.remove()
+  async storeOf({ address }: NodeProcess): Promise<Awaited<ReturnType<PdClient['getStores']>>[number]> {
+    return (await this.connection.pd.getStores()).find(store => store.address === address)!
+  }
+
+  async replicasOn({ address }: NodeProcess): Promise<readonly PeerInfo[]> {
+    for (let tries = 0; tries < 10; tries++, await pause(500)) {
+      const call = await this.connection
+        .channel(address)
+        .call('ListPeers', { regionId: regionId(0) }, { timeoutMs: 30_000 })
+      if (call.answered && call.result.ok) return call.result.value.peers
+    }
+    throw new BenchError(`the store at ${address} does not list its replicas`)
+  }
+
+  /** The sum of a metric over the live stores. @param name  after `karst_` @throws BenchError if a store lacks it */
+  async sumOf(name: string): Promise<number> {
+    const pages = await Promise.all(this.processes.stores.filter(isAlive).map(metricsOf))
+    const total = sumOf(pages.map(page => page(name)))
+    if (Number.isNaN(total)) throw new BenchError(`a store does not report karst_${name}`)
+    return total
+  }
+
+  /** The elections that the stores have won since they started. */
+  elections(): Promise<number> {
+    return this.sumOf('raft_elections_total')
   }
 }
 
@@ -345,14 +430,14 @@ export async function untilReady(node: NodeProcess): Promise<void> {
   throw new BenchError(`${node.kind} ${node.index} is not ready ${readyMsMax / 1_000} s after its restart`)
 }
 
-/**
- * @param name  of a metric without labels, after `karst_`
- * @returns 0 if the node does not report it yet
- * @throws if the scrape fails
- */
-export async function figureOf({ statusAddress }: NodeProcess, name: string): Promise<number> {
-  const response = await fetch(`http://${statusAddress}/metrics`)
-  const text = await response.text()
-  if (!response.ok) throw new BenchError(`${statusAddress}/metrics responded with status ${response.status}`)
-  return metric(text, `karst_${name}`, '') ?? 0
+/** A page of metrics. It takes a name without `karst_`, and returns NaN for a metric that is absent. */
+export type Metrics = (name: string, label?: string) => number
+
+/** @throws if the scrape fails */
+export async function metricsOf({ statusAddress }: { readonly statusAddress: string }): Promise<Metrics> {
+  const page = await fetchPage(statusAddress, '/metrics', undefined)
+  return (name, label = '') => metric(page, `karst_${name}`, label) ?? NaN
 }
+
+/** @returns 0 if the node does not report the metric yet */
+export const figureOf = async (node: NodeProcess, name: string): Promise<number> => (await metricsOf(node))(name) || 0

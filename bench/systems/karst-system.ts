@@ -1,17 +1,17 @@
 import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { commandTls } from '../../src/security/command-tls.js'
-import { freePorts } from '../../src/verify/free-ports.js'
-import { ClientProcess, jobOf } from './client-process.js'
-import { valueMaker } from './client-target.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
-import { goDriver } from './go-load.js'
-import { KarstCluster, type KarstOptions } from './karst-cluster.js'
-import { runNative } from './native-load.js'
 import { inParallel } from '../harness/processes.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { helloFrame, karstTemplates, stampBytes } from '../workloads/templates.js'
 import { isTxn, keyOf } from '../workloads/workloads.js'
 import { Rng } from '../workloads/zipf.js'
+import { ClientProcess, jobOf } from './client-process.js'
+import { valueMaker } from './client-target.js'
+import { goDriver } from './go-load.js'
+import { KarstCluster, type ClusterPlan } from './karst-cluster.js'
+import { nativeLoadOf, runNative } from './native-load.js'
 
 /** Why the native clients skip a workload. */
 export const onlyTypeScript = 'only the TypeScript client runs it'
@@ -21,19 +21,9 @@ const preloadBytesMax = 256 << 10
 const preloadLanes = 4
 const auditKeys = 1_000
 
-/** TiKV's clients come through gRPC, and know the keyspace DEFAULT alone. */
-function withGrpc(options: KarstOptions, pdServices: string): KarstOptions {
-  const { flags = [], pdFlags = [] } = options
-  return {
-    ...options,
-    keyspace: 0,
-    flags: [...flags, '--grpc-addr', '127.0.0.1:0'],
-    pdFlags: [...pdFlags, '--grpc-addr', pdServices],
-  }
-}
-
-export interface SystemOptions extends KarstOptions {
-  readonly hasGrpc?: boolean
+export interface SystemPlan extends ClusterPlan {
+  /** The addresses of a cluster that runs already. */
+  readonly pd?: readonly string[] | undefined
   /** The default of the TypeScript client. */
   readonly isolation?: 'serializable'
   /** The raw records are cut into so many, whose leaders are spread. Default 1. */
@@ -48,10 +38,9 @@ export class KarstSystem implements System {
     readonly name: string,
     readonly cluster: KarstCluster,
     readonly client: ClientProcess,
-    grpcAddress: string | undefined,
     readonly regions: number,
-    hasTls: boolean,
   ) {
+    const [hasTls, grpcAddress] = [commandTls(cluster.own?.tls) !== undefined, cluster.own?.grpcAddress]
     const native = (name: string, sharing: Driver['sharing'], isWide: boolean): Driver => ({
       client: name,
       sharing,
@@ -68,7 +57,7 @@ export class KarstSystem implements System {
         client: '1 process, TypeScript',
         sharing: 'shared',
         skips: () => undefined,
-        run: (cell, settings) => this.#typescript(cell, settings),
+        run: (cell, settings) => client.run(jobOf(cell, settings), settings.signal),
       },
       native('1 connection, native', 'shared', false),
       native('N connections, native', 'separate', true),
@@ -76,31 +65,16 @@ export class KarstSystem implements System {
     ]
   }
 
-  static async start(given: SystemOptions, name = 'karst'): Promise<KarstSystem> {
-    const grpcAddress = given.hasGrpc === true ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined
-    const options = grpcAddress === undefined ? given : withGrpc(given, grpcAddress)
-    const cluster = await KarstCluster.open(options)
-    try {
-      await cluster.replicated(keyOf(0))
-      const client = await ClientProcess.start(
-        'karst',
-        cluster.pd.join(','),
-        options.keyspace,
-        options.tls,
-        given.isolation,
-      )
-      return new KarstSystem(
-        name,
-        cluster,
-        client,
-        grpcAddress,
-        given.regions ?? 1,
-        commandTls(options.tls) !== undefined,
-      )
-    } catch (error) {
-      await cluster.stop()
-      throw error
-    }
+  static async start(bench: Bench, plan: SystemPlan = {}): Promise<KarstSystem> {
+    const cluster = await (plan.pd === undefined ? KarstCluster.start(bench, plan) : KarstCluster.at(bench, plan.pd))
+    const system = new KarstSystem(
+      plan.name ?? 'karst',
+      cluster,
+      await startClient(cluster, plan.isolation),
+      plan.regions ?? 1,
+    )
+    if (plan.pd !== undefined) bench.teardown(() => system.#hasTxnRecords && system.#removeTxnRecords())
+    return system
   }
 
   serverPids(): readonly number[] {
@@ -108,18 +82,10 @@ export class KarstSystem implements System {
   }
 
   async preload(settings: RunSettings, onProgress: (done: number) => void): Promise<void> {
-    const { records, valueBytes, stamp, seed, signal } = settings
-    const makeValue = valueMaker(valueBytes, stamp, seed)
-    const batchKeys = Math.max(1, Math.min(preloadBatchKeys, Math.floor(preloadBytesMax / valueBytes)))
+    const { records } = settings
     let done = 0
-    await inParallel(Math.ceil(records / batchKeys), preloadLanes, async batch => {
-      if (signal.aborted) return
-      const first = batch * batchKeys
-      const pairs = Array.from(
-        { length: Math.min(batchKeys, records - first) },
-        (_, at) => [keyOf(first + at), makeValue()] as const,
-      )
-      await this.cluster.connection.client.raw.batchPut(pairs, { timeoutMs: 30_000, retryUndetermined: true })
+    await inBatches(settings, async pairs => {
+      await this.cluster.client.raw.batchPut(pairs, { timeoutMs: 30_000, retryUndetermined: true })
       onProgress((done += pairs.length))
     })
     if (this.regions === 1) return
@@ -135,7 +101,7 @@ export class KarstSystem implements System {
     const { records } = settings
     const rng = new Rng(settings.seed + 1)
     const keys = Array.from({ length: Math.min(auditKeys, records) }, () => keyOf(rng.below(records)))
-    const values = await this.cluster.connection.client.raw.batchGet(keys, { timeoutMs: 20_000 })
+    const values = await this.cluster.client.raw.batchGet(keys, { timeoutMs: 20_000 })
     const stamp = utf8(settings.stamp)
     const hits = values.filter(value => value !== undefined && equalBytes(value.subarray(0, stampBytes), stamp)).length
     const written = figures.operations * (kind === 'batchPut' ? settings.batchKeys : 1)
@@ -144,32 +110,17 @@ export class KarstSystem implements System {
       : `${figures.operations} puts were acknowledged, but of ${keys.length} keys read back only ${hits} carry their value`
   }
 
-  async stop(): Promise<void> {
-    await this.client.close()
-    if (this.#hasTxnRecords && this.cluster.processes === undefined) await this.#removeTxnRecords()
-    await this.cluster.stop()
-  }
-
   /** Transactions have keys of their own. */
-  async #writeTxnRecords({ records, valueBytes, stamp, seed, signal }: RunSettings): Promise<void> {
+  async #writeTxnRecords(settings: RunSettings): Promise<void> {
+    const { records } = settings
     this.#hasTxnRecords = true
-    const { client } = this.cluster.connection
-    const makeValue = valueMaker(valueBytes, stamp, seed)
-    const batchKeys = Math.max(1, Math.min(preloadBatchKeys, Math.floor(preloadBytesMax / valueBytes)))
-    await inParallel(Math.ceil(records / batchKeys), preloadLanes, async batch => {
-      if (signal.aborted) return
-      const first = batch * batchKeys
-      await client.transact(
-        txn => {
-          for (let at = first; at < Math.min(first + batchKeys, records); at++) txn.put(keyOf(at), makeValue())
-        },
-        { withinMs: 60_000 },
-      )
-    })
+    await inBatches(settings, pairs =>
+      this.cluster.client.transact(txn => pairs.forEach(([key, value]) => txn.put(key, value)), { withinMs: 60_000 }),
+    )
     const starts = [0, 1, 2].map(third => keyOf(Math.floor((records * third) / 3)))
     await this.cluster.splitTxns(starts.slice(1))
     // Regions that share a leading store also share its batches, so PD's choice would skew a comparison.
-    if (this.cluster.processes !== undefined) await this.cluster.dealLeaders([...new Set(starts)], 'txn')
+    if (this.cluster.own !== undefined) await this.cluster.dealLeaders([...new Set(starts)], 'txn')
   }
 
   async #removeTxnRecords(): Promise<void> {
@@ -187,17 +138,13 @@ export class KarstSystem implements System {
     if (isTxn(cell.work) && !this.#hasTxnRecords) await this.#writeTxnRecords(settings)
   }
 
-  async #typescript(cell: Cell, settings: RunSettings): Promise<LoadFigures> {
-    return await this.client.run(jobOf(cell, settings), settings.signal)
-  }
-
   async #native(cell: Cell, settings: RunSettings, connections: number): Promise<LoadFigures> {
-    const { work, inFlight, rate } = cell
+    const { work } = cell
     if (!work.mix) throw new BenchError(`${work.name} has no prepared requests`)
     const { cluster } = this
     const route = await cluster.route(keyOf(0), keyOf(settings.records))
     const voters = route.voters.length
-    if (cluster.processes && voters < 3)
+    if (cluster.own && voters < 3)
       throw new BenchError(`the region has ${voters} replicas, so durability would differ between the systems`)
     if (!route.coversAll)
       throw new BenchError(
@@ -207,14 +154,7 @@ export class KarstSystem implements System {
       {
         program: 'karst',
         address: route.address,
-        connections,
-        window: Math.max(1, Math.floor(inFlight / connections)),
-        seconds: settings.seconds,
-        rate,
-        keys: work.mix.keys(settings),
-        records: settings.records,
-        theta: work.mix.isZipf ? settings.theta : 0,
-        seed: settings.seed,
+        ...nativeLoadOf(cell, settings, connections),
         hello: helloFrame(cluster.connection.pd.clusterId),
         templates: karstTemplates(work.mix, settings, { context: route.context, keyspace: cluster.keyspace }),
       },
@@ -227,4 +167,29 @@ export class KarstSystem implements System {
 export function hitsAreEnough(hits: number, asked: number, written: number, records: number): boolean {
   const share = 1 - (1 - 1 / records) ** written
   return hits >= asked * share - 5 * Math.sqrt(asked * share * (1 - share)) - 1
+}
+
+/** The TypeScript client in its own process. */
+export async function startClient(
+  { bench, pd, keyspace, own }: KarstCluster,
+  isolation?: 'serializable',
+): Promise<ClientProcess> {
+  const client = await ClientProcess.start('karst', pd.join(), keyspace, own?.tls, isolation)
+  bench.teardown(() => client.close())
+  return client
+}
+
+/** Passes all records to `write`. */
+async function inBatches(
+  settings: RunSettings,
+  write: (pairs: (readonly [string, Uint8Array])[]) => Promise<void>,
+): Promise<void> {
+  const { records, valueBytes, stamp, seed, signal } = settings
+  const makeValue = valueMaker(valueBytes, stamp, seed)
+  const batchKeys = Math.max(1, Math.min(preloadBatchKeys, Math.floor(preloadBytesMax / valueBytes)))
+  await inParallel(Math.ceil(records / batchKeys), preloadLanes, async batch => {
+    const first = batch * batchKeys
+    const length = Math.min(batchKeys, records - first)
+    if (!signal.aborted) await write(Array.from({ length }, (_, at) => [keyOf(first + at), makeValue()] as const))
+  })
 }

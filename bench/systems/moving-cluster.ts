@@ -1,105 +1,68 @@
 import { randomBytes } from 'node:crypto'
-import { join, resolve } from 'node:path'
-import { openConnection, type Connection } from '../../src/client/connect/connection.js'
-import { noLog } from '../../src/runtime/process/logging.js'
+import type { Connection } from '../../src/client/connect/connection.js'
 import { spreadOf } from '../../src/sim/pd-model/model.js'
-import { ProcessCluster, type LaunchOptions } from '../../src/verify/process-cluster.js'
+import type { LaunchOptions, ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { StoreStatus } from '../../src/wire/schedule-messages.js'
-import { BenchError, figuresOf } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
+import type { Bench } from '../harness/bench.js'
+import { BenchError } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
-import { inParallel, pause, temporaryFolder } from '../harness/processes.js'
-import { asTable, markdownTable } from '../harness/report.js'
-import type { RunContext } from '../harness/run-context.js'
+import { inParallel, loadWhile, pause } from '../harness/processes.js'
+import { say } from '../harness/progress.js'
+import { printSection, tableOf, type Cells, type Table } from '../harness/section.js'
 import { keyOf } from '../workloads/workloads.js'
-import { untilReady } from './karst-cluster.js'
+import { anyDiskUsage, KarstCluster, untilReady, type ClusterPlan } from './karst-cluster.js'
 
 const waitMsMax = 3_600_000
 const fillBatchBytes = 256 << 10
-const heads = ['phase', 'seconds', 'ops/s', 'p50 ms', 'p99 ms', 'errors', 'leaders', 'regions', 'data']
 
-export interface MovingPlan {
-  /** Of all stores. */
-  readonly flags: readonly string[]
-  readonly pdFlags?: readonly string[]
-  /** Of PD. Default 1. */
-  readonly members?: number
+export interface MovingPlan extends ClusterPlan {
   readonly firstStore?: (folder: string) => LaunchOptions
   /** The load: which record is next, and how many of the requests write. */
   readonly nextRecord: () => number
   readonly writeShare: number
-  /** The story calls `fill` itself. */
+  /** The scenario calls `fill` itself. */
   readonly startsEmpty?: boolean
 }
 
 /** Three stores with data, a fourth that may be started, and a load that is measured phase by phase while PD moves regions. */
 export class MovingCluster {
-  readonly #rows: string[][] = []
+  readonly #rows: Cells[] = []
   readonly #noise: Buffer
+  readonly processes: ProcessCluster
+  readonly connection: Connection
+  readonly options: BenchOptions
 
   private constructor(
-    readonly processes: ProcessCluster,
-    readonly connection: Connection,
+    readonly karst: KarstCluster,
     readonly plan: MovingPlan,
-    readonly options: BenchOptions,
-    readonly context: RunContext,
   ) {
-    this.#noise = randomBytes((1 << 20) + options.valueBytes)
+    this.processes = karst.processes
+    this.connection = karst.connection
+    this.options = karst.bench.options
+    this.#noise = randomBytes((1 << 20) + this.options.valueBytes)
   }
 
-  /** Prints the phases, and the lines that `story` returns. */
-  static async run(
-    options: BenchOptions,
-    context: RunContext,
-    plan: MovingPlan,
-    story: (cluster: MovingCluster) => Promise<readonly string[]>,
-  ): Promise<void> {
-    const machine = describe(machineFacts(resolve(options.dir)))
-    const folder = join(resolve(options.dir), `karst-${process.pid}`)
-    // All stores share one disk, whose other contents are not what is measured.
-    const pdFlags = [
-      '--set',
-      'schedule.low-space-ratio=1',
-      '--set',
-      'schedule.high-space-ratio=1',
-      ...(plan.pdFlags ?? []),
-    ]
-    const processes = await ProcessCluster.prepare({
-      folder,
-      stores: 4,
-      members: plan.members ?? 1,
-      flags: plan.flags,
-      pdFlags,
-    })
-    const data = temporaryFolder(folder)
-    const connection = openConnection({
-      name: 'bench',
-      log: noLog,
-      pdAddresses: processes.pdAddresses,
-      keyspace: options.keyspace,
-    })
-    try {
-      for (const member of processes.members) processes.launch(member)
-      for (const node of processes.stores.slice(0, 3))
-        processes.launch(node, node.index === 0 ? plan.firstStore?.(folder) : undefined)
-      await untilReady(processes.pd)
-      const cluster = new MovingCluster(processes, connection, plan, options, context)
-      await cluster.until(
-        'three stores have the region',
-        stores => stores.filter(store => store.regions > 0).length === 3,
-      )
-      if (plan.startsEmpty !== true) await cluster.fill(0)
-      const lines = (await story(cluster)).join('\n')
-      context.print(`${asTable(heads, cluster.#rows)}\n${lines}\n${machine}`)
-      if (options.markdown)
-        context.print(
-          `\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, cluster.#rows)}\n\n${lines}\n`,
-        )
-    } finally {
-      connection.close()
-      await processes.close()
-      data.remove()
-    }
+  static async start(bench: Bench, plan: MovingPlan): Promise<MovingCluster> {
+    const pdSettings = [...anyDiskUsage, ...(plan.pdSettings ?? [])]
+    const karst = await KarstCluster.prepare(bench, { ...plan, stores: 4, pdSettings })
+    const { processes } = karst
+    karst.launch(processes.members)
+    processes.launch(processes.stores[0]!, plan.firstStore?.(processes.folder))
+    karst.launch(processes.stores.slice(1, 3))
+    await untilReady(processes.pd)
+    const cluster = new MovingCluster(karst, plan)
+    await cluster.until(
+      'three stores have the region',
+      stores => stores.filter(store => store.regions > 0).length === 3,
+    )
+    if (plan.startsEmpty !== true) await cluster.fill(0)
+    return cluster
+  }
+
+  /** Prints the phases. */
+  report(notes: readonly string[], ...more: readonly Table[]): void {
+    const { bench } = this.karst
+    printSection(bench, { ...tableOf(this.#rows), more, notes, figures: { report: bench.lines } })
   }
 
   /** Always the same for a record, so that the load does not change the data. */
@@ -123,7 +86,7 @@ export class MovingCluster {
     const [fromMs, tenthsMs] = [performance.now(), [] as number[]]
     let [slowestMs, written] = [0, 0]
     await inParallel(Math.ceil((records - from) / batch), inFlight, async index => {
-      if (this.context.signal.aborted) return
+      if (this.karst.bench.signal.aborted) return
       const [first, startMs] = [from + index * batch, performance.now()]
       const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => order(first + at)).map(
         record => ({ key: keyOf(record), value: this.#valueOf(record) }),
@@ -149,69 +112,39 @@ export class MovingCluster {
     return `verified: all ${record} rows are unchanged`
   }
 
-  async storeIdAt(index: number): Promise<number | undefined> {
-    return (await this.connection.pd.getStores()).find(store => store.address === this.processes.stores[index]?.address)
-      ?.storeId
-  }
-
   /** @throws BenchError */
   async until(what: string, isSo: (stores: readonly StoreStatus[]) => boolean): Promise<void> {
     for (const untilMs = performance.now() + waitMsMax; ; await pause(250)) {
       if (isSo((await this.connection.pd.getScheduling()).stores.filter(store => store.state !== 'removed'))) return
-      if (this.context.signal.aborted || performance.now() > untilMs)
+      if (this.karst.bench.signal.aborted || performance.now() > untilMs)
         throw new BenchError(`timed out after an hour waiting for: ${what}`)
     }
   }
 
   /** Runs the load for as long as `work` takes: a row of the table. */
   async phase<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const {
-      options,
-      plan,
-      connection: {
-        client: { raw },
-        pd,
-      },
-    } = this
-    const [microseconds, errors, startMs] = [[] as number[], [] as string[], performance.now()]
-    let isOver = false
-    const loop = async (): Promise<void> => {
-      while (!isOver) {
-        const [record, fromMs] = [plan.nextRecord(), performance.now()]
-        const request =
-          Math.random() < plan.writeShare ? raw.put(keyOf(record), this.#valueOf(record)) : raw.get(keyOf(record))
-        await request.then(
-          () => microseconds.push(1_000 * (performance.now() - fromMs)),
-          (error: unknown) => errors.push(String(error)),
-        )
-      }
+    const [{ plan, options }, { raw }] = [this, this.karst.client]
+    const request = (): Promise<unknown> => {
+      const record = plan.nextRecord()
+      return Math.random() < plan.writeShare ? raw.put(keyOf(record), this.#valueOf(record)) : raw.get(keyOf(record))
     }
-    const loops = Array.from({ length: this.context.isGiven('inFlight') ? options.inFlight[0]! : 16 }, loop)
-    const result = await work().finally(() => {
-      isOver = true
-    })
-    await Promise.all(loops)
-    const run = {
-      operations: microseconds.length,
-      failed: errors.length,
-      seconds: (performance.now() - startMs) / 1_000,
-      cpuSeconds: 0,
+    let result!: T
+    say(name)
+    const load = await loadWhile(options.inFlight[0]!, request, async () => (result = await work()))
+    const stores = (await this.connection.pd.getScheduling()).stores.filter(store => store.state !== 'removed')
+    const row = {
+      phase: name,
+      seconds: load.seconds.toFixed(1),
+      'ops/s': load.perSecond.toFixed(0),
+      'p50 ms': load.p50.toFixed(2),
+      'p99 ms': load.p99.toFixed(2),
+      errors: String(load.failed),
+      leaders: stores.map(store => store.leaders).join('/'),
+      regions: stores.map(store => store.regions).join('/'),
+      data: `±${(100 * spreadOf(stores.map(store => store.regionBytes))).toFixed(1)} %`,
     }
-    const { seconds, perSecond, p50, p99 } = figuresOf(Float64Array.from(microseconds).sort(), run)
-    const stores = (await pd.getScheduling()).stores.filter(store => store.state !== 'removed')
-    const row = [
-      name,
-      seconds.toFixed(1),
-      perSecond.toFixed(0),
-      p50.toFixed(2),
-      p99.toFixed(2),
-      String(errors.length),
-      stores.map(store => store.leaders).join('/'),
-      stores.map(store => store.regions).join('/'),
-      `±${(100 * spreadOf(stores.map(store => store.regionBytes))).toFixed(1)} %`,
-    ]
     this.#rows.push(row)
-    process.stderr.write(`${[...row, ...errors.slice(0, 1)].join('  ')}\n`)
+    say([...Object.values(row), load.firstError ?? ''].join('  '))
     return result
   }
 

@@ -6,6 +6,7 @@ import { basename, join } from 'node:path'
 import { builtPath, sourcePath } from '../harness/built-programs.js'
 import { BenchError, figuresOf, type LoadFigures } from '../harness/figures.js'
 import { temporaryFolder } from '../harness/processes.js'
+import type { Cell, RunSettings } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
 
 /** Which of the two native clients; they share everything but the protocol. */
@@ -43,6 +44,21 @@ export interface NativePlan {
   readonly isStreaming?: boolean
   readonly templates: readonly NativeTemplate[]
 }
+
+/** The part of a plan that both systems share. The workload must have a mix. */
+export const nativeLoadOf = ({ work: { mix }, inFlight, rate }: Cell, settings: RunSettings, connections: number) => ({
+  connections,
+  window: Math.max(1, Math.floor(inFlight / connections)),
+  seconds: settings.seconds,
+  rate,
+  keys: mix!.keys(settings),
+  records: settings.records,
+  theta: mix!.isZipf ? settings.theta : 0,
+  seed: settings.seed,
+})
+
+/** A closed loop without keys, with one request in flight on each connection. */
+export const keylessLoad = { window: 1, rate: 0, keys: 1, records: 1, theta: 0, seed: 1 } as const
 
 /** Compiles a client once per version of its source. */
 export function buildLoader(program: NativeProgram): string {

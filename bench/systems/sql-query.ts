@@ -3,7 +3,7 @@ import type { Connection } from 'mysql2/promise'
 import { BenchError } from '../harness/figures.js'
 
 /** Connects to a local TiDB. An abort closes the connection. */
-export async function openSql(port: number, signal: AbortSignal): Promise<Connection> {
+export async function openSql(port: number, signal: AbortSignal, database?: string): Promise<Connection> {
   const mysql = await import('mysql2/promise').then(
     module => module.default,
     () => undefined,
@@ -13,7 +13,13 @@ export async function openSql(port: number, signal: AbortSignal): Promise<Connec
   signal.throwIfAborted()
   // Each socket leaves a listener on its signal, and Node warns about more than ten.
   const stream = connect({ host: '127.0.0.1', port, signal: AbortSignal.any([signal]) })
-  const sql = await mysql.createConnection({ stream, user: 'root', rowsAsArray: true, connectTimeout: 60_000 })
+  const sql = await mysql.createConnection({
+    stream,
+    user: 'root',
+    rowsAsArray: true,
+    connectTimeout: 60_000,
+    ...(database && { database }),
+  })
   sql.on('error', () => {
     /* A lost connection also fails the query. */
   })

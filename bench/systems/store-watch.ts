@@ -1,8 +1,8 @@
 import { readdirSync } from 'node:fs'
 import { ignore } from '../../src/common/assert.js'
 import { isAlive, type NodeProcess, type ProcessCluster } from '../../src/verify/process-cluster.js'
-import { metric } from '../harness/figures.js'
 import { pause } from '../harness/processes.js'
+import { metricsOf } from './karst-cluster.js'
 
 const sampleMs = 500
 
@@ -34,10 +34,8 @@ export async function watchUsage(processes: ProcessCluster, work: () => Promise<
   let [samples, stalled, isOver] = [0, 0, false]
   const sample = async (node: NodeProcess): Promise<void> => {
     const pid = node.child!.pid!
-    const page = await (
-      await fetch(`http://${node.statusAddress}/metrics`, { signal: AbortSignal.timeout(5_000) })
-    ).text()
-    const figure = (name: string, label = ''): number => metric(page, `karst_${name}`, label) ?? 0
+    const page = await metricsOf(node)
+    const figure = (name: string, label = ''): number => page(name, label) || 0
     const peak = (field: keyof Usage, value: number): void => {
       usage[field] = Math.max(usage[field], value)
     }

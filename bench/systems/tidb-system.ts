@@ -1,58 +1,43 @@
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
+import { TidbProcess, tidbProgram, type TidbOptions } from '../../src/supervisor/tidb-process.js'
+import { newFolder, type Bench } from '../harness/bench.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
-import { temporaryFolder } from '../harness/processes.js'
 import type { Driver, RunSettings, System } from '../harness/subject.js'
-import { KarstCluster, type KarstOptions } from './karst-cluster.js'
+import type { KarstCluster } from './karst-cluster.js'
 import { run } from './native-load.js'
 
 const prepareSecondsMax = 600
 const graceSeconds = 60
 
-/** sysbench on one TiDB server, over karst or over unistore. */
-export class TidbSystem implements System {
-  readonly drivers: readonly Driver[]
+/** Starts one TiDB server, which may not be ready yet. Without `pd`, it runs on unistore. */
+export async function startTidb(
+  bench: Bench,
+  options: Omit<TidbOptions, 'program' | 'folder'>,
+  config?: string,
+): Promise<TidbProcess> {
+  const [program, folder] = [await tidbProgram(), newFolder(bench, 'tidb')]
+  const path = join(folder, 'tidb.toml')
+  if (config !== undefined) writeFileSync(path, config)
+  const tidb = await TidbProcess.spawn({
+    ...options,
+    program,
+    folder,
+    flags: config === undefined ? [] : [`--config=${path}`],
+  })
+  bench.teardown(() => tidb.kill())
+  return tidb
+}
 
-  private constructor(
-    readonly name: string,
-    readonly tidb: TidbProcess,
-    readonly folder: { remove(): void },
-    readonly cluster: KarstCluster | undefined,
-  ) {
-    this.drivers = [sysbenchDriver(tidb.port)]
-  }
-
-  static async start(options: KarstOptions, name: 'karst' | 'unistore'): Promise<TidbSystem> {
-    const program = await tidbProgram()
-    const cluster = name === 'karst' ? await KarstCluster.open(options) : undefined
-    await cluster?.replicated('')
-    const tidb = await TidbProcess.spawn({
-      program,
-      folder: join(options.folder, 'tidb'),
-      ...(cluster && { pd: cluster.pd }),
-    })
-    return new TidbSystem(name, tidb, temporaryFolder(options.folder), cluster)
-  }
-
-  /** With TiDB, because unistore runs inside it. */
-  serverPids(): readonly number[] {
-    return [this.tidb.pid ?? 0, ...(this.cluster?.pids ?? [])]
-  }
-
-  async preload(settings: RunSettings): Promise<void> {
-    await this.tidb.ready()
-    await loadSysbench(this.tidb.port, settings)
-  }
-
-  /** sysbench exits at the first error that is not a conflict. */
-  audit(): Promise<undefined> {
-    return Promise.resolve(undefined)
-  }
-
-  async stop(): Promise<void> {
-    await this.tidb.kill()
-    await this.cluster?.stop()
-    this.folder.remove()
+/** sysbench on one TiDB server, over karst or over unistore. It exits at the first error that is not a conflict. */
+export async function startSysbench(bench: Bench, cluster?: KarstCluster): Promise<System> {
+  const tidb = await startTidb(bench, { ...(cluster && { pd: cluster.pd }) })
+  return {
+    name: cluster === undefined ? 'unistore' : 'karst',
+    drivers: [sysbenchDriver(tidb.port)],
+    // With TiDB, because unistore runs inside it.
+    serverPids: () => [tidb.pid ?? 0, ...(cluster?.pids ?? [])],
+    preload: async settings => await loadSysbench((await tidb.ready()).port, settings),
   }
 }
 

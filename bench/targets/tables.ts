@@ -1,5 +1,6 @@
-import { ratioOf, type Ratio } from '../harness/paired.js'
+import { pairsOf, ratioIn, type Ratio } from '../harness/paired.js'
 import { summarize, type Measurement, type Summary } from '../harness/report.js'
+import { fixed, tableOf, type Cells, type Table } from '../harness/section.js'
 import { guardRatioMax, variantNames, variantRatioMin, type SetUp, type Target } from './rows.js'
 
 /** The name of the cluster given with --pd. */
@@ -31,11 +32,6 @@ export interface PeakMemory {
   readonly before: number
 }
 
-export interface Table {
-  readonly heads: readonly string[]
-  readonly rows: readonly (readonly string[])[]
-}
-
 export function outcomeOf(
   { name, peer, required, work, cpuRatioMax = guardRatioMax }: Target,
   all: readonly Measurement[],
@@ -46,12 +42,8 @@ export function outcomeOf(
   const runsOf = (system: string): Measurement[] =>
     measurements.filter(one => one.system === system && one.client === systems[system]?.client)
   const ratioTo = (other: string, figure: 'perSecond' | 'serverCpuUs', system = 'karst'): Ratio | undefined => {
-    const ratios = runsOf(system).flatMap(own =>
-      runsOf(other)
-        .filter(one => one.round === own.round)
-        .map(one => own[figure] / one[figure]),
-    )
-    return ratios.length === 0 ? undefined : ratioOf(ratios)
+    const pairs = pairsOf(runsOf(system), runsOf(other))
+    return pairs.length === 0 ? undefined : ratioIn(pairs, one => one[figure])
   }
   const ratio = ratioTo(peer, required === undefined ? 'serverCpuUs' : 'perSecond')
   const hasFailures = [systems['karst'], systems[peer]].some(row => row !== undefined && row.failed > 0)
@@ -63,102 +55,68 @@ export function outcomeOf(
       return found === undefined ? [] : [[variant, found] as const]
     }),
   )
-  return {
-    name,
-    peer,
-    required,
-    cpuRatioMax,
-    systems,
-    ratio,
-    externalRatio: ratioTo(external, 'perSecond'),
-    variantRatios,
-    isMet,
-  }
+  const externalRatio = ratioTo(external, 'perSecond')
+  return { name, peer, required, cpuRatioMax, systems, ratio, externalRatio, variantRatios, isMet }
 }
 
-const fixed = (value: number | undefined, digits: number): string =>
-  value === undefined || Number.isNaN(value)
-    ? '–'
-    : value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
 const verdict = (isMet: boolean | undefined): string => (isMet === undefined ? '–' : isMet ? 'yes' : 'no')
 const interval = (ratio: Ratio | undefined): string =>
   ratio === undefined ? '–' : `${fixed(ratio.low, 2)}–${fixed(ratio.high, 2)}`
 
+const ratioCells = (ratio: Ratio | undefined, required: number | undefined, isMet: boolean | undefined): Cells => ({
+  ratio: fixed(ratio?.median, 2),
+  '95 %': interval(ratio),
+  required: fixed(required, 2),
+  met: verdict(isMet),
+})
+
 function rateTable(outcomes: readonly Outcome[]): Table {
-  const heads = [
-    'row',
-    'peer',
-    'ops/s',
-    'peer ops/s',
-    'ratio',
-    '95 %',
-    'required',
-    'met',
-    'p99 ms',
-    'peer p99',
-    'before p99',
-    'server µs/op',
-    'peer µs/op',
-    'before µs/op',
-    'client µs/op',
-  ]
-  const rows = outcomes.flatMap(outcome => {
-    const { karst, before } = outcome.systems
-    const line = (peer: string, ratio: Ratio | undefined, required?: number, isMet?: boolean): string[] => {
-      const other = outcome.systems[peer]
-      return [
-        outcome.name,
+  return tableOf(
+    outcomes.flatMap(outcome => {
+      const { karst, before } = outcome.systems
+      const line = (peer: string, ratio: Ratio | undefined, required?: number, isMet?: boolean): Cells => ({
+        row: outcome.name,
         peer,
-        fixed(karst?.perSecond, 0),
-        fixed(other?.perSecond, 0),
-        fixed(ratio?.median, 2),
-        interval(ratio),
-        fixed(required, 2),
-        verdict(isMet),
-        ...[karst, other, before].map(row => fixed(row?.p99, 1)),
-        ...[karst, other, before].map(row => fixed(row?.serverCpuUs, 0)),
-        fixed(karst?.clientCpuUs, 0),
-      ]
-    }
-    const own = line(outcome.peer, outcome.ratio, outcome.required, outcome.isMet)
-    return outcome.externalRatio ? [own, line(external, outcome.externalRatio)] : [own]
-  })
-  return { heads, rows }
+        'ops/s': fixed(karst?.perSecond),
+        'peer ops/s': fixed(outcome.systems[peer]?.perSecond),
+        ...ratioCells(ratio, required, isMet),
+        'p99 ms': fixed(karst?.p99, 1),
+        'peer p99': fixed(outcome.systems[peer]?.p99, 1),
+        'before p99': fixed(before?.p99, 1),
+        'server µs/op': fixed(karst?.serverCpuUs),
+        'peer µs/op': fixed(outcome.systems[peer]?.serverCpuUs),
+        'before µs/op': fixed(before?.serverCpuUs),
+        'client µs/op': fixed(karst?.clientCpuUs),
+      })
+      const own = line(outcome.peer, outcome.ratio, outcome.required, outcome.isMet)
+      return outcome.externalRatio ? [own, line(external, outcome.externalRatio)] : [own]
+    }),
+  )
 }
 
 function variantTable(outcomes: readonly Outcome[]): Table {
-  const heads = [
-    'row',
-    'variant',
-    'ops/s',
-    'default ops/s',
-    'ratio',
-    '95 %',
-    'required',
-    'met',
-    'server µs/op',
-    'default',
-    'client µs/op',
-    'default',
-  ]
-  const rows = outcomes.flatMap(({ name, systems, variantRatios }) =>
-    Object.entries(variantRatios).map(([variant, ratio]) => {
-      const both = [systems[variant], systems['karst']]
-      const isMet = ratio.median >= variantRatioMin && both.every(row => row?.failed === 0)
-      return [
-        name,
-        variant,
-        ...both.map(row => fixed(row?.perSecond, 0)),
-        fixed(ratio.median, 2),
-        interval(ratio),
-        fixed(variantRatioMin, 2),
-        verdict(isMet),
-        ...both.map(row => fixed(row?.serverCpuUs, 0)),
-        ...both.map(row => fixed(row?.clientCpuUs, 0)),
-      ]
-    }),
+  return tableOf(
+    outcomes.flatMap(({ name, systems, variantRatios }) =>
+      Object.entries(variantRatios).map(([variant, ratio]) => {
+        const [own, usual] = [systems[variant], systems['karst']]
+        return {
+          row: name,
+          variant,
+          'ops/s': fixed(own?.perSecond),
+          'default ops/s': fixed(usual?.perSecond),
+          ...ratioCells(
+            ratio,
+            variantRatioMin,
+            ratio.median >= variantRatioMin && own?.failed === 0 && usual?.failed === 0,
+          ),
+          'server µs/op': fixed(own?.serverCpuUs),
+          'default server': fixed(usual?.serverCpuUs),
+          'client µs/op': fixed(own?.clientCpuUs),
+          'default client': fixed(usual?.clientCpuUs),
+        }
+      }),
+    ),
   )
-  return { heads, rows }
 }
 
 function guardTable(outcomes: readonly Outcome[], memory: readonly PeakMemory[]): Table {

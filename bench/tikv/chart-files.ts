@@ -1,6 +1,7 @@
 /** Reads the `--json` files that the chart draws, and writes the chart. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 import { verdictOf, type Results } from '../scale-out/report.js'
 import { verdictOf as simulatedVerdictOf, type SimulatedResults } from '../scale-out/simulated/report.js'
@@ -64,8 +65,12 @@ const readComparison = (path: string): Omit<ChartData, 'curves'> =>
     return { subject, outcomes }
   })
 
-/** `karst bench chart` */
 export function redraw(comparisonPath: string | undefined, scaleOutPath: string | undefined, svgPath: string): void {
   const comparison = comparisonPath === undefined ? { subject: '', outcomes: [] } : readComparison(comparisonPath)
   writeChart(svgPath, { ...comparison, curves: scaleOutPath === undefined ? [] : readCurves(scaleOutPath) })
+}
+
+export function runChart({ options }: Bench, [file]: readonly string[]): Promise<void> {
+  redraw(file, options.scaleOut, options.svg!)
+  return Promise.resolve()
 }

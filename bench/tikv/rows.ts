@@ -1,5 +1,5 @@
 import { statements } from '../sql/statements.js'
-import { findWorkload, isTxn, pairTxn, sqlWorkload, type Workload } from '../workloads/workloads.js'
+import { findWorkload, isTxn, pairTxn, sqlWorkload, workloads, type Workload } from '../workloads/workloads.js'
 
 export interface TikvRow {
   readonly name: string
@@ -117,11 +117,15 @@ export const defaultTikvRows = tikvRows.filter(row => row.regions === undefined)
 
 export const sqlRows = tikvRows.filter(row => row.client !== 'client-go')
 
-export function findTikvRow(name: string): TikvRow | undefined {
-  const work = findWorkload(name)
-  // The Go loader has no pessimistic transactions.
-  return (
-    tikvRows.find(row => row.name === name) ??
-    (work !== undefined && isTxn(work) && name !== 'txn-row' ? goRow(work) : undefined)
-  )
-}
+/** Any optimistic transaction workload is a row too. The Go loader has no pessimistic or serializable transactions. */
+export const allTikvRows: readonly TikvRow[] = [
+  ...tikvRows,
+  ...workloads
+    .filter(
+      work =>
+        isTxn(work) && !['txn-row', 'derive-3'].includes(work.name) && !tikvRows.some(row => row.name === work.name),
+    )
+    .map(goRow),
+]
+
+export const findTikvRow = (name: string): TikvRow | undefined => allTikvRows.find(row => row.name === name)

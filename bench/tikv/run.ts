@@ -1,54 +1,78 @@
-/** `karst bench --vs tikv`: one table of karst beside TiKV. bench/README.md describes the method. */
-import { join, resolve } from 'node:path'
+/** `karst bench --vs tikv`, `client-go` and `sql`: the same rows and method, with TiKV, nothing or a checkout beside karst. */
+import { resolve } from 'node:path'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { describe, machineFacts } from '../harness/machine.js'
-import type { BenchOptions } from '../harness/options.js'
-import { withDefaults, type RunContext } from '../harness/run-context.js'
-import { printSection } from '../harness/section.js'
+import { percent, printSection } from '../harness/section.js'
+import { sqlOutcomesOf, sqlTableOf } from '../sql/table.js'
 import { run } from '../systems/native-load.js'
 import { readCurves, writeChart } from './chart-files.js'
-import type { TikvRow } from './rows.js'
-import { outcomeOf, tableOf } from './table.js'
-import { buildClients, Trial } from './trial.js'
-
-export const defaults = { warmUp: 4, rounds: 5, records: 50_000, regions: 16 } as const
+import { aloneOutcomeOf, aloneTableOf, besideTableOf, outcomeOf } from './table.js'
+import { Trial } from './trial.js'
 
 /** What has been measured is reported even if a later row fails or is interrupted. */
-export async function runBesideTikv(rows: readonly TikvRow[], given: BenchOptions, context: RunContext): Promise<void> {
-  const options = withDefaults(given, defaults, context)
-  const curves = options.scaleOut === undefined ? [] : readCurves(options.scaleOut)
-  await buildClients(rows, context.signal)
-  const version = /Release Version:\s*(\S+)/.exec(
-    await run(join(resolve(options.tikvDir!), 'tikv-server'), ['--version'], 60),
-  )?.[1]
-  const machine = machineFacts(resolve(options.dir))
-  const trial = new Trial(options, context, {
+function report<Outcome>(bench: Bench, trial: Trial<Outcome>, more: readonly string[], figures: object): void {
+  const { outcomes, measurements, problems, plan } = trial
+  const method = `Medians of ${bench.options.rounds} rounds. CPU and resident memory are the sums over PD and three stores.`
+  printSection(bench, {
+    ...plan.tableOf(outcomes),
+    notes: [method, ...more, ...problems],
+    figures: { outcomes, measurements, ...figures },
+  })
+  if (problems.length > 0) throw new BenchError('the run is incomplete or had failures; see the notes above')
+}
+
+export async function runBesideTikv(bench: Bench, names: readonly string[]): Promise<void> {
+  const { scaleOut, tikvDir, svg } = bench.options
+  const curves = scaleOut === undefined ? [] : readCurves(scaleOut)
+  const version = /Release Version:\s*(\S+)/.exec(await run(resolve(tikvDir!, 'tikv-server'), ['--version'], 60))?.[1]
+  const trial = await new Trial(bench, {
     systems: ['karst', 'tikv'],
     hasBaselines: false,
     countsWarmUp: true,
     outcomesOf: (row, measurements) => [outcomeOf(row.title, measurements) ?? []].flat(),
-    tableOf,
-  })
-  await trial.run(rows)
-  const { outcomes, measurements, problems } = trial
-  const caveats = [...trial.caveats]
+    tableOf: besideTableOf,
+  }).run(names)
   const peer = `TiKV ${version ?? '(unknown version)'}`
+  const subject = `${peer}, three stores each, on one machine with ${bench.machine().cores} cores`
+  try {
+    report(bench, trial, [`A pair is karst / ${peer}.`], { peer, subject })
+  } finally {
+    if (svg !== undefined && trial.outcomes.length > 0) writeChart(svg, { subject, outcomes: trial.outcomes, curves })
+  }
+}
+
+export async function runAlone(bench: Bench, names: readonly string[]): Promise<void> {
+  const trial = await new Trial(bench, {
+    systems: ['karst'],
+    hasBaselines: false,
+    countsWarmUp: true,
+    outcomesOf: (row, measurements) => (measurements.length === 0 ? [] : [aloneOutcomeOf(row.title, measurements)]),
+    tableOf: aloneTableOf,
+  }).run(names)
+  report(bench, trial, [], {})
+}
+
+export async function runSql(bench: Bench, names: readonly string[]): Promise<void> {
+  const { vs } = bench.options
+  const trial = await new Trial(bench, {
+    systems: vs === undefined ? ['karst'] : ['karst', 'before'],
+    hasBaselines: true,
+    countsWarmUp: false,
+    outcomesOf: (row, measurements) => sqlOutcomesOf(row.name, measurements),
+    tableOf: sqlTableOf,
+  }).run(names)
+  const { outcomes, profiles } = trial
   const notes = [
-    `${peer}. Medians of ${options.rounds} interleaved rounds. CPU and resident memory are the sums over PD and three stores.`,
-    ...caveats,
-    ...problems,
+    `A pair is this checkout / what it runs against.${vs === undefined ? '' : ` "before" is ${vs}.`}`,
+    ...outcomes.flatMap(({ name, inFlight, against, serverMib: { ratio } }) =>
+      against === 'before' && ratio
+        ? `${name} ×${inFlight}: memory is ${ratio.median.toFixed(2)} times that of before.`
+        : [],
+    ),
+    ...profiles.map(
+      ({ row, inFlight, system, busy, transport }) =>
+        `${row} ×${inFlight}, ${system}: the transport has ${percent(transport / busy, 1)} of ${busy} samples of the stores' event loops.`,
+    ),
   ]
-  const subject = `${peer}, three stores each, on one machine with ${machine.cores} cores`
-  printSection(
-    {
-      ...tableOf(outcomes),
-      notes,
-      figures: { machine, options, peer, subject, outcomes, notes, caveats, measurements },
-    },
-    describe(machine),
-    options,
-    context,
-  )
-  if (options.svg !== undefined && outcomes.length > 0) writeChart(options.svg, { subject, outcomes, curves })
-  if (problems.length > 0) throw new BenchError('the comparison is incomplete or had failures; see the notes above')
+  report(bench, trial, notes, { profiles })
 }

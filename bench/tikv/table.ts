@@ -1,7 +1,7 @@
 import { median } from '../harness/figures.js'
-import { ratioOf, type Ratio } from '../harness/paired.js'
+import { comparedIn, pairsOf, ratioOf, ratioText, type Ratio } from '../harness/paired.js'
 import type { Measurement } from '../harness/report.js'
-import type { Section } from '../harness/section.js'
+import { fixed, tableOf, type Table } from '../harness/section.js'
 
 export const figureNames = ['perSecond', 'p99', 'serverCpuUs', 'serverMib'] as const
 export type FigureName = (typeof figureNames)[number]
@@ -22,23 +22,16 @@ export interface Outcome extends Readonly<Record<FigureName, Compared>> {
 
 /** Only the rounds that both systems finished count. @returns undefined if there is none */
 export function outcomeOf(title: string, measurements: readonly Measurement[]): Outcome | undefined {
-  const pairs = measurements
-    .filter(one => one.system === 'karst')
-    .flatMap(own =>
-      measurements.filter(one => one.system === 'tikv' && one.round === own.round).map(peer => ({ own, peer })),
-    )
+  const runsOf = (system: string): Measurement[] => measurements.filter(one => one.system === system)
+  const pairs = pairsOf(runsOf('karst'), runsOf('tikv'))
   if (pairs[0] === undefined) return undefined
   const compare = (name: FigureName): Compared => {
-    const values = pairs.map(({ own, peer }) => [own[name] ?? NaN, peer[name] ?? NaN] as const)
-    return {
-      karst: median(values.map(([own]) => own)),
-      tikv: median(values.map(([, peer]) => peer)),
-      ratio: ratioOf(values.map(([own, peer]) => own / peer)),
-    }
+    const { karst, other, ratio } = comparedIn(pairs, name)
+    return { karst, tikv: other, ratio }
   }
   return {
     title,
-    inFlight: pairs[0].own.inFlight,
+    inFlight: pairs[0][0].inFlight,
     rounds: pairs.length,
     perSecond: compare('perSecond'),
     p99: compare('p99'),
@@ -47,45 +40,23 @@ export function outcomeOf(title: string, measurements: readonly Measurement[]): 
   }
 }
 
-export const fixed = (value: number, digits: number): string =>
-  value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
+const pair = ({ karst, tikv }: Compared, text: (value: number) => string = fixed): string =>
+  `${text(karst)} / ${text(tikv)}`
 
-export function tableOf(outcomes: readonly Outcome[]): Pick<Section, 'heads' | 'rows' | 'left'> {
-  const heads = [
-    'workload',
-    'in flight',
-    'karst ops/s',
-    'TiKV ops/s',
-    'ratio',
-    '95%',
-    'karst p99 ms',
-    'TiKV p99 ms',
-    'karst CPU µs/op',
-    'TiKV CPU µs/op',
-    'CPU ratio',
-    'CPU 95%',
-    'karst MiB',
-    'TiKV MiB',
-  ]
-  const both = ({ karst, tikv }: Compared, digits: number): string[] => [fixed(karst, digits), fixed(tikv, digits)]
-  const interval = ({ ratio }: Compared): string[] => [
-    fixed(ratio.median, 2),
-    `${fixed(ratio.low, 2)}–${fixed(ratio.high, 2)}`,
-  ]
-  const rows = outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib }) => {
-    return [
-      title,
-      String(inFlight),
-      ...both(perSecond, perSecond.tikv < 100 ? 1 : 0),
-      ...interval(perSecond),
-      ...both(p99, p99.tikv < 10 ? 2 : 1),
-      ...both(serverCpuUs, 0),
-      ...interval(serverCpuUs),
-      ...both(serverMib, 0),
-    ]
-  })
-  return { heads, rows, left: new Set(['workload']) }
-}
+/** A pair is karst / TiKV. The manual has the same table. */
+export const besideTableOf = (outcomes: readonly Outcome[]): Table =>
+  tableOf(
+    outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib }) => ({
+      Workload: title,
+      'In flight': String(inFlight),
+      'ops/s': pair(perSecond, rateText),
+      Ratio: ratioText(perSecond.ratio),
+      'p99, ms': pair(p99, latencyText),
+      'CPU µs/op': pair(serverCpuUs),
+      'CPU ratio': ratioText(serverCpuUs.ratio),
+      'Memory, MiB': pair(serverMib),
+    })),
+  )
 
 /** One workload at one concurrency on karst alone: the medians of the rounds, and the interval of the rate's median. */
 export interface AloneOutcome extends Readonly<Record<Exclude<FigureName, 'perSecond'> | 'p50', number>> {
@@ -109,9 +80,9 @@ export function aloneOutcomeOf(title: string, measurements: readonly Measurement
 }
 
 export const rateText = (perSecond: number): string => fixed(perSecond, perSecond < 100 ? 1 : 0)
-export const latencyText = (ms: number): string => fixed(ms, ms < 10 ? 2 : 1)
+const latencyText = (ms: number): string => fixed(ms, ms < 10 ? 2 : 1)
 
-export const aloneTableOf = (outcomes: readonly AloneOutcome[]): Pick<Section, 'heads' | 'rows' | 'left'> => ({
+export const aloneTableOf = (outcomes: readonly AloneOutcome[]): Table => ({
   heads: ['Workload', 'In flight', 'ops/s (95% interval)', 'p50, ms', 'p99, ms', 'CPU µs/op', 'Memory, MiB'],
   rows: outcomes.map(({ title, inFlight, perSecond, p50, p99, serverCpuUs, serverMib }) => [
     title,
@@ -122,5 +93,4 @@ export const aloneTableOf = (outcomes: readonly AloneOutcome[]): Pick<Section, '
     fixed(serverCpuUs, 0),
     fixed(serverMib, 0),
   ]),
-  left: new Set(['Workload']),
 })

@@ -1,7 +1,10 @@
 import t from 'tap'
 import { Command, CommanderError } from 'commander'
 import { register } from '../../bench/bench-command.js'
-import { parse } from '../../bench/harness/options.js'
+import { choose, partsOf, takes, type Choice } from '../../bench/choice.js'
+import { parse, type BenchOptions } from '../../bench/harness/options.js'
+import { besideTikv, plainWorkloads, scenarios } from '../../bench/scenarios.js'
+import { workloads } from '../../bench/workloads/workloads.js'
 
 /** @returns what the command says against it */
 async function refusal(...args: string[]): Promise<{ code: number; said: string }> {
@@ -34,8 +37,8 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/unknown part put; choose from spread backup dead-store/, 'regions', 'put'],
     [/regions spread needs --regions 16 or more, not 15/, 'regions', 'spread', '--regions', '15'],
     [/regions takes one number as --in-flight/, 'regions', 'spread', '--in-flight', '1,64'],
-    [/regions starts its own clusters and clients/, 'regions', 'backup', '--vs', 'etcd'],
-    [/regions starts its own cluster; remove --pd/, 'regions', '--pd', '127.0.0.1:1'],
+    [/regions PART starts its own clusters and clients; remove --vs/, 'regions', 'backup', '--vs', 'etcd'],
+    [/regions starts its own clusters and clients; remove --pd/, 'regions', '--pd', '127.0.0.1:1'],
     [/feed starts its own clusters and clients/, 'feed', '--pd', '127.0.0.1:1'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '0'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '1,x'],
@@ -59,8 +62,8 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/unknown row import; choose from gc jobs/, 'shape', 'full', 'import'],
     [/shape miniature needs --regions 40 or more, not 39/, 'shape', 'miniature', '--regions', '39'],
     [/--keep needs shape full/, 'shape', '--keep'],
-    [/shape starts and configures its own clusters/, 'shape', '--set', 'a=b'],
-    [/starts its own cluster; remove --pd/, 'startup', '--pd', '127.0.0.1:1'],
+    [/shape starts its own clusters and clients; remove --set/, 'shape', '--set', 'a=b'],
+    [/starts its own clusters and clients; remove --pd/, 'startup', '--pd', '127.0.0.1:1'],
     [/--vs tikv and --tikv-dir need each other/, 'put', '--vs', 'tikv'],
     [/--vs tikv and --tikv-dir need each other/, 'put', '--tikv-dir', 'bin'],
     [/bin has no executable pd-server or tikv-server/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin'],
@@ -70,20 +73,24 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/the row index needs --records 1000 or more, not 9/, 'sql', 'index', '--records', '9'],
     [/unknown row tpcc; choose from put get .* txn-2-spread$/m, 'client-go', 'tpcc'],
     [/client-go starts its own clusters and clients/, 'client-go', '--vs', 'etcd'],
-    [/failover does not warm up by count/, 'failover', '--warm-up-ops', '5'],
+    [/--warm-up-ops needs a workload or --vs tikv or client-go or sql/, 'failover', '--warm-up-ops', '5'],
     [/whole number from 0 to 100,000,000/, 'put', '--warm-up-ops', '0.5'],
     [/--svg needs --vs tikv/, 'put', '--svg', 'a.svg'],
     [/--scale-out needs --svg/, 'put', '--scale-out', 'a.json'],
-    [/--charges need the workload scale-out/, 'put', '--stores', '3'],
-    [/--charges need the workload scale-out, without frames/, 'scale-out', 'frames', '--simulate'],
+    [/--stores needs scale-out/, 'put', '--stores', '3'],
+    [/--simulate needs scale-out/, 'scale-out', 'frames', '--simulate'],
     [/whole number from 3 to 192/, 'scale-out', '--stores', '3,2'],
     [/unknown part scan; choose from put get .* fit check/, 'scale-out', 'scan'],
     [/--cap-with choose real processes/, 'scale-out', 'fit', '--store-cpu', '0.1'],
     [/--charges replaces the part fit/, 'scale-out', 'fit', '--charges', 'a.json'],
     [/chart needs one --json file/, 'chart', '--svg', 'a.svg'],
-    [/--vs tikv has no row scan; choose from put get/, 'scan', '--vs', 'tikv', '--tikv-dir', 'bin'],
-    [/--vs tikv has no row failover/, 'failover', '--vs', 'tikv', '--tikv-dir', 'bin'],
+    [/unknown row scan; choose from put get/, 'scan', '--vs', 'tikv', '--tikv-dir', 'bin'],
+    [/unknown row failover/, 'failover', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/--vs tikv uses client-go/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin', '--client', 'native'],
+    [/--open-loop needs overload --open-loop/, 'put', '--open-loop'],
+    [/--client light needs overload --open-loop/, 'overload', '--client', 'light'],
+    [/--client light has only the rows put and get/, 'overload', 'txn', '--open-loop', '--client', 'light'],
+    [/--vs postgres needs coprocessor/, 'put', '--vs', 'postgres'],
     [/unknown option/, 'put', '--fast'],
   ]
   for (const [pattern, ...args] of wrong) {
@@ -93,10 +100,56 @@ t.test('invalid usage is reported before anything starts', async t => {
   }
 })
 
-t.test('help lists every workload, with examples', async t => {
+t.test('the help fits two screens, and names every workload and scenario', async t => {
   const { code, said } = await refusal('--help')
   t.equal(code, 0)
-  for (const word of ['ycsb-a', 'batch-put', 'failover', '--vs', 'Examples:']) t.match(said, word)
+  const lines = said.trimEnd().split('\n')
+  t.ok(lines.length <= 50 && lines.every(line => line.length <= 80), said)
+  const names = [...workloads, ...scenarios].map(({ name }) => name.split(' ')[0]!)
+  t.strictSame(
+    names.filter(name => !said.split(/\s+/).includes(name)),
+    [],
+  )
+  for (const word of ['--vs', 'Examples:']) t.match(said, word)
+})
+
+t.test('a scenario has its own help, with its rows, options and defaults', async t => {
+  const { said } = await refusal('overload', '--open-loop', '--help')
+  for (const words of [
+    /^Usage: karst bench overload --open-loop/,
+    /^ {2}scan +push-down/m,
+    /--seconds .*default: 30\)/,
+    /--parallel/,
+  ])
+    t.match(said, words)
+  t.notMatch(said, /--warehouses/)
+  t.match((await refusal('shape', '--help')).said, /See also:\n +shape full/)
+  t.match((await refusal('put', '--help')).said, /ycsb-a .* 50 % read/)
+})
+
+t.test('every option is in the help of some scenario', async t => {
+  const program = new Command('karst')
+  register(program)
+  const hidden = program.commands[0]!.options.map(option => option.name()).filter(
+    flag => ![plainWorkloads, besideTikv, ...scenarios].some(scenario => takes(scenario, flag)),
+  )
+  t.strictSame(hidden, ['set', 'dir', 'json', 'markdown'], 'these are in every help')
+})
+
+t.test('each released name still selects its scenario', async t => {
+  const released =
+    'failover freeze startup idle regions mass-start pd loop cold strangers rebalance scale sustained shrink rolling hot-spot slow-store ' +
+    'tso locks crowd deadlock large watch coprocessor coprocessor-gets coprocessor-scale readers soak chart targets scale-out overload ' +
+    'bulk feed pitr geo shape sql client-go'
+  const chosen = (line: string): Choice => choose(line.split(' '), {} as BenchOptions)
+  const renamed = released
+    .split(' ')
+    .flatMap(name => (chosen(name).scenario.name === name ? [] : chosen(name).scenario.name))
+  t.strictSame(renamed, ['unauthenticated', 'overload'])
+  t.strictSame(
+    ['regions dead-store spread', 'get put', 'sql', 'shape full move gc'].map(line => partsOf(chosen(line)).join(' ')),
+    ['spread dead-store', 'get put', 'point range index queue group-by', 'gc move'],
+  )
 })
 
 t.test('options are parsed', async t => {

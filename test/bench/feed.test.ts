@@ -1,6 +1,6 @@
 import t from 'tap'
+import { inTurn } from '../../bench/harness/bench.js'
 import { isMet, sectionOf, type Measure } from '../../bench/harness/verdicts.js'
-import { inTurn } from '../../bench/feed/trial.js'
 
 t.test('a limit applies to the median, or to the worst round', async t => {
   const result: Measure = { name: 'delay', unit: 'ms', rounds: [100, 300, 120], required: 200, note: '' }

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { pairRounds, ratioOf } from '../../bench/harness/paired.js'
-import { remarks, summarize, summaryMarkdown, summaryTable, type Measurement } from '../../bench/harness/report.js'
+import { remarks, summarize, summaryTable, type Measurement } from '../../bench/harness/report.js'
+import { asTable, markdownTable } from '../../bench/harness/section.js'
 
 function one(
   system: string,
@@ -97,9 +98,9 @@ t.test('tables carry every row, as text and as Markdown', async t => {
     [one('karst', 'ours', 1, 12_345), one('etcd', 'fast', 1, 10_000, { serverCpuUs: NaN })],
     'etcd',
   )
-  const table = summaryTable(rows)
+  const table = asTable(summaryTable(rows))
   t.match(table, /put +64 +karst +ours +12,345 .* 1\.23 +1\.00 +0/)
-  const lines = summaryMarkdown(rows).split('\n')
+  const lines = markdownTable(summaryTable(rows)).split('\n')
   t.equal(lines.length, 4)
   t.ok(lines.every(line => line.split('|').length === lines[0]!.split('|').length))
   t.match(lines[3], /\| – \|/, 'what is not known is a dash')

@@ -1,6 +1,9 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { SimRandom } from '../../src/sim/random.js'
+import { runBench } from '../../bench/harness/bench.js'
+import { sumOf } from '../../bench/harness/figures.js'
 import type { BenchOptions } from '../../bench/harness/options.js'
 import { methodOf } from '../../bench/scale-out/method.js'
 import { placeRegions } from '../../bench/scale-out/simulated/balancing.js'
@@ -10,17 +13,17 @@ import {
   errorOf,
   fitCharges,
   predictedUs,
-  sumOf,
   works,
+  type Charges,
+  type Counts,
+  type Sample,
 } from '../../bench/scale-out/simulated/charges.js'
-import type { Charges, Counts, Sample } from '../../bench/scale-out/simulated/charges.js'
 import { SimulatedCluster } from '../../bench/scale-out/simulated/cluster.js'
 import { measureLoad, sustainedRate } from '../../bench/scale-out/simulated/load.js'
 import { chargesSection, verdictOf, type SimulatedResults } from '../../bench/scale-out/simulated/report.js'
 import { readCharges, runSimulated, storeConfigOf } from '../../bench/scale-out/simulated/run.js'
 import { VirtualCore } from '../../bench/scale-out/simulated/virtual-core.js'
 import { readCurves } from '../../bench/tikv/chart-files.js'
-import { SimRandom } from '../../src/sim/random.js'
 
 /** Several times what a real store takes, so that few operations saturate it. */
 const charges: Charges = {
@@ -152,12 +155,16 @@ t.test('the command says that it is simulated, and keeps the finished rows when 
   }, 1)
   t.teardown(() => clearInterval(watcher))
   await t.rejects(
-    runSimulated(['txn'], options as unknown as BenchOptions, {
-      command: 'karst bench',
-      signal: stop.signal,
-      print: text => lines.push(text),
-      isGiven: name => name in options,
-    }),
+    runBench(
+      {
+        options: options as unknown as BenchOptions,
+        command: 'karst bench',
+        signal: stop.signal,
+        print: text => lines.push(text),
+        isGiven: name => name in options,
+      },
+      bench => runSimulated(bench, ['txn']),
+    ),
     { name: 'AbortError' },
   )
   const text = lines.join('\n')

@@ -1,15 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { folder } from '../../bench/harness/cli-service.js'
 import type { Measurement } from '../../bench/harness/report.js'
 import { trendsOf, type Sample } from '../../bench/soak/level.js'
-import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
 import { prefixOf } from '../../bench/systems/grpc-system.js'
+import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
 import { redraw } from '../../bench/tikv/chart-files.js'
-import { outcomeOf, tableOf } from '../../bench/tikv/table.js'
 import { findTikvRow } from '../../bench/tikv/rows.js'
+import { besideTableOf, outcomeOf } from '../../bench/tikv/table.js'
 import { keyDigits, type TxnOperation } from '../../bench/workloads/workloads.js'
-import { folder } from '../../bench/harness/cli-service.js'
 
 const measured = (system: string, round: number, perSecond: number): Measurement => ({
   system,
@@ -42,8 +42,8 @@ const rounds = [
 t.test('a row compares the rounds that both systems finished', async t => {
   const outcome = outcomeOf('put', [...rounds, measured('karst', 3, 90_000)])!
   t.equal(outcome.rounds, 2)
-  t.same(tableOf([outcome]).rows, [
-    ['put', '64', '4,000', '2,000', '2.00', '2.00–2.00', '2.00', '4.00', '50', '50', '1.00', '1.00–1.00', '900', '600'],
+  t.same(besideTableOf([outcome]).rows, [
+    ['put', '64', '4,000 / 2,000', '2.00 (2.00–2.00)', '2.00 / 4.00', '50 / 50', '1.00 (1.00–1.00)', '900 / 600'],
   ])
   t.equal(outcomeOf('put', [rounds[0]!]), undefined)
 })

@@ -1,9 +1,8 @@
 import t from 'tap'
-import { Comparison } from '../../bench/harness/comparison.js'
+import { withDefaults, type Bench } from '../../bench/harness/bench.js'
+import { Comparison, warmUpCountOf } from '../../bench/harness/comparison.js'
 import { BenchError, figuresOf } from '../../bench/harness/figures.js'
 import type { BenchOptions } from '../../bench/harness/options.js'
-import { Progress } from '../../bench/harness/progress.js'
-import { warmUpCount, type RunContext } from '../../bench/harness/run-context.js'
 import type { System } from '../../bench/harness/subject.js'
 import { findWorkload, warmUpOperationsOf } from '../../bench/workloads/workloads.js'
 
@@ -11,7 +10,12 @@ const settings = { records: 1_000, theta: 0.99, seed: 1, batchKeys: 100, scanRow
 const roundSeconds = 0.5
 
 /** Runs puts with 1 and 64 in flight on systems with these rates. A rate of 0 fails. @returns also the seconds of each warm-up run */
-async function compare(wanted: number, ...rates: readonly number[]): Promise<[Comparison, string[]]> {
+async function compare(
+  operations: number,
+  rates: readonly number[],
+  isDefault = false,
+  rounds = 1,
+): Promise<[Comparison, string[]]> {
   const warmUps: string[] = []
   const systems = rates.map(
     (perSecond): System => ({
@@ -29,24 +33,20 @@ async function compare(wanted: number, ...rates: readonly number[]): Promise<[Co
         },
       ],
       serverPids: () => [],
-      preload: async () => {},
-      audit: async () => undefined,
-      stop: async () => {},
     }),
   )
   const cells = [1, 64].map(inFlight => ({ work: findWorkload('put')!, inFlight, rate: 0 }))
-  const plan = { cells, systems, rounds: 1, seconds: roundSeconds, warmUpSeconds: 0, clients: [] }
+  const plan = { cells, systems, rounds, seconds: roundSeconds, warmUpSeconds: 0, clients: [] }
   const comparison = new Comparison(
-    { ...plan, warmUpOperations: () => wanted },
-    { ...settings, signal: new AbortController().signal },
-    new Progress(1, false),
+    { ...plan, warmUpCount: () => ({ operations, isDefault }) },
+    { ...settings, seconds: 0, stamp: '', signal: new AbortController().signal },
   )
   await comparison.run()
   return [comparison, warmUps]
 }
 
 t.test('the systems take turns at the highest concurrency, until the slowest has the count', async t => {
-  const [{ measurements, shortWarmUps }, warmUps] = await compare(1_350, 900, 100)
+  const [{ measurements, shortWarmUps }, warmUps] = await compare(1_350, [900, 100])
   t.strictSame(
     warmUps,
     [1, 10, 3].flatMap(seconds => [`900/s ×64: ${seconds}`, `100/s ×64: ${seconds}`]),
@@ -56,16 +56,33 @@ t.test('the systems take turns at the highest concurrency, until the slowest has
     Array<number>(4).fill(roundSeconds),
   )
   t.strictSame(shortWarmUps, [])
-  t.strictSame((await compare(0, 900))[1], [])
+  t.strictSame((await compare(0, [900]))[1], [])
 })
 
 t.test('a warm-up ends at its time limit with a note, and at once if a system fails', async t => {
-  const [slow] = await compare(1_000, 900, 2)
-  t.strictSame(slow.shortWarmUps, ['put, at 2: the warm-up ended after 120 s, with 240 of 1000 operations'])
+  const [slow] = await compare(1_000, [900, 2])
+  t.strictSame(slow.shortWarmUps, ['put, at 2: the warm-up was cut short after 120 s, with 240 of 1000 operations'])
   t.equal(slow.notes.size, 0)
-  const [failing, warmUps] = await compare(1_000, 900, 0)
+  const [failing, warmUps] = await compare(1_000, [900, 0])
   t.strictSame(warmUps, ['900/s ×64: 1', '0/s ×64: 1'])
   t.match([...failing.notes].join(), /down/)
+})
+
+t.test('a default warm-up takes at most three times as long as the rounds, and never more than 120 s', async t => {
+  const [short, warmUps] = await compare(1_000, [2], true)
+  t.strictSame(warmUps, ['2/s ×64: 1', '2/s ×64: 2'])
+  t.strictSame(short.shortWarmUps, ['put, at 2: the warm-up was cut short after 3 s, with 6 of 1000 operations'])
+  t.match((await compare(1_000, [2], true, 41))[0].shortWarmUps, [/after 120 s/])
+})
+
+t.test("a short run also cuts a scenario's default --warm-up, and says so", async t => {
+  const warmUpWith = (given: Partial<BenchOptions>): unknown[] => {
+    const bench = { options: given, isGiven: name => name in given, caveats: new Set() } as Bench
+    return [withDefaults(bench, { warmUp: 30, rounds: 5, seconds: 2 }).options.warmUp, ...bench.caveats]
+  }
+  t.strictSame(warmUpWith({}), [30])
+  t.match(warmUpWith({ rounds: 1 }), [6, /cut from 30 s to 6 s/])
+  t.strictSame(warmUpWith({ rounds: 1, warmUp: 40 }), [40])
 })
 
 t.test('the default count follows the keys of an operation, and --warm-up alone turns it off', async t => {
@@ -74,6 +91,6 @@ t.test('the default count follows the keys of an operation, and --warm-up alone 
     [120_000, 60_000, 12_000, 1_200, 2_400],
   )
   const countWith = (given: Partial<BenchOptions>): number =>
-    warmUpCount(given as BenchOptions, { isGiven: name => name in given } as RunContext, 500)
+    warmUpCountOf({ options: given as BenchOptions, isGiven: name => name in given }, 500).operations
   t.strictSame([{}, { warmUp: 3 }, { warmUpOps: 0 }, { warmUp: 3, warmUpOps: 7 }].map(countWith), [500, 0, 0, 7])
 })

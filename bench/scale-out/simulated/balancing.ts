@@ -5,9 +5,9 @@ import type { StoreId } from '../../../src/common/ids.js'
 import { engineKeyOf, wireKeyOfText } from '../../../src/rawkv/codec.js'
 import { channelsFrom } from '../../../src/sim/cluster/connect-from.js'
 import { BenchError } from '../../harness/figures.js'
+import type { ReportStep } from '../../harness/progress.js'
 import { keyOf } from '../../workloads/workloads.js'
 import { meanPeers, regionsPerStore } from '../placement.js'
-import type { ReportStep } from '../steps.js'
 import type { SimulatedCluster } from './cluster.js'
 
 export interface Placement {

@@ -1,4 +1,5 @@
 /** The CPU time that a server's event loop is charged for each kind of work, and its fit to real processes. It does no I/O. */
+import { sumOf } from '../../harness/figures.js'
 
 /** The kinds of work, with their names in the report. */
 export const workNames = {
@@ -31,7 +32,6 @@ export const worksOf: Readonly<Record<Server, readonly Work[]>> = {
 
 export const countsBy = (count: (work: Work) => number): Counts =>
   Object.fromEntries(works.map(work => [work, count(work)])) as Counts
-export const sumOf = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0)
 export const requestsIn = ({ get, put, txnRequest }: Counts): number => get + put + txnRequest
 
 /** @returns undefined for a request that the loads do not cause directly. It is charged only for its frames. */

@@ -1,13 +1,14 @@
 /** Saturates a simulated cluster with one workload, and measures consecutive windows of virtual time. */
 import type { KarstClient } from '../../../src/client/client.js'
+import { sumOf } from '../../harness/figures.js'
+import type { ReportStep } from '../../harness/progress.js'
 import { clientTarget, valueMaker } from '../../systems/client-target.js'
 import type { TxnOperation } from '../../workloads/workloads.js'
 import type { Window } from '../measure.js'
 import type { SizeResult } from '../report.js'
 import { workloadOf, type RowName } from '../rows.js'
-import type { ReportStep } from '../steps.js'
 import type { Placement } from './balancing.js'
-import { countsBy, requestsIn, sumOf, type Counts } from './charges.js'
+import { countsBy, requestsIn, type Counts } from './charges.js'
 import type { SimulatedCluster } from './cluster.js'
 
 export interface LoadPlan {

@@ -1,5 +1,4 @@
 /** Loads on real processes: those to which the charges are fitted, and those that check them. */
-import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openConnection } from '../../../src/client/connect/connection.js'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
@@ -7,24 +6,16 @@ import type { PdClient } from '../../../src/pd/api.js'
 import { textOf } from '../../../src/runtime/process/cgroups.js'
 import { noLog } from '../../../src/runtime/process/logging.js'
 import { commandTls } from '../../../src/security/command-tls.js'
-import { BenchError } from '../../harness/figures.js'
-import type { BenchOptions } from '../../harness/options.js'
+import { scoped, type Bench } from '../../harness/bench.js'
+import { BenchError, sumOf } from '../../harness/figures.js'
 import { cpuSeconds, inParallel } from '../../harness/processes.js'
+import { say, type ReportStep } from '../../harness/progress.js'
 import type { LoadJob } from '../clients.js'
 import { eventLoopCpuMs } from '../cpu-caps.js'
 import { NodeCluster } from '../node-cluster.js'
 import { quickMoves, regionsPerStore, splitAndScatter } from '../placement.js'
 import type { Row } from '../rows.js'
-import { patientElections } from '../run.js'
-import type { ReportStep } from '../steps.js'
-import { countsBy, countsIn, sumOf, type Counts, type Sample } from './charges.js'
-
-export interface RealSetting {
-  /** `seconds` is the length of a load, and `warmUp` that of a workload's warm-up on three stores. */
-  readonly options: BenchOptions
-  readonly report: ReportStep
-  readonly signal: AbortSignal
-}
+import { countsBy, countsIn, type Counts, type Sample } from './charges.js'
 
 /** The fit's requests in flight, as shares of a row's usual number. Smaller batches need more messages, frames and syncs. */
 const fitShares = [1, 1 / 8, 1 / 32]
@@ -38,8 +29,8 @@ const pdLoads = new Map<string, (pd: PdClient) => Promise<unknown>>([
 ])
 
 /** Runs the loads of the fit on three stores. */
-export function fitSamples(rows: readonly Row[], setting: RealSetting): Promise<Sample[]> {
-  return onCluster('fit', 3, rows, setting, async loads => {
+export function fitSamples(rows: readonly Row[], bench: Bench): Promise<Sample[]> {
+  return onCluster('fit', 3, rows, bench, async loads => {
     const samples: Sample[] = []
     for (const row of rows) {
       await loads.warmUp(row)
@@ -59,11 +50,11 @@ export function fitSamples(rows: readonly Row[], setting: RealSetting): Promise<
 /** Runs each workload on new clusters. @param onSample  gets each sample as soon as it is complete */
 export async function checkSamples(
   rows: readonly Row[],
-  setting: RealSetting,
+  bench: Bench,
   onSample: (sample: Sample) => void,
 ): Promise<void> {
   for (const stores of checkedStores) {
-    await onCluster('check', stores, rows, setting, async loads => {
+    await onCluster('check', stores, rows, bench, async loads => {
       for (const row of rows) {
         await loads.warmUp(row)
         onSample(await loads.sample(row.name, loads.jobOf(row, checkShare)))
@@ -72,40 +63,27 @@ export async function checkSamples(
   }
 }
 
-async function onCluster<T>(
+/** `--seconds` is the length of a load, and `--warm-up` that of a workload's warm-up on three stores. */
+function onCluster<T>(
   purpose: string,
   stores: number,
   rows: readonly Row[],
-  { options, report: reportStep, signal }: RealSetting,
+  outer: Bench,
   work: (loads: Loads) => Promise<T>,
 ): Promise<T> {
-  const { dir, set = [], keyspace, seed, valueBytes } = options
-  const report: ReportStep = text => {
-    reportStep(`${purpose}, ${stores} real stores: ${text}`)
-  }
+  const report: ReportStep = text => say(`${purpose}, ${stores} real stores: ${text}`)
   report('starting')
-  const cluster = await NodeCluster.start({
-    folder: join(resolve(dir), `karst-${process.pid}-${purpose}-${stores}`),
-    storesPerNode: stores / 3,
-    settings: [patientElections, ...quickMoves.nodes, ...set],
-    pdSettings: quickMoves.pd,
-    keyspace,
-    seed,
-    valueBytes,
-    clients: 1,
-  })
-  try {
-    const loads = new Loads(cluster, { options, report, signal })
+  return scoped(outer, async bench => {
+    const cluster = await NodeCluster.start(bench, { ...quickMoves, storesPerNode: stores / 3, clients: 1 })
+    const loads = new Loads(bench, cluster, report)
     for (const row of rows.filter(({ name }) => name !== 'get')) {
-      await splitAndScatter(cluster, loads.jobOf(row, 1), report, signal)
+      await splitAndScatter(cluster, loads.jobOf(row, 1), report, bench.signal)
       await cluster.clients.fill(loads.jobOf(row, 1))
     }
     // The stores compete for the cores, which PD would take for differences in load.
-    await cluster.admin.connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+    await cluster.admin.schedule('pause', 'all')
     return await work(loads)
-  } finally {
-    await cluster.stop()
-  }
+  })
 }
 
 async function metricsAt(address: string): Promise<(readonly [string, number])[]> {
@@ -118,36 +96,34 @@ const sleepsOf = (pid: number): number =>
   Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(textOf(`/proc/${pid}/status`))?.[1] ?? 0)
 
 class Loads {
-  readonly #cluster: NodeCluster
-  readonly #setting: RealSetting
-
-  constructor(cluster: NodeCluster, setting: RealSetting) {
-    this.#cluster = cluster
-    this.#setting = setting
-  }
+  constructor(
+    readonly bench: Bench,
+    readonly cluster: NodeCluster,
+    readonly report: ReportStep,
+  ) {}
 
   jobOf(row: Row, share: number): LoadJob {
-    const { keyspace, records } = this.#setting.options
-    const stores = this.#cluster.stores.length
+    const { keyspace, records } = this.bench.options
+    const stores = this.cluster.stores.length
     return { row: row.name, keyspace, records: records * stores, inFlight: Math.ceil(share * row.inFlight * stores) }
   }
 
   /** Every store must compile its code, and they share the cores, so the time grows with their number. */
   async warmUp(row: Row): Promise<void> {
-    const seconds = (this.#setting.options.warmUp * this.#cluster.stores.length) / 3
-    this.#setting.report(`${row.about}: warming up for ${seconds} s`)
+    const seconds = (this.bench.options.warmUp * this.cluster.stores.length) / 3
+    this.report(`${row.about}: warming up for ${seconds} s`)
     await this.#run(this.jobOf(row, 1), seconds)
   }
 
   sample(load: string, job: LoadJob): Promise<Sample> {
-    return this.#measure(load, job.inFlight, () => this.#run(job, this.#setting.options.seconds))
+    return this.#measure(load, job.inFlight, () => this.#run(job, this.bench.options.seconds))
   }
 
   /** PD alone: clients that each send one request at a time, and none. */
   async pdSamples(): Promise<Sample[]> {
-    const { options, signal } = this.#setting
+    const { options, signal } = this.bench
     const connections = Array.from({ length: pdClients }, () =>
-      openConnection({ name: 'bench', log: noLog, pdAddresses: [this.#cluster.pdAddress], tls: commandTls() }),
+      openConnection({ name: 'bench', log: noLog, pdAddresses: [this.cluster.pd.address], tls: commandTls() }),
     )
     const repeat = async (clients: number, request: (pd: PdClient) => Promise<unknown>): Promise<number> => {
       const untilMs = performance.now() + 1_000 * options.seconds
@@ -173,19 +149,19 @@ class Loads {
 
   /** @returns the number of operations @throws BenchError if one fails */
   async #run(job: LoadJob, seconds: number): Promise<number> {
-    const { clients } = this.#cluster
+    const { clients } = this.cluster
     const before = await clients.count()
     await clients.start(job)
-    await sleep(1_000 * seconds, undefined, { signal: this.#setting.signal })
+    await sleep(1_000 * seconds, undefined, { signal: this.bench.signal })
     const { done, failed, firstError } = await clients.stop()
-    this.#cluster.checkStores()
+    this.cluster.checkStores()
     if (failed > 0) throw new BenchError(`${failed} operations failed on real stores, the first with: ${firstError}`)
     return done - before.done
   }
 
   /** The load starts and ends between the readings. Serving /metrics takes CPU time, so that is outside them. */
   async #measure(load: string, inFlight: number, run: () => Promise<number>): Promise<Sample> {
-    const { storePids, pdPid } = this.#cluster
+    const { storePids, pdPid } = this.cluster
     const readTimes = () => ({
       seconds: performance.now() / 1_000,
       storeUs: 1_000 * sumOf(storePids.map(eventLoopCpuMs)),
@@ -208,15 +184,15 @@ class Loads {
     const loopUs = { store: after.storeUs - before.storeUs, pd: after.pdUs - before.pdUs }
     if (!(loopUs.store > 0))
       throw new BenchError('the fit needs /proc/PID/schedstat; pass --charges from another machine')
-    this.#setting.report(`${load}, ${inFlight} in flight: ${(operations / seconds).toFixed(0)} ops/s`)
+    this.report(`${load}, ${inFlight} in flight: ${(operations / seconds).toFixed(0)} ops/s`)
     const processUs = after.processUs - before.processUs
     return { load, stores: storePids.length, inFlight, operations, counts, loopUs, processUs }
   }
 
   async #readCounts(): Promise<Counts> {
-    const { stores, pdStatusAddress, clients } = this.#cluster
+    const { stores, pd, clients } = this.cluster
     const ofStores = countsIn('store', (await Promise.all(stores.map(one => metricsAt(one.statusAddress)))).flat())
-    const ofPd = countsIn('pd', await metricsAt(pdStatusAddress))
+    const ofPd = countsIn('pd', await metricsAt(pd.statusAddress))
     return { ...countsBy(work => ofStores[work] + ofPd[work]), clientMessage: (await clients.count()).storeMessages }
   }
 }

@@ -1,8 +1,9 @@
-import type { Section } from '../../harness/section.js'
+import { sumOf } from '../../harness/figures.js'
+import { fixed, percent, tableOf, type Cells, type Section } from '../../harness/section.js'
 import { isValidRound } from '../measure.js'
 import type { Verdict } from '../report.js'
 import type { Row } from '../rows.js'
-import { errorOf, predictedUs, sumOf, workNames, works, type Charges, type Sample, type Server } from './charges.js'
+import { errorOf, predictedUs, workNames, works, type Charges, type Sample, type Server } from './charges.js'
 import { clientPlan } from './cluster.js'
 import type { SimulatedSize } from './load.js'
 import { syncMs } from './servers.js'
@@ -28,8 +29,6 @@ const errorAim = 0.25
 /** A size counts if a store was its limit, and if repeated requests do not inflate its rate of requests. */
 const validity = { busiestMin: 0.9, refusedMax: 0.01 }
 
-const whole = (value: number): string => Math.round(value).toLocaleString('en')
-const percent = (share: number, digits = 0): string => `${(100 * share).toFixed(digits)}%`
 const signed = (share: number): string => `${share < 0 ? '' : '+'}${percent(share)}`
 const meanOf = (values: readonly number[]): number => sumOf(values) / values.length
 
@@ -79,25 +78,20 @@ export function verdictOf({ row, sizes }: SimulatedRow): Verdict & { readonly sh
 
 /** The charges, and how well they predict real processes. */
 export function chargesSection({ charges, fit, check }: SimulatedResults): Section {
-  const heads = [
-    'use',
-    'real load',
-    'stores',
-    'in flight',
-    'all threads µs',
-    'loop µs',
-    'predicted',
-    'error',
-    'PD error',
-  ]
-  const section = { heads, left: new Set(['use', 'real load']), figures: {} }
-  if (charges === undefined) return { ...section, rows: [], notes: [] }
-  const rowOf = (use: string, sample: Sample): string[] => {
-    const { load, stores, inFlight, operations, processUs, loopUs, counts } = sample
-    const times = [processUs, loopUs.store, predictedUs(charges, 'store', counts)]
-    const errors = [errorOf(charges, 'store', sample), errorOf(charges, 'pd', sample)].map(signed)
-    const perOperation = times.map(us => (operations === 0 ? '' : (us / operations).toFixed(1)))
-    return [use, load, String(stores), String(inFlight), ...perOperation, ...errors]
+  if (charges === undefined) return { heads: [], rows: [], notes: [], figures: {} }
+  const rowOf = (use: string, sample: Sample): Cells => {
+    const each = (us: number): string => (sample.operations === 0 ? '' : (us / sample.operations).toFixed(1))
+    return {
+      use,
+      'real load': sample.load,
+      stores: sample.stores,
+      'in flight': String(sample.inFlight),
+      'all threads µs': each(sample.processUs),
+      'loop µs': each(sample.loopUs.store),
+      predicted: each(predictedUs(charges, 'store', sample.counts)),
+      error: signed(errorOf(charges, 'store', sample)),
+      'PD error': signed(errorOf(charges, 'pd', sample)),
+    }
   }
   const notes = [
     "Times are those of the stores, per operation. The charges predict the event loops' time from the counts of a real cluster.",
@@ -116,56 +110,38 @@ export function chargesSection({ charges, fit, check }: SimulatedResults): Secti
   }
   if (check.length === 0) notes.push('These charges have not been checked on other clusters.')
   const rows = [...fit.map(sample => rowOf('fit', sample)), ...check.map(sample => rowOf('check', sample))]
-  return { ...section, rows, notes }
+  return { ...tableOf(rows), notes, figures: {} }
 }
-
-const heads = [
-  'simulated',
-  'stores',
-  'leaders',
-  'peers',
-  'window ms',
-  'ops/s',
-  'variation',
-  'sustained',
-  'of linear',
-  'busy',
-  'PD busy',
-  'store µs',
-  'requests',
-  'messages',
-  'frames',
-  'syncs',
-]
 
 export function simulatedSection(results: SimulatedResults): Section {
   const rows = results.rows.flatMap(({ row, sizes }) =>
-    sizes.map((size, at) => [
-      at === 0 ? row.about : '',
-      String(size.stores),
-      `${Math.min(...size.leaders)}-${Math.max(...size.leaders)}`,
-      size.peers.toFixed(1),
-      whole(size.roundMs * size.windows.length),
-      whole(size.whole.perSecond),
-      size.windows.length > 1 ? percent(variationOf(size), 1) : '',
-      whole(size.sustained),
-      shareOfLinear(sizes[0]!, size).toFixed(2),
-      percent(meanOf(size.whole.storeShares)),
-      percent(size.pdShare),
-      size.whole.storeCpuUs.toFixed(1),
-      size.whole.requests.toFixed(2),
-      size.whole.raftMessages.toFixed(2),
-      size.whole.raftFrames.toFixed(3),
-      size.whole.syncs.toFixed(3),
-    ]),
+    sizes.map((size, at) => ({
+      simulated: at === 0 ? row.about : '',
+      stores: size.stores,
+      leaders: `${Math.min(...size.leaders)}-${Math.max(...size.leaders)}`,
+      peers: size.peers.toFixed(1),
+      'window ms': size.roundMs * size.windows.length,
+      'ops/s': size.whole.perSecond,
+      variation: size.windows.length > 1 ? percent(variationOf(size), 1) : '',
+      sustained: size.sustained,
+      'of linear': shareOfLinear(sizes[0]!, size).toFixed(2),
+      busy: percent(meanOf(size.whole.storeShares)),
+      'PD busy': percent(size.pdShare),
+      'store µs': size.whole.storeCpuUs.toFixed(1),
+      requests: size.whole.requests.toFixed(2),
+      messages: size.whole.raftMessages.toFixed(2),
+      frames: size.whole.raftFrames.toFixed(3),
+      syncs: size.whole.syncs.toFixed(3),
+    })),
   )
-  const sizes = results.rows.flatMap(row => row.sizes)
+  const failed = sumOf(results.rows.flatMap(row => row.sizes).map(size => size.failed))
+  const verdicts = results.rows.map(verdictOf)
+  const notes = rows.length === 0 ? [] : notesOf(results)
   return {
-    heads,
-    rows,
-    left: new Set(['simulated']),
-    notes: rows.length === 0 ? [] : notesOf(results),
-    figures: { ...results, failed: sumOf(sizes.map(size => size.failed)), verdicts: results.rows.map(verdictOf) },
+    ...tableOf(rows),
+    notes,
+    figures: { ...results, failed, verdicts },
+    isMet: verdicts.every(verdict => verdict.isMet),
   }
 }
 
@@ -204,11 +180,11 @@ function pdNotes({ rows, charges, fit }: SimulatedResults): string[] {
   if (largest === undefined || charges === undefined || !(charges.tsoRequest * largest.timestamps > 0)) return []
   const requestsPerSecond = (1e6 - charges.pdSecond) / charges.tsoRequest
   const perStore = largest.sustained / largest.stores
-  const limit = (requestsPerTxn: number): string => whole(requestsPerSecond / requestsPerTxn / perStore)
+  const limit = (requestsPerTxn: number): string => fixed(requestsPerSecond / requestsPerTxn / perStore)
   const real = fit.find(({ load }) => load === 'txn')
   const batched = real && real.counts.tsoRequest / real.operations
   return [
-    `By its charges, a saturated PD serves ${whole(requestsPerSecond)} timestamp requests/s. A simulated store runs ${whole(perStore)} transactions/s, ` +
+    `By its charges, a saturated PD serves ${fixed(requestsPerSecond)} timestamp requests/s. A simulated store runs ${fixed(perStore)} transactions/s, ` +
       `with ${largest.timestamps.toFixed(1)} timestamps each. If clients batch none, PD becomes the limit at ${limit(largest.timestamps)} stores.` +
       (batched === undefined
         ? ''

@@ -1,25 +1,24 @@
 /** `karst bench scale-out` by simulation. bench/README.md describes the method. */
 import { readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
 import { loadConfig, mistakeText } from '../../../src/config/load.js'
 import { storeSchema, storeSettings } from '../../../src/config/store-schema.js'
+import { usableCores } from '../../../src/runtime/process/cpu-limit.js'
 import type { StoreConfig } from '../../../src/store/api.js'
+import { withDefaults, type Bench } from '../../harness/bench.js'
 import { BenchError } from '../../harness/figures.js'
-import { describe, machineFacts } from '../../harness/machine.js'
-import type { BenchOptions } from '../../harness/options.js'
-import { withDefaults, type RunContext } from '../../harness/run-context.js'
+import { say, type ReportStep } from '../../harness/progress.js'
 import { printSection, saveFigures, type Section } from '../../harness/section.js'
+import { methodOf } from '../method.js'
 import { regionsPerStore } from '../placement.js'
 import { sectionOf } from '../report.js'
 import { processParts, rows, type Row, type RowName } from '../rows.js'
-import { ScaleOut } from '../run.js'
-import { stepReporter, type ReportStep } from '../steps.js'
+import { runScaleOut, ScaleOut } from '../run.js'
 import { placeRegions } from './balancing.js'
 import { fitCharges, works, type Charges } from './charges.js'
 import { clientPlan, SimulatedCluster } from './cluster.js'
 import { measureLoad } from './load.js'
 import { checkSamples, fitSamples } from './real-loads.js'
-import { chargesSection, simulatedSection, verdictOf, type SimulatedResults } from './report.js'
+import { chargesSection, simulatedSection, type SimulatedResults } from './report.js'
 
 /** `seconds` and `warmUp` are those of the real processes. `records` is for each store. */
 const defaults = { seconds: 3, warmUp: 12, rounds: 4, records: 4_000 }
@@ -34,26 +33,26 @@ const times: Readonly<Record<RowName, { readonly warmUpMs: number; readonly roun
 /** A cluster with fewer stores has longer rounds, so that they cover as many operations. */
 const shortRoundsStoresMin = 12
 
+export function runEitherMethod(bench: Bench, names: readonly string[]): Promise<void> {
+  const method = methodOf(names, bench.options, usableCores())
+  if (method.kind === 'refused') throw new BenchError(method.reason)
+  return (method.kind === 'simulated' ? runSimulated : runScaleOut)(bench, method.parts)
+}
+
 /** @param parts  names from `scaleOutParts` and `simulatedParts` */
-export async function runSimulated(parts: readonly string[], given: BenchOptions, context: RunContext): Promise<void> {
-  const options = withDefaults(given, defaults, context)
-  if (options.records < regionsPerStore)
+export async function runSimulated(given: Bench, parts: readonly string[]): Promise<void> {
+  const bench = withDefaults(given, defaults)
+  if (bench.options.records < regionsPerStore)
     throw new BenchError(`a store has ${regionsPerStore} regions: use --records ${regionsPerStore} or more`)
-  const facts = describe(machineFacts(resolve(options.dir)))
-  const run = new Simulation(options, context, facts)
-  const { results } = run
+  const run = new Simulation(bench)
   const others = parts.filter(name => processParts.includes(name))
   try {
     await run.run(parts)
-    if (others.length > 0) await (run.processes = new ScaleOut(given, context)).run(others)
+    if (others.length > 0) await (run.processes = new ScaleOut(given)).run(others)
   } finally {
-    // What has finished is reported even if a later step fails or is interrupted.
-    const { json: _json, ...withoutFile } = options
-    if (results.charges !== undefined) printSection(chargesSection(results), facts, withoutFile, context)
-    printSection(run.section(), facts, options, context)
-    await run.processes?.close()
+    const [own, charges] = [run.section(), chargesSection(run.results)]
+    printSection(bench, { ...own, more: [charges], notes: [...own.notes, ...charges.notes] })
   }
-  if (!results.rows.every(row => verdictOf(row).isMet) || run.processes?.hasFailed === true) process.exitCode = 1
 }
 
 /** Reads the `--json` file of an earlier run. @throws BenchError */
@@ -84,16 +83,10 @@ class Simulation {
   readonly results: SimulatedResults
   /** Runs the parts that always use real processes. */
   processes: ScaleOut | undefined
-  readonly #options: BenchOptions
-  readonly #context: RunContext
-  readonly #facts: string
   readonly #config: StoreConfig
-  readonly #report = stepReporter()
 
-  constructor(options: BenchOptions, context: RunContext, facts: string) {
-    this.#options = options
-    this.#context = context
-    this.#facts = facts
+  constructor(readonly bench: Bench) {
+    const { options } = bench
     this.#config = storeConfigOf(options.set ?? [])
     const saved = options.charges === undefined ? { fit: [], check: [] } : readCharges(options.charges)
     this.results = { method: 'simulated', nodes: options.nodes ?? defaultNodes, ...saved, rows: [] }
@@ -104,22 +97,27 @@ class Simulation {
     if (this.processes === undefined) return own
     const { results } = this.processes
     const { idle, growth, tso } = results
-    const notes = [...own.notes, ...sectionOf(results).notes.map(note => `Real processes: ${note}`)]
-    return { ...own, notes, figures: { ...own.figures, idle, growth, tso } }
+    const real = sectionOf(results)
+    const notes = [...own.notes, ...real.notes.map(note => `Real processes: ${note}`)]
+    return {
+      ...own,
+      notes,
+      figures: { ...own.figures, idle, growth, tso },
+      isMet: own.isMet === true && real.isMet === true,
+    }
   }
 
   async run(parts: readonly string[]): Promise<void> {
     const { results } = this
-    const setting = { options: this.#options, report: this.#report, signal: this.#context.signal }
     if (results.charges === undefined) {
-      results.fit = await fitSamples(rows, setting)
+      results.fit = await fitSamples(rows, this.bench)
       results.charges = fitCharges(results.fit)
       this.#save()
     }
     // The check follows the fit at once, because a machine's speed drifts.
     if (parts.includes('check')) {
       results.check = []
-      await checkSamples(rows, setting, sample => {
+      await checkSamples(rows, this.bench, sample => {
         results.check.push(sample)
         this.#save()
       })
@@ -127,22 +125,22 @@ class Simulation {
     const chosen = rows.filter(row => parts.includes(row.name))
     // Raw keys and those of transactions are in different regions, so each kind has its own cluster.
     const groups = [chosen.filter(row => row.name !== 'txn'), chosen.filter(row => row.name === 'txn')]
-    for (const stores of [...new Set(this.#options.stores ?? defaultStores)].sort((left, right) => left - right))
+    for (const stores of [...new Set(this.bench.options.stores ?? defaultStores)].sort((left, right) => left - right))
       for (const group of groups) if (group.length > 0) await this.#simulate(stores, group, results.charges)
   }
 
   async #simulate(stores: number, group: readonly Row[], charges: Charges): Promise<void> {
-    const { keyspace, seed, valueBytes, rounds, inFlight } = this.#options
+    const { keyspace, seed, valueBytes, rounds, inFlight } = this.bench.options
     const { nodes } = this.results
-    const records = this.#options.records * stores
+    const records = this.bench.options.records * stores
     const reportOn =
       (about: string): ReportStep =>
       text =>
-        this.#report(`${stores} simulated stores, ${about}: ${text}`)
+        say(`${stores} simulated stores, ${about}: ${text}`)
     const isTxn = group[0]!.name === 'txn'
     const clients = isTxn ? clientPlan.txn : clientPlan.raw
     const plan = { stores, nodes, clients, charges, keyspace, seed, config: this.#config }
-    const cluster = new SimulatedCluster(plan, this.#context.signal)
+    const cluster = new SimulatedCluster(plan, this.bench.signal)
     await cluster.start()
     const placement = await placeRegions(cluster, { records, isTxn }, reportOn('placement'))
     for (const row of group) {
@@ -154,7 +152,7 @@ class Simulation {
         rounds,
         warmUpMs,
         roundMs: roundMs * Math.ceil(shortRoundsStoresMin / stores),
-        inFlight: stores * (this.#context.isGiven('inFlight') ? inFlight[0]! : row.inFlight),
+        inFlight: stores * (this.bench.isGiven('inFlight') ? inFlight[0]! : row.inFlight),
       }
       const size = await measureLoad(cluster, placement, load, reportOn(row.about))
       const known = this.results.rows.find(result => result.row === row)
@@ -165,6 +163,6 @@ class Simulation {
   }
 
   #save(): void {
-    saveFigures(this.section().figures, this.#facts, this.#options, this.#context)
+    saveFigures(this.bench, this.section().figures)
   }
 }
