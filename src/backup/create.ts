@@ -95,7 +95,7 @@ export async function createBackup(
     const isAheadOfLog = log !== null && !(await joinLog(link, log, tsOf(plan.ts)))
     const logsRegistry = async (): Promise<boolean> => (await continuousTask(link))?.registryTs !== undefined
     const wasLogged = log !== null && (await logsRegistry())
-    const registry = await readRegistry(link, tsOf(plan.ts))
+    const { registry, warnings: missing } = await readRegistry(link, tsOf(plan.ts))
     // In a mixed cluster, the first change of the registry ends its logging.
     const isRegistryLogged = wasLogged && (registry.length === 0 || (await logsRegistry()))
     const manifest: Manifest = {
@@ -133,7 +133,7 @@ export async function createBackup(
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
     if (log !== null && !isAheadOfLog) await confirmBase(link, log, tsOf(plan.ts))
     await barrier.drop()
-    const warnings = [...(access?.warnings ?? []), ...(isAheadOfLog ? [notABase] : [])]
+    const warnings = [...missing, ...(access?.warnings ?? []), ...(isAheadOfLog ? [notABase] : [])]
     return { ...summaryOf({ folder, manifest }), isResumed, warnings }
   } finally {
     barrier.stopRenewing()

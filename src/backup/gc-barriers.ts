@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { ignore } from '../common/assert.js'
 import type { Env, Timer } from '../common/env.js'
 import type { Ts } from '../common/ids.js'
+import { awareBackupMark } from '../meta/keyspace-restores.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { nameOf } from './catalog.js'
@@ -52,7 +53,7 @@ export class GcBarriers {
       owner: this.#owner,
       ts: oldestTs(plan),
       ttlMs: barrierTtlMs,
-      reason: `backup to ${this.#location}`,
+      reason: `backup to ${this.#location}${awareBackupMark}`,
     }
     try {
       await this.#pd.setGcBarrier(barrier)

@@ -1,6 +1,6 @@
 /** Restores the names of keyspaces and the grants, and records the history that a restore begins. */
 import { grantChange, grantsOf } from '../meta/grants.js'
-import { withoutLaterRestores } from '../meta/keyspace-restores.js'
+import { namesMissingAt, withoutLaterRestores } from '../meta/keyspace-restores.js'
 import { keyspaceChange, keyspaceIdMax, keyspacesOf } from '../meta/keyspaces.js'
 import type { Keyspace } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
@@ -28,8 +28,18 @@ export async function fetchRegistry(link: ClusterLink): Promise<Registry> {
 }
 
 /** The keyspaces and grants for the manifest of a backup that has the rows of `ts`. */
-export const readRegistry = async (link: ClusterLink, ts: Ts): Promise<RegistryChange[]> =>
-  withoutLaterRestores(await fetchRegistry(link), ts).entries('isBackedUp')
+export async function readRegistry(
+  link: ClusterLink,
+  ts: Ts,
+): Promise<{ readonly registry: RegistryChange[]; readonly warnings: string[] }> {
+  const present = await fetchRegistry(link)
+  return {
+    registry: withoutLaterRestores(present, ts).entries('isBackedUp'),
+    warnings: namesMissingAt(present, ts).map(
+      name => `keyspace "${name}" was restored while this backup ran, so the backup lacks it. Take another backup`,
+    ),
+  }
+}
 
 async function send(
   link: ClusterLink,

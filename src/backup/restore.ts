@@ -16,6 +16,7 @@ import type { Contents, FileSet } from './contents.js'
 import { BackupError } from './errors.js'
 import type { Manifest } from './format.js'
 import { isOwnHistory } from './history-check.js'
+import { followReplacements } from './keyspace/placement.js'
 import { checkOneCluster } from './location.js'
 import { logFoldersOf, timeText } from './log/intervals.js'
 import type { Point } from './log/intervals.js'
@@ -116,12 +117,15 @@ export async function unusedLog(storage: BackupStorage, { manifest }: Backup): P
 }
 
 /** Runs the work of a restore that has begun. Its errors tell the user how to go on. */
-export async function withAdvice<Value>(advice: () => string, work: () => Promise<Value>): Promise<Value> {
+export async function withAdvice<Value>(
+  advice: (error: unknown) => string | Promise<string>,
+  work: () => Promise<Value>,
+): Promise<Value> {
   try {
     return await work()
   } catch (error) {
     if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
-      ;(error as Error).message += `\n${advice()}`
+      ;(error as Error).message += `\n${await advice(error)}`
     }
     throw error
   }
@@ -299,6 +303,7 @@ export class Restore {
     if (withMetadata && keyspace === undefined) {
       await restoreEtcdKeys(this.#link, this.#contents.etcd)
       warnings.push(...(await restorePlacement(this.#link.pd, this.#backup.manifest.placement)))
+      warnings.push(...(await followReplacements(this.#link.pd, this.#backup.manifest, this.registryAt)))
     }
     if (withMetadata && this.registryAt.registry.table('grants').size > 0)
       warnings.push(...(await this.registry.restoreGrants(withWithdrawnGrants)))

@@ -7,8 +7,10 @@
 import { isObject, parseJson } from '../common/encoding/json.js'
 import type { Ts } from '../common/ids.js'
 import { shellWord } from '../common/shell.js'
+import type { GcBarrier } from '../wire/messages.js'
 import { grantChange, grantsOf } from './grants.js'
 import { keyspaceChange, keyspacesOf } from './keyspaces.js'
+import type { Keyspace } from './keyspaces.js'
 import { Registry } from './registry.js'
 import type { RegistryChange } from './registry.js'
 
@@ -21,6 +23,8 @@ export interface RestoreJob {
   readonly mode: RestoreMode
   /** The location, as arguments of `karst backup`, quoted for a shell. */
   readonly location: string
+  /** The command's options for grants and downloads, quoted likewise, each after a space. */
+  readonly flags: string
   readonly clusterId: string
   readonly backup: string
   /** The keyspace's name in the backup. */
@@ -28,6 +32,12 @@ export interface RestoreJob {
   readonly pointTs: string
   /** The point is in the log, and `backup` is its base. */
   readonly hasLog: boolean
+  /** The command named no point, so it got the newest. */
+  readonly isLatest: boolean
+  /** The command would get another point if it ran later, as with `latest` or `10m ago`. */
+  readonly isRelative: boolean
+  /** The operator has allowed it to repeat a restore that has finished. */
+  readonly isAgain: boolean
   readonly beganTs: string
   /** The keyspace is to be disabled when it gets its name. */
   readonly isDisabled: boolean
@@ -45,9 +55,15 @@ export interface KeyspaceRestore {
   readonly hasRaw: boolean
   /** Absent once the restore has finished. */
   readonly job?: RestoreJob | undefined
+  /** The keyspace that PD has disabled for the last step, and enables again if the restore stops there. */
+  readonly closedId?: number | undefined
   readonly finishedTs?: string | undefined
+  /** What a finished restore has restored, as `pointOf` returns it. */
+  readonly point?: string | undefined
   /** The keyspace that had the name until then. */
   readonly replacedId?: number | undefined
+  /** The first in the line of keyspaces that have replaced each other. */
+  readonly originId?: number | undefined
 }
 
 export const restoreLengthMax = 4_096
@@ -57,7 +73,7 @@ const isDecimal = (value: unknown): boolean => typeof value === 'string' && /^\d
 const isJob = (job: unknown): boolean =>
   isObject(job) &&
   restoreModes.some(mode => mode === job['mode']) &&
-  ['location', 'backup', 'source'].every(field => typeof job[field] === 'string') &&
+  ['location', 'flags', 'backup', 'source'].every(field => typeof job[field] === 'string') &&
   ['clusterId', 'pointTs', 'beganTs', 'replayedTs'].every(field => isDecimal(job[field])) &&
   Number.isSafeInteger(job['steps'])
 
@@ -100,16 +116,54 @@ export interface UnfinishedRestore extends KeyspaceRestore {
 export const unfinishedRestores = (registry: Registry): UnfinishedRestore[] =>
   [...restoresOf(registry)].flatMap(([id, { job, ...rest }]) => (job === undefined ? [] : { ...rest, id, job }))
 
-export function unfinishedKeyspaceText({ name, run, job }: Omit<UnfinishedRestore, 'id'>): string {
-  const { mode, location, backup, source, pointTs, hasLog } = job
-  const abandon = `\`karst backup abandon ${location} --keyspace ${shellWord(name)}\``
+export const abandonCommand = ({ name, job }: Omit<UnfinishedRestore, 'id'>): string =>
+  `\`karst backup abandon ${job.location} --keyspace ${shellWord(name)}\``
+
+export function unfinishedKeyspaceText(restore: Omit<UnfinishedRestore, 'id'>): string {
+  const { name, run, job, closedId } = restore
+  const { mode, location, flags, backup, source, pointTs, hasLog } = job
+  const abandon = abandonCommand(restore)
   if (run === 0) return `the restore of keyspace "${name}" is being abandoned. If that is not running, run ${abandon}`
   const point = hasLog ? ` --to ${pointTs}` : ''
   const flag = { copy: ` --as ${shellWord(name)}`, replace: ' --replace', fill: '' }[mode]
+  const closed = closedId === undefined ? '' : `. The present keyspace "${name}" is disabled until you do either`
   return (
     `the restore of keyspace "${name}" is unfinished, and no client can reach its rows. If it is not running, finish it with ` +
-    `\`karst backup restore ${location} ${shellWord(backup)} --keyspace ${shellWord(source)}${point}${flag}\`, ` +
-    `or delete those rows with ${abandon}`
+    `\`karst backup restore ${location} ${shellWord(backup)}${flags} --keyspace ${shellWord(source)}${point}${flag}\`, ` +
+    `or delete those rows with ${abandon}${closed}`
+  )
+}
+
+export const pointOf = ({ clusterId, source, pointTs }: RestoreJob): string => `${clusterId}/${source}/${pointTs}`
+
+/** Keyspaces with the same origin are versions of one tenant's rows. */
+export const originOf = (registry: Registry, id: number): number => restoresOf(registry).get(id)?.originId ?? id
+
+/** For a disabled keyspace whose name has moved to another number. Enabling it would not help its clients. */
+export function lostNameText(registry: Registry, { id, name, state }: Keyspace): string | undefined {
+  const restores = restoresOf(registry)
+  const lost = (restores.get(id) ?? [...restores.values()].find(({ originId }) => originId === id))?.name
+  return state === 'disabled' && lost !== undefined && lost !== name
+    ? `keyspace "${lost}" no longer has the number ${id}, which is now the disabled keyspace "${name}": connect again`
+    : undefined
+}
+
+/** Ends the reason of a running backup's GC barrier, if its command applies `withoutLaterRestores`. */
+export const awareBackupMark = ' (allows keyspace restores)'
+
+/**
+ * The `karst backup create` of 0.6.0 and 0.7.0 stores the registry of its end beside the rows of its start. A keyspace that is opened
+ * between the two would be enabled there, with some of its rows. Those commands set their barrier before they take their timestamp.
+ * @returns why no restore may finish now
+ */
+export function oldBackupText(barriers: readonly GcBarrier[]): string | undefined {
+  const old = barriers.find(
+    ({ owner, reason }) => /^backup-[\da-f]{12}$/.test(owner) && !reason.endsWith(awareBackupMark),
+  )
+  return (
+    old &&
+    `a command of 0.7.0 or earlier is taking a ${old.reason}, which would get only a part of the restored keyspace. Let it finish, or ` +
+      `stop it and run \`karst ctl gc drop ${old.owner}\``
   )
 }
 
@@ -149,6 +203,13 @@ export function withoutLaterRestores(present: Registry, ts: Ts): Registry {
       ])
   }
   return registry
+}
+
+/** The names that were restored after `ts`, and for which `withoutLaterRestores` leaves no keyspace with rows. */
+export function namesMissingAt(present: Registry, ts: Ts): string[] {
+  const left = keyspacesOf(withoutLaterRestores(present, ts))
+  const names = new Set(finishedAfter(present, ts).map(({ name }) => name))
+  return [...names].filter(name => (left.byName(name)?.state ?? 'tombstone') === 'tombstone')
 }
 
 /** Raw rows are not logged. @returns why a continuous backup with this newest base lacks some; undefined if it does not */

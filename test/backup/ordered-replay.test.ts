@@ -58,5 +58,12 @@ t.test('the newest change of each key is written last, in any number of passes a
     await replay(Infinity)
     const wanted = changes.filter(({ key, commitTs }) => key[3] === 1 && commitTs <= toTs)
     t.strictSame([...rows].sort(), [...apply(new Map(), wanted)].sort())
+    let writes = 0
+    await replayInOrder({ log, files: list, baseTs, toTs }, new Destructions([]), keyspaceRanges(2)[1], {
+      limits: { bytes: 1 << 20, changes: 13, files: 1 },
+      write: () => Promise.resolve(void writes++),
+      onRound: () => Promise.resolve(),
+    })
+    t.equal(writes, 1, 'only the wanted keys fill a round')
   }
 })

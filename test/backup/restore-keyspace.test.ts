@@ -4,89 +4,32 @@ import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { taskStatus } from '../../src/backup/continuous.js'
 import { createBackup } from '../../src/backup/create.js'
 import { BackupError } from '../../src/backup/errors.js'
-import { abandonKeyspace, restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
-import type { KeyspaceOptions, RestoredKeyspace } from '../../src/backup/keyspace/restore.js'
+import { restoreKeyspace } from '../../src/backup/keyspace/restore.js'
 import { fetchRegistry } from '../../src/backup/registry.js'
-import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { RawClient } from '../../src/client/raw-client.js'
-import { concatBytes, fromUtf8, toHex, utf8 } from '../../src/common/encoding/bytes.js'
+import { concatBytes, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import type { Ts } from '../../src/common/ids.js'
 import { unfinishedRestores } from '../../src/meta/keyspace-restores.js'
 import { keyspaceRanges } from '../../src/meta/keyspaces.js'
 import { work } from '../../src/sim/disaster/site.js'
-import type { Site } from '../../src/sim/disaster/site.js'
+import {
+  abandon,
+  at,
+  atBase,
+  atEnd,
+  atPoint,
+  breakDownloads,
+  granted,
+  openShop,
+  problemsOf,
+  remove,
+  restore,
+  rowsOf,
+  shop,
+  write,
+} from './keyspace-kit.js'
 import { addTenant, lastingClient, openSite } from './site-kit.js'
-
-const at = (ts: Ts): KeyspaceOptions['to'] => ({ fromTs: ts, toTs: ts })
-const shop = { ...work, withMetadata: true, keyspace: 'shop' }
-const granted = (name: string): string => `${name} enabled ${name}-app read-write`
-
-async function rowsOf(client: KarstClient): Promise<string> {
-  const texts = (rows: readonly { key: Uint8Array; value: Uint8Array }[]): string[] =>
-    rows.map(({ key, value }) => `${fromUtf8(key)}=${fromUtf8(value)}`)
-  const raw = []
-  for await (const row of client.raw.scan({ prefix: '' })) raw.push(row)
-  return [...texts(await client.snapshot().scan().toArray()), ...texts(raw).map(text => `raw:${text}`)].join(' ')
-}
-const write = (site: Site, rows: Readonly<Record<string, string | null>>, name = 'shop'): Promise<unknown> =>
-  site.use(name, client =>
-    client.transact(txn => {
-      for (const [key, value] of Object.entries(rows)) value === null ? txn.delete(key) : txn.put(key, value)
-    }),
-  )
-async function remove(site: Site, name: string): Promise<void> {
-  await site.operate('remove', async link => {
-    const { keyspace } = await link.pd.changeKeyspace({ action: 'disabled', name })
-    await removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 })
-  })
-}
-async function restore(site: Site, options: Partial<KeyspaceOptions>, source = site): Promise<RestoredKeyspace> {
-  const restored = await site.restore(source, { ...shop, ...options })
-  if (restored instanceof Error) throw restored
-  return restored as RestoredKeyspace
-}
-const abandon = (site: Site): Promise<string[]> =>
-  site.operate('abandon', async link => await abandonKeyspace(link, (await restoreToAbandon(link, undefined))!))
-const problemsOf = (site: Site): Promise<string> =>
-  site.operate('status', async ({ pd }) =>
-    (await pd.getHealth()).problems
-      .flatMap(({ kind, text }) => (/^(gc|restore|backup)/.test(kind) ? text : []))
-      .join('\n'),
-  )
-/** Makes the download of data files fail. @returns a function that ends that */
-function breakDownloads({ storage }: Site): () => void {
-  const read = storage.read.bind(storage)
-  storage.read = path =>
-    path.endsWith('.gz') ? Promise.reject(new BackupError('StorageUnavailable', path)) : read(path)
-  return () => void (storage.read = read)
-}
-
-const atBase = 'a=0 b=0 old/1=0 raw:r=base'
-const atPoint = 'a=2 c=1 old/2=1 raw:r=base'
-const atEnd = 'a=mistake old/2=1 raw:r=later'
-
-/** `shop` (1) has a base and a log with puts, deletes and a destruction. `mail` (2) is its neighbour. */
-async function openShop(): Promise<{ readonly site: Site; readonly base: string; readonly pointTs: Ts }> {
-  const site = await openSite()
-  for (const name of ['shop', 'mail']) await addTenant(site, name)
-  await write(site, { a: '0', b: '0', 'old/1': '0' })
-  await write(site, { a: 'mail' }, 'mail')
-  await site.use('shop', client => client.raw.put('r', 'base'))
-  await site.startLog()
-  const base = await site.takeBase()
-  await write(site, { a: '1', b: null, c: '1' })
-  await site.use('shop', client => client.destroyKeys({ prefix: 'old/' }, { only: 'txn', timeoutMs: 20_000 }))
-  await write(site, { a: '2', 'old/2': '1' })
-  await write(site, { z: 'mail' }, 'mail')
-  await site.world.now()
-  const pointTs = await site.world.now()
-  await write(site, { a: 'mistake', c: null })
-  await site.use('shop', client => client.raw.put('r', 'later'))
-  await site.catchUp()
-  return { site, base, pointTs }
-}
 
 await t.test('a keyspace is replaced by its earlier state, and the site is restored before and after that', async t => {
   const { site, pointTs } = await openShop()
@@ -96,7 +39,10 @@ await t.test('a keyspace is replaced by its earlier state, and the site is resto
   const notes: string[] = []
   const restored = await restore(site, { to: at(pointTs), replaces: true, onNote: text => notes.push(text) })
   t.match(restored, { keyspace: { id: 3, name: 'shop' }, replaced: { id: 1, name: 'shop-replaced-1' }, keys: 4 })
-  t.match(notes, [/raw rows are not in the log/])
+  t.match(notes, [
+    /^restoring keyspace "shop" as it was at .*, 0 min ago, in this cluster$/,
+    /raw rows are not in the log/,
+  ])
   t.equal(await site.use('shop', rowsOf), atPoint)
   t.equal(await site.use('mail', rowsOf), 'a=mail z=mail')
   t.same(await site.keyspaces(), [granted('mail'), granted('shop'), 'shop-replaced-1 disabled'])
@@ -319,7 +265,9 @@ await t.test('a command that was displaced cannot write after its successor has 
 await t.test('the original stays open if a store does not respond, and lost writes end a restore', async t => {
   const { site, base } = await openShop()
   const options = { ...shop, name: base, replaces: true }
-  await restore(site, { name: base, as: 'copy' })
+  const mend = breakDownloads(site)
+  t.type(await site.restore(site, options), BackupError)
+  mend()
   const nodes = [site.world.storeHosts[2]!.node]
   site.world.stop(nodes)
   await site.world.pass(15_000)
@@ -327,9 +275,9 @@ await t.test('the original stays open if a store does not respond, and lost writ
   t.equal(await site.use('shop', rowsOf), atEnd)
   site.world.start(nodes)
   await site.operate('recover', ({ pd }) => pd.controlLogBackup({ action: 'recover' }))
-  t.match(await site.restore(site, options), { message: /may have lost restored rows/ })
+  t.match(await site.restore(site, options), { message: /may have lost restored rows\nthis restore cannot finish/ })
   t.same(await abandon(site), [])
-  t.same(await site.keyspaces(), ['copy enabled', granted('mail'), granted('shop')])
+  t.same(await site.keyspaces(), [granted('mail'), granted('shop')])
 })
 
 await t.test('a restored site has no snapshots from before its restore', async t => {
@@ -351,6 +299,10 @@ await t.test('a keyspace of TiDB gets no other number', async t => {
     t.match(await site.restore(site, { ...shop, ...options }), { message: /"shop" holds a TiDB database/ })
   t.same(await site.keyspaces(), [granted('shop')])
   await remove(site, 'shop')
-  t.match(await site.restore(site, { ...shop, as: 'copy' }), { message: /"shop" holds a TiDB database/ })
+  t.match(await site.restore(site, { ...shop, as: 'copy' }), {
+    message: /"shop" holds a TiDB database.*\nthis restore cannot finish. Delete its rows with `karst backup abandon/,
+  })
   t.same(await site.keyspaces(), ['copy-restoring-2 tombstone'])
+  await abandon(site)
+  t.match(await restore(site, {}), { keyspace: { id: 1, state: 'enabled' }, keys: 1 })
 })

@@ -20,6 +20,7 @@ import { Tasks } from '../../src/backup/tasks.js'
 import { openClientEnv } from '../../src/client/connect/client-env.js'
 import { findKeyspace } from '../../src/client/keyspace-names.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
+import { physicalOf } from '../../src/common/ids.js'
 import { parseBytes } from '../../src/config/units.js'
 import { connect } from '../../src/index.js'
 import type { KarstClient } from '../../src/index.js'
@@ -36,7 +37,7 @@ const { values: flags } = parseArgs({
     stores: { type: 'string', default: '3' },
   },
 })
-const [valueBytes, rowsPerFile, closedMsMax, accounts] = [1_000, 16_384, 15_000, 8]
+const [valueBytes, rowsPerFile, closedMsMax, accounts, largeRows] = [1_000, 16_384, 15_000, 8, 12_000]
 const rowCount = Math.ceil(parseBytes(flags.size)! / 1_024)
 
 interface SiteCheck {
@@ -187,6 +188,30 @@ async function startNeighbour(site: Site): Promise<() => Promise<void>> {
   }
 }
 
+/** Holds an open transaction that has flushed 10 MB, and samples the checkpoint's lag. @returns a function that commits it */
+async function startLarge(site: Site): Promise<() => Promise<void>> {
+  const [bank, { pd }] = [await site.open('bank'), site.cluster.connection()]
+  const large = bank.beginLarge({ flushBytes: 1 << 20 })
+  for (let at = 0; at < largeRows; at++) await large.put(`large/${at}`, valueOf(at, 0))
+  const state = { isOver: false, lagMs: 0 }
+  const sampled = (async () => {
+    for (; !state.isOver; await sleep(250)) {
+      const { task } = await pd.controlLogBackup({})
+      state.lagMs = Math.max(state.lagMs, physicalOf(await pd.tso(1)) - physicalOf(task!.storedTs))
+    }
+  })()
+  return async () => {
+    state.isOver = true
+    await sampled
+    await large.commit()
+    assert.equal((await bank.snapshot().scan({ prefix: 'large/' }).toArray()).length, largeRows)
+    await bank.close()
+    say(
+      `beside the neighbour's open transaction of 10 MB, the checkpoint's largest lag was ${(state.lagMs / 1_000).toFixed(1)} s`,
+    )
+  }
+}
+
 /** Reads a row every 20 ms, and connects again after an error. @returns the longest time between two reads that succeeded */
 async function longestGapMs(site: Site, isOver: () => boolean): Promise<number> {
   let client: KarstClient | undefined
@@ -222,6 +247,8 @@ async function replaceTenant(site: Site) {
   say(`loaded ${rowCount} rows of 1 KiB`)
   const stopNeighbour = await startNeighbour(site)
   say((await site.run('backup', 'create', location, '--continuous')).split('\n')[0]!)
+  const commitLarge = await startLarge(site)
+  say((await site.run('backup', 'create', location, '--continuous')).split('\n')[0]!)
   const [shop, versions] = [await site.open('shop'), new Int32Array(rowCount)]
   await change(shop, versions, Math.min(5_000, 1_000 * Number(flags.age)))
   const wanted = await pointOf(shop, versions)
@@ -242,6 +269,7 @@ async function replaceTenant(site: Site) {
   await change(restored, wanted.versions, 1_000)
   const after = await pointOf(restored, wanted.versions)
   await restored.close()
+  await commitLarge()
   await stopNeighbour()
   await compare(site, after.versions, 'the replaced tenant, with its writes since')
   say(await site.run('backup', 'stop'))

@@ -23,7 +23,7 @@ export class Claim {
     this.record = { ...record, run: 1 + Buffer.from(link.env.random.bytes(6)).readUIntBE(0, 6) }
   }
 
-  /** Fails if the cluster cannot restore a keyspace. */
+  /** Fails if the cluster cannot begin this restore. */
   async check(): Promise<void> {
     await this.#send('check')
   }

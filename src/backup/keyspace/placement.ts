@@ -1,8 +1,12 @@
 /** Placement rules name key ranges, and so a keyspace's number. A keyspace that is restored under another number gets copies of them. */
 import { toHex } from '../../common/encoding/bytes.js'
-import { keyspaceRanges } from '../../meta/keyspaces.js'
+import { keyspaceRanges, keyspacesOf } from '../../meta/keyspaces.js'
+import { Registry } from '../../meta/registry.js'
+import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
+import type { Manifest } from '../format.js'
+import type { RegistryAt } from '../registry-at.js'
 
 const suffixOf = (id: number): string => `-keyspace-${id}`
 const hexRanges = (id: number): (readonly [string, string])[] =>
@@ -34,6 +38,28 @@ export async function copyPlacement(pd: PdClient, fromId: number, toId: number):
   const copies = copiedRules(await rulesOf(pd), fromId, toId)
   if (copies.length > 0) await pd.setPlacement(JSON.stringify(copies))
   return copies.length
+}
+
+/** A site gets the rules of its base, which lack the copies for the keyspaces that were replaced since. @returns warnings */
+export async function followReplacements(
+  pd: PdClient,
+  base: Manifest,
+  { registry, removed }: RegistryAt,
+): Promise<string[]> {
+  const before = keyspacesOf(Registry.of(1, base.registry ?? []))
+  const warnings: string[] = []
+  for (const { id, name } of keyspacesOf(registry).all) {
+    const fromId = before.byName(name)?.id ?? id
+    // `removed` also has the numbers that a restore has filled.
+    if (fromId === id || !removed.has(id)) continue
+    await copyPlacement(pd, fromId, id).catch((error: unknown) => {
+      if (!(error instanceof PdRefusedError)) throw error
+      warnings.push(
+        `the placement rules of keyspace "${name}" were not copied from ${fromId} to its number ${id}: ${error.message}`,
+      )
+    })
+  }
+  return warnings
 }
 
 export async function dropCopiedPlacement(pd: PdClient, id: number): Promise<void> {

@@ -5,10 +5,12 @@
  *
  * The cluster is not marked, so backups, GC and the restores of other keyspaces go on.
  */
+import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
+import { shellWord } from '../../common/shell.js'
 import { unfinishedRestoreText } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
-import { restoresOf, unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { abandonCommand, restoresOf, unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import type { RestoreJob, RestoreMode, UnfinishedRestore } from '../../meta/keyspace-restores.js'
 import { defaultKeyspace, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
@@ -32,13 +34,19 @@ import { KeyspaceRows } from './rows.js'
 import type { Written } from './rows.js'
 import { openSource } from './source.js'
 import type { Source, SourceOptions } from './source.js'
-import { checkNoFeed, checkNotTidb, closeEmpty } from './target.js'
+import { awaitOldBackup, checkNoFeed, checkNotTidb, closeEmpty, feedsOf, FinalError } from './target.js'
 
 export interface KeyspaceOptions extends SourceOptions {
   /** The name of a copy. Without this and `replaces`, the target's keyspace must be absent or empty. */
   readonly as?: string | undefined
   readonly replaces?: boolean
-  /** Gets what the operator should know before anything is changed. The result's warnings repeat it. */
+  /** `to` was computed from the present time. */
+  readonly isRelative?: boolean
+  /** Replaces the keyspace even if this looks like a repetition of the command that has restored it. */
+  readonly isAgain?: boolean
+  /** Lets another cluster's keyspace replace this one's. */
+  readonly allowsOtherCluster?: boolean
+  /** Gets what the operator should know before anything is changed, and what the command waits for. */
   readonly onNote?: (text: string) => void
 }
 
@@ -51,9 +59,20 @@ export interface RestoredKeyspace extends Restored, Pick<Written, 'logFiles' | '
   readonly to: string
 }
 
+const wantsLatest = ({ to, name }: KeyspaceOptions): boolean => to === 'latest' || (to ?? name) === undefined
+
 /** The same command resumes its restore, even if the location has got a later point or a newer backup since. */
 function resumedOptions(earlier: UnfinishedRestore, mode: RestoreMode, options: KeyspaceOptions): KeyspaceOptions {
   const { job } = earlier
+  // The caller refuses it then, unless the newest point is still that of the restore.
+  if (
+    earlier.run !== 0 &&
+    job.mode === mode &&
+    job.source === options.keyspace &&
+    wantsLatest(options) &&
+    !job.isLatest
+  )
+    return options
   const { to, name = job.backup } = options
   const ts = BigInt(job.pointTs) as Ts
   const isSamePoint =
@@ -83,17 +102,35 @@ function rawNotes({ log, backup, keyspace, registryAt }: Source): string[] {
   ]
 }
 
-function jobOf(storage: BackupStorage, mode: RestoreMode, source: Source, holder: Keyspace | undefined): RestoreJob {
+const flagsOf = ({ allowedGrants = [], withWithdrawnGrants, withMetadata, isDirect }: KeyspaceOptions): string =>
+  [
+    ...allowedGrants.map(({ name, keyspace }) => ` --allow-grant ${shellWord(`${name}:${keyspace}`)}`),
+    withWithdrawnGrants === true ? ' --withdrawn-grants' : '',
+    withMetadata ? '' : ' --no-metadata',
+    isDirect === false ? ' --no-direct' : '',
+  ].join('')
+
+function jobOf(
+  storage: BackupStorage,
+  mode: RestoreMode,
+  source: Source,
+  holder: Keyspace | undefined,
+  options: KeyspaceOptions,
+): RestoreJob {
   const { backup, keyspace, pointTs, log } = source
   const states = [holder?.state, log === undefined ? keyspace.state : undefined]
   return {
     mode,
     location: locationArguments(storage),
+    flags: flagsOf(options),
     clusterId: backup.manifest.clusterId,
     backup: backup.folder.name,
     source: keyspace.name,
     pointTs: String(pointTs),
     hasLog: log !== undefined,
+    isLatest: wantsLatest(options),
+    isRelative: wantsLatest(options) || options.isRelative === true,
+    isAgain: options.isAgain === true,
     beganTs: '0',
     isDisabled: mode === 'fill' && states.some(state => (state ?? 'enabled') !== 'enabled'),
     steps: 0,
@@ -120,7 +157,7 @@ class KeyspaceRestore {
   async run(earlier: UnfinishedRestore | undefined): Promise<RestoredKeyspace> {
     const [{ link, source, options }, claim] = [this, this.#claim]
     const { backup, keyspace, registryAt, pointTs } = source
-    const { mode, hasLog } = this.#job
+    const { mode } = this.#job
     const { name } = claim.record
     const grants = new RegistryRestore(link, {
       ...registryAt,
@@ -130,28 +167,65 @@ class KeyspaceRestore {
       readPastGrants: options.withWithdrawnGrants === true ? undefined : () => pastGrants(backup),
       allowedGrants: options.allowedGrants,
     })
-    await claim.check()
-    if (earlier === undefined) await grants.checkGrants()
+    if (earlier === undefined) {
+      await claim.check()
+      this.#checkCluster()
+      await grants.checkGrants()
+    }
+    const ageMinutes = Math.max(0, Math.round((physicalOf(await link.pd.tso(1)) - physicalOf(pointTs)) / 60_000))
+    options.onNote?.(
+      `${earlier === undefined ? 'restoring' : 'resuming the restore of'} keyspace "${keyspace.name}" as it was at ${timeText(pointTs)}, ` +
+        `${ageMinutes} min ago, in ${this.#isOwnCluster ? 'this cluster' : `cluster ${this.#job.clusterId}`}`,
+    )
     for (const text of this.#warnings) options.onNote?.(text)
     await (earlier === undefined ? this.#begin() : claim.resume(earlier))
     const written = await withAdvice(
-      () => unfinishedKeyspaceText(claim.record),
+      error => this.#adviceAfter(error),
       async () => {
+        await this.#checkHistory()
         this.#warnings.push(...(await passSource(link, pointTs, registryAt.latestTs)))
         const rows = await this.#write(earlier !== undefined)
-        if (hasLog || claim.id !== keyspace.id) await checkNotTidb(link, claim.id, keyspace.name)
+        await this.#checkRows()
         if (options.withMetadata)
           this.#warnings.push(...(await grants.restoreGrantsOf(claim.id, name, options.withWithdrawnGrants === true)))
-        if (await isHistoryBroken(link.pd, BigInt(claim.record.job.beganTs) as Ts))
-          throw new BackupError(
-            'TargetMismatch',
-            'an unsafe recovery or a rewind may have lost restored rows. Abandon the restore, and start it again',
-          )
+        await awaitOldBackup(link, options.onNote)
+        await this.#checkHistory()
         await claim.finish()
         return rows
       },
     )
     return { ...(await this.#describe(written)), isResumed: earlier !== undefined }
+  }
+
+  #checkCluster(): void {
+    if (this.#job.mode !== 'replace' || this.#isOwnCluster || this.options.allowsOtherCluster === true) return
+    throw new BackupError(
+      'TargetMismatch',
+      `the backup is of cluster ${this.#job.clusterId}, and this is ${String(this.link.pd.clusterId)}. Nothing was written. To give the ` +
+        `clients of keyspace "${this.#job.source}" the other cluster's rows, add --other-cluster`,
+    )
+  }
+
+  async #checkHistory(): Promise<void> {
+    if (await isHistoryBroken(this.link.pd, BigInt(this.#claim.record.job.beganTs) as Ts))
+      throw new FinalError('TargetMismatch', 'an unsafe recovery or a rewind may have lost restored rows')
+  }
+
+  async #checkRows(): Promise<void> {
+    const { id, name } = this.source.keyspace
+    if (this.#job.hasLog || this.#claim.id !== id) await checkNotTidb(this.link, this.#claim.id, name)
+  }
+
+  /** The response to the last step may have been lost, or another command may have ended the restore. */
+  async #adviceAfter(error: unknown): Promise<string> {
+    const { id, record } = this.#claim
+    const registry = await fetchRegistry(this.link).catch(() => undefined)
+    const stored = registry === undefined ? record : restoresOf(registry).get(id)
+    if (stored === undefined) return `the restore of keyspace "${record.name}" was abandoned`
+    if (stored.job === undefined) return `the restore of keyspace "${record.name}" has finished, so do not run it again`
+    return error instanceof FinalError
+      ? `this restore cannot finish. Delete its rows with ${abandonCommand(record)}`
+      : unfinishedKeyspaceText({ ...stored, job: stored.job })
   }
 
   get #isOwnCluster(): boolean {
@@ -163,13 +237,23 @@ class KeyspaceRestore {
     const { mode } = this.#job
     const target = await fetchRegistry(link)
     const present = keyspacesOf(target).byName(source.keyspace.name)
-    if (present !== undefined && present.state !== 'tombstone') {
-      // The restored rows are checked too, but that is after all the work.
-      if (mode === 'replace' || (mode === 'copy' && this.#isOwnCluster))
-        await checkNotTidb(link, present.id, present.name)
-      if (mode === 'fill') await closeEmpty(link, present)
+    const begin = async (): Promise<void> => {
+      const wantedId = mode === 'fill' ? wantedNumber(source, target) : 0
+      // The tombstone would end a feed of a wider range.
+      if (wantedId > 0 && (keyspacesOf(target).byId(wantedId)?.name ?? source.keyspace.name) === source.keyspace.name)
+        await checkNoFeed(link, wantedId)
+      await this.#claim.begin(wantedId, source.keyspace.config)
     }
-    await this.#claim.begin(mode === 'fill' ? wantedNumber(source, target) : 0, source.keyspace.config)
+    if (present === undefined || present.state === 'tombstone') return await begin()
+    if (mode === 'fill') return await closeEmpty(link, present, begin)
+    // The restored rows are checked too, but only once the base is written.
+    if (mode === 'replace' || this.#isOwnCluster) await checkNotTidb(link, present.id, present.name)
+    const feeds = mode === 'replace' ? await feedsOf(link, present.id) : []
+    if (feeds.length > 0)
+      this.options.onNote?.(
+        `the change feed of ${feeds.join(', ')} covers keyspace "${present.name}", and must start anew afterwards`,
+      )
+    await begin()
   }
 
   async #write(isResumed: boolean): Promise<Written> {
@@ -183,7 +267,7 @@ class KeyspaceRestore {
       this.#warnings.push(`${copies} placement rules of keyspace ${ruledId} were copied to keyspace ${claim.id}`)
     const fenced = link.forRestore(claim.record.run)
     try {
-      return await new KeyspaceRows(fenced, claim, source, options).write(isResumed)
+      return await new KeyspaceRows(fenced, claim, source, options).write(isResumed, () => this.#checkRows())
     } finally {
       fenced.close()
     }
@@ -247,8 +331,11 @@ export async function restoreKeyspace(
   const earlier = unfinishedRestores(target).find(one => one.name === name)
   const options = earlier === undefined ? given : resumedOptions(earlier, mode, given)
   const source = await openSource(storage, options, mode !== 'fill')
-  const job = jobOf(storage, mode, source, keyspacesOf(target).byName(name))
-  if (earlier !== undefined && (earlier.job.clusterId !== job.clusterId || earlier.job.pointTs !== job.pointTs))
+  const job = jobOf(storage, mode, source, keyspacesOf(target).byName(name), given)
+  if (
+    earlier !== undefined &&
+    (['clusterId', 'backup', 'pointTs', 'hasLog'] as const).some(field => earlier.job[field] !== job[field])
+  )
     throw new BackupError('RestoreUnfinished', unfinishedKeyspaceText(earlier))
   return await new KeyspaceRestore(link, source, options, { name, job }).run(earlier)
 }
@@ -256,19 +343,27 @@ export async function restoreKeyspace(
 /** The unfinished restore that `karst backup abandon` means; undefined if it is that of the whole cluster, or if there is none. */
 export async function restoreToAbandon(
   link: ClusterLink,
+  storage: BackupStorage,
   name: string | undefined,
 ): Promise<UnfinishedRestore | undefined> {
+  // A mark with a keyspace is that of DEFAULT, or of a restore that 0.7.0 has begun.
+  const mark = await new RestoreState(link).read()
+  if (mark !== undefined && (name === undefined || name === mark.keyspace)) return undefined
   const all = unfinishedRestores(await fetchRegistry(link))
-  const named = all.filter(one => one.name === (name ?? one.name))
+  const named = all.filter(one =>
+    name === undefined ? one.job.location === locationArguments(storage) : one.name === name,
+  )
   if (name !== undefined && named.length === 0)
     throw new BackupError(
       'NoRestore',
       `keyspace ${JSON.stringify(name)} has no unfinished restore. Nothing was changed`,
     )
-  if (name === undefined && (await new RestoreState(link).read()) !== undefined) return undefined
-  if (named.length <= 1) return named[0]
-  const names = all.map(one => one.name).join(', ')
-  throw new BackupError('NoRestore', `several keyspaces are being restored (${names}): name one with --keyspace`)
+  if (named.length === 1 || all.length === 0) return named[0]
+  const names = all.map(one => `${one.name} from ${one.job.location}`).join(', ')
+  throw new BackupError(
+    'NoRestore',
+    `these keyspaces are being restored: ${names}. Nothing was changed. Name one with --keyspace`,
+  )
 }
 
 /** Deletes the rows of an unfinished restore. No client could write there. @returns warnings */

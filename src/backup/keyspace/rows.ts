@@ -4,14 +4,14 @@
  * Every write gets a new timestamp, so the target's GC and backups take the rows like any others. A later step overwrites an earlier
  * one, and a step that is repeated is followed by all later ones again. So a resumed restore may start from any recorded progress.
  */
-import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
-import { decodeBytes } from '../../common/encoding/memcomparable.js'
+import { equalBytes, textKey } from '../../common/encoding/bytes.js'
+import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
-import { laterTs } from '../../common/keys/ts-codec.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
-import { inKeyspace, keyspaceRanges } from '../../meta/keyspaces.js'
+import { inKeyspace, keyspaceIdOf, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { compareTarget } from '../compare.js'
 import type { Comparison } from '../compare.js'
@@ -70,7 +70,8 @@ export class KeyspaceRows {
     return { ...this.#options, onProgress: this.#options.onCompareProgress }
   }
 
-  async write(isResumed: boolean): Promise<Written> {
+  /** @param checkBase  runs once the full backup is written */
+  async write(isResumed: boolean, checkBase: () => Promise<void>): Promise<Written> {
     const claim = this.#claim
     const { steps, raw } = this.#contents
     const { log } = this.#source
@@ -82,9 +83,11 @@ export class KeyspaceRows {
       ...(log === undefined ? [] : [() => this.#destroy(log)]),
     ]
     for (const [at, step] of all.entries()) {
-      if (at < claim.record.job.steps) continue
-      await step()
-      await claim.advance({ steps: at + 1 })
+      if (at >= claim.record.job.steps) {
+        await step()
+        await claim.advance({ steps: at + 1 })
+      }
+      if (at === 0) await checkBase()
     }
     const replayed = log === undefined ? { logFiles: 0, changes: 0 } : await this.#replay(log)
     const isOnlyBase = all.length === 1 && this.#baseKeys !== undefined
@@ -147,25 +150,26 @@ export class KeyspaceRows {
     if (next < expected.length) throw mismatch(`${describeKey('txn', expected[next]!.key)} is missing`)
   }
 
-  /** Removes from the base what the source has destroyed since. */
+  /**
+   * Deletes the rows of the base that the source has destroyed since. They are deleted as versions: a range destruction has no timestamp,
+   * so a delayed one could hit later rows, and it would wait until the target's log has stored the base.
+   */
   async #destroy({ destructions }: NonNullable<Source['log']>): Promise<void> {
-    const [from, to] = [this.#source.keyspace.id, this.#claim.id].map(id => keyspaceRanges(id)[1])
+    const [link, fromId, toId] = [this.#link, this.#source.keyspace.id, this.#claim.id]
+    // The keyspace's range also holds short bounds, such as the next keyspace's prefix, which follow all its keys.
     const moved = (key: Uint8Array): Uint8Array =>
-      equalBytes(key, from!.end) ? to!.end : inKeyspace(key, this.#claim.id)
+      keyspaceIdOf(key) === fromId ? inKeyspace(key, toId) : keyspaceRanges(toId)[1].end
     const ranges = destructions
-      .within(from!)
+      .within(keyspaceRanges(fromId)[1])
       .map(({ start, end }): KeyRange => ({ start: moved(start), end: moved(end) }))
-    await inLanes(ranges.values(), this.#options.concurrency, async ({ start, end }) => {
-      for (let at = start; at.length > 0 && compareBytes(at, end) < 0; ) {
-        const part = { start: at, end }
-        const { route } = await this.#link.call(
-          'KvDeleteRange',
-          'idempotentWrite',
-          at,
-          context => ({ context, ...part }),
-          {},
+    const tasks = new Tasks(this.#options, ranges.length)
+    await tasks.run(ranges, async range => {
+      for await (const page of link.txnPages(range, 'latest', { keysOnly: true })) {
+        const rows = page.rows.filter(
+          ({ key }) => destructions.timeOf(textKey(encodeBytes(inKeyspace(key, fromId)))) > tsZero,
         )
-        at = route.region.endKey
+        if (rows.length > 0)
+          await writeRows({ link, tasks, commitTs: await this.#claim.advance() }, 'delete', PackedRows.of(rows))
       }
     })
   }
@@ -176,20 +180,20 @@ export class KeyspaceRows {
   }: NonNullable<Source['log']>): Promise<Pick<Written, 'logFiles' | 'changes'>> {
     const [link, claim, options] = [this.#link, this.#claim, this.#options]
     const total = interval.files.length
-    let done = 0
+    let [done, bytes] = [0, 0]
     let recordedMs = link.router.nowMs
-    const onProgress: WorkOptions['onProgress'] = ({ bytes }) =>
-      options.onLogProgress?.({ done, total, bytes }, 'replayed')
+    const onProgress: WorkOptions['onProgress'] = progress =>
+      options.onLogProgress?.({ done, total, bytes: (bytes = progress.bytes) }, 'replayed')
     const tasks = new Tasks({ ...options, onProgress }, 0, await link.upStores())
     const rest = { ...interval, baseTs: laterTs(interval.baseTs, BigInt(claim.record.job.replayedTs) as Ts) }
     const changes = await replayInOrder(rest, destructions, keyspaceRanges(this.#source.keyspace.id)[1], {
       write: async round => await this.#writeRound(round, tasks, await claim.advance()),
-      onRound: async ({ files, doneTs }) => {
+      onRead: files => options.onLogProgress?.({ done: (done = files), total, bytes }, 'replayed'),
+      onRound: async ({ doneTs }) => {
         if (link.router.nowMs - recordedMs >= (options.recordMs ?? recordMs)) {
           await claim.advance({ replayedTs: String(doneTs) })
           recordedMs = link.router.nowMs
         }
-        done = files
         await tasks.pace(0)
       },
       ...(options.roundLimits && { limits: options.roundLimits }),

@@ -86,6 +86,10 @@ export async function openSource(storage: BackupStorage, options: SourceOptions,
   const warnings = point === undefined ? [...choice, ...leftOut] : []
   if (to === 'latest' && point!.toTs < point!.log.checkpoint.checkpointTs)
     warnings.push(`keyspace "${keyspace.name}" was removed, so the point is the last one before that`)
+  if (!found.isComplete)
+    warnings.push(
+      `the log lacks the changes of names, so "${keyspace.name}" is the keyspace that had that name in the base`,
+    )
   const pointTs = point?.toTs ?? (BigInt(backup.manifest.ts) as Ts)
   const log = point && (await checkLog(point, options))
   return { backup, pointTs, keyspace, registryAt: found, contents, log, warnings }

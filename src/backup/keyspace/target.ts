@@ -4,11 +4,17 @@ import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { inKeyspace, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
+import { oldBackupText } from '../../meta/keyspace-restores.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { firstKeyIn } from '../contents.js'
 import { BackupError } from '../errors.js'
 import { surveyKeyspaces } from '../remove-keyspace.js'
 import { describeKey, prefixRange } from '../spaces.js'
+
+/** A failure that running the restore again cannot mend. */
+export class FinalError extends BackupError {}
+
+const oldBackupMs = 10 * 60_000
 
 /** The key in which TiDB records that it has initialized its keyspace. */
 const tidbKey = concatBytes(utf8('x\0\0\0m'), encodeBytes(utf8('BootstrapKey')))
@@ -16,17 +22,31 @@ const tidbKey = concatBytes(utf8('x\0\0\0m'), encodeBytes(utf8('BootstrapKey')))
 /** TiDB keeps its keyspace's number in etcd keys, rules and caches, which a restore does not move. */
 export async function checkNotTidb(link: ClusterLink, id: number, name: string): Promise<void> {
   if ((await firstKeyIn(link, 'txn', prefixRange(inKeyspace(tidbKey, id)))) === undefined) return
-  throw new BackupError(
+  throw new FinalError(
     'TargetMismatch',
     `keyspace "${name}" holds a TiDB database, which cannot get another number or a point in time alone. Restore the whole backup into ` +
       'a new cluster, and copy the tables back with SQL',
   )
 }
 
+/** Waits for a backup beside which PD would refuse to open the keyspace. */
+export async function awaitOldBackup({ pd, router }: ClusterLink, onNote?: (text: string) => void): Promise<void> {
+  for (let waitedMs = 0; waitedMs < oldBackupMs; waitedMs += 1_000) {
+    const text = oldBackupText((await pd.getGcStatus()).barriers)
+    if (text === undefined) return
+    if (waitedMs % 60_000 === 0) onNote?.(`waiting for up to ${(oldBackupMs - waitedMs) / 60_000} min: ${text}`)
+    await router.sleep(1_000, undefined)
+  }
+}
+
+export async function feedsOf(link: ClusterLink, id: number): Promise<string[]> {
+  const { responses } = await surveyKeyspaces(link, { ids: [id], subject: 'feeds' })
+  return [...new Set(responses.flatMap(response => response.feeds))]
+}
+
 /** Stores refuse an ingest under a change feed, which would miss the rows. */
 export async function checkNoFeed(link: ClusterLink, id: number): Promise<void> {
-  const { responses } = await surveyKeyspaces(link, { ids: [id], subject: 'feeds' })
-  const feeds = [...new Set(responses.flatMap(response => response.feeds))]
+  const feeds = await feedsOf(link, id)
   if (feeds.length === 0) return
   throw new BackupError(
     'TargetMismatch',
@@ -63,8 +83,11 @@ async function checkEmpty(link: ClusterLink, { id, name }: Keyspace, isClosed: b
   }
 }
 
-/** Disables the keyspace whose place a restore is to take, unless it has rows. Its application could otherwise commit on no data. */
-export async function closeEmpty(link: ClusterLink, keyspace: Keyspace): Promise<void> {
+/**
+ * Disables the keyspace whose place a restore is to take, unless it has rows. Its application could otherwise commit on no data.
+ * @param begin  runs then. If it fails, the keyspace is enabled again
+ */
+export async function closeEmpty(link: ClusterLink, keyspace: Keyspace, begin: () => Promise<void>): Promise<void> {
   const { id, name, state } = keyspace
   await checkEmpty(link, keyspace, false)
   try {
@@ -76,8 +99,12 @@ export async function closeEmpty(link: ClusterLink, keyspace: Keyspace): Promise
           'store, or remove it from the cluster',
       )
     await checkEmpty(link, keyspace, true)
+    await begin()
   } catch (error) {
-    if (state === 'enabled') await link.pd.changeKeyspace({ action: 'enabled', name, id })
+    if (state === 'enabled')
+      await link.pd.changeKeyspace({ action: 'enabled', name, id }).catch((failure: unknown) => {
+        if (error instanceof Error) error.message += `. Keyspace "${name}" may be disabled now: ${String(failure)}`
+      })
     throw error
   }
 }

@@ -14,7 +14,7 @@ import type { Destructions } from './destructions.js'
 import { replayLog } from './replay.js'
 import type { LogInterval, ReplayPorts } from './replay.js'
 
-export interface OrderedPorts extends Pick<ReplayPorts, 'write' | 'limits'> {
+export interface OrderedPorts extends Pick<ReplayPorts, 'write' | 'limits' | 'onRead'> {
   /** @param doneTs  a replay from this timestamp finishes the work, whatever else has been written */
   readonly onRound: (progress: { readonly files: number; readonly doneTs: Ts }) => Promise<void>
   readonly rememberedMax?: number | undefined
@@ -32,7 +32,7 @@ export async function replayInOrder(
   interval: LogInterval,
   destructions: Destructions,
   range: KeyRange,
-  { write, onRound, limits, rememberedMax = 1_000_000 }: OrderedPorts,
+  { write, onRound, onRead, limits, rememberedMax = 1_000_000 }: OrderedPorts,
 ): Promise<number> {
   const waiting: Pass[] = [{ start: textKey(range.start), end: textKey(range.end), doneTs: interval.baseTs }]
   let count = 0
@@ -47,6 +47,7 @@ export async function replayInOrder(
     }
     await replayLog({ ...interval, baseTs: pass.doneTs }, destructions, {
       isWanted,
+      onRead,
       write: async round => {
         const due = round.filter(({ key, commitTs }) => {
           const text = textKey(key)

@@ -72,7 +72,12 @@ export interface ReplayPorts {
    */
   readonly onRound?: (progress: { readonly files: number; readonly nextTs: Ts | undefined }) => Promise<void>
   readonly limits?: RoundLimits
-  /** Selects engine keys, as `textKey` returns them. Default: all. */
+  /** Gets the number of `.meta` files whose changes have been read. */
+  readonly onRead?: ((files: number) => void) | undefined
+  /**
+   * Selects engine keys, as `textKey` returns them. Default: all. A round then ends when the selected changes reach the limits, because
+   * a continuous backup of the target scans the key span of each round.
+   */
   readonly isWanted?: (key: string) => boolean
 }
 
@@ -86,9 +91,9 @@ export async function replayLog(
   destructions: Destructions,
   ports: ReplayPorts,
 ): Promise<number> {
-  const { write, onRound, limits = roundLimits, isWanted = () => true } = ports
+  const { write, onRound, limits = roundLimits } = ports
   const { files } = interval
-  const rounds = new Rounds(interval, destructions, limits, isWanted)
+  const rounds = new Rounds(interval, destructions, limits, ports)
   let written: Promise<void> = Promise.resolve()
   while (rounds.next < files.length) {
     const [read, earlier] = await Promise.allSettled([rounds.read(), written])
@@ -110,23 +115,33 @@ class Rounds {
     readonly interval: LogInterval,
     readonly destructions: Destructions,
     readonly limits: RoundLimits,
-    readonly isWanted: (key: string) => boolean,
+    readonly ports: Pick<ReplayPorts, 'isWanted' | 'onRead'>,
   ) {}
 
   async read(): Promise<LoggedChange[]> {
-    const { log, baseTs, toTs } = this.interval
+    const [{ log, files, baseTs, toTs }, { limits }, { isWanted, onRead }] = [this.interval, this, this.ports]
     const newest = new Map<string, LoggedChange>()
+    let bytes = 0
     const visit = (change: LoggedChange): void => {
       const { commitTs } = change
       if (commitTs <= baseTs || commitTs > toTs) return
       const key = textKey(change.key)
-      if (!this.isWanted(key)) return
+      if (isWanted?.(key) === false) return
       this.changes++
       const known = newest.get(key)
-      if (known === undefined ? commitTs >= this.destructions.timeOf(key) : commitTs > known.commitTs)
-        newest.set(key, change)
+      if (known === undefined ? commitTs < this.destructions.timeOf(key) : commitTs <= known.commitTs) return
+      bytes += change.value.length + (known === undefined ? key.length : -known.value.length)
+      // Without a copy, a selected change would keep its whole file in memory.
+      newest.set(
+        key,
+        isWanted ? { ...change, key: new Uint8Array(change.key), value: new Uint8Array(change.value) } : change,
+      )
     }
-    await inLanes((await this.#choose()).values(), readLanes, group => log.readChanges(group, visit))
+    const isFull = (): boolean => isWanted === undefined || bytes >= limits.bytes || newest.size >= limits.changes
+    do {
+      await inLanes((await this.#choose()).values(), readLanes, group => log.readChanges(group, visit))
+      onRead?.(this.next)
+    } while (this.next < files.length && !isFull())
     return [...newest.keys()].sort().map(key => newest.get(key)!)
   }
 

@@ -56,6 +56,8 @@ interface Options extends LinkOptions {
   readonly keyspace?: string
   readonly as?: string
   readonly replace?: true
+  readonly again?: true
+  readonly otherCluster?: true
   readonly keepData?: true
   readonly force?: true
   readonly to?: TypedPoint
@@ -115,6 +117,8 @@ function addRestoreOptions(command: Command): void {
     .option('--keyspace <name>', 'restore only this keyspace, beside the others of a running cluster')
     .addOption(new Option('--as <name>', 'with --keyspace: restore a copy under this name').conflicts('replace'))
     .option('--replace', 'with --keyspace: take the place of the present keyspace, which is kept disabled')
+    .option('--again', 'with --replace: go on although the same restore has already finished')
+    .option('--other-cluster', "with --replace: accept another cluster's backup")
     .option(
       '--to <time>',
       "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest",
@@ -363,6 +367,8 @@ function printKeyspace({ keyspace, replaced, keys, to, changes, logFiles, warnin
 const restore: Action = async (storage, options, name) => {
   const { to, keyspace, as, replace } = options
   if (keyspace === undefined && (as !== undefined || replace)) throw usageError('--as and --replace need --keyspace')
+  if (!replace && (options.again ?? options.otherCluster))
+    throw usageError('--again and --other-cluster need --replace')
   if (to?.note !== undefined) printNote(to.note)
   const place = storage.describe('')
   const job = {
@@ -406,6 +412,9 @@ const restore: Action = async (storage, options, name) => {
         keyspace,
         as,
         replaces: replace === true,
+        isAgain: options.again === true,
+        allowsOtherCluster: options.otherCluster === true,
+        isRelative: to?.isRelative === true,
         to: to?.wanted,
         onNote: printNote,
         onLogProgress: (progress, step) => onProgress(progress, `log files ${step}`),
@@ -463,7 +472,7 @@ const abandon: Action = async (storage, options) => {
     done: ({ name }: Abandoned) => `abandoned the restore of backup ${name}`,
   }
   const abandoned = await withRecordedLink<Abandoned>(options, job, async link => {
-    const own = await restoreToAbandon(link, options.keyspace)
+    const own = await restoreToAbandon(link, storage, options.keyspace)
     if (own !== undefined && options.keepData)
       throw usageError(
         `keyspace ${own.name} is never opened with some of its rows: finish its restore, or leave out --keep-data`,

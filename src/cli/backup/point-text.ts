@@ -10,6 +10,8 @@ export interface TypedPoint {
   readonly wanted: WantedPoint
   /** What was assumed, if the text has no zone or is relative to now. */
   readonly note?: string
+  /** It depends on the present time. */
+  readonly isRelative?: true
 }
 
 const dayMs = 86_400_000
@@ -39,7 +41,11 @@ export function parsePoint(given: string, nowMs: number, localZone: string): Typ
   const ageMs = parseDurationMs(age.replace(unitWords, '$1$2$3$4$5$6$7').replaceAll(' ', ''))
   if (ageMs === undefined) throw expected()
   const ms = Math.floor(nowMs - ageMs)
-  return { wanted: atMs(ms), note: `'${text}' is ${new Date(ms).toISOString()} by this machine's clock` }
+  return {
+    wanted: atMs(ms),
+    isRelative: true,
+    note: `'${text}' is ${new Date(ms).toISOString()} by this machine's clock`,
+  }
 }
 
 function parseTime(text: string, localZone: string): TypedPoint {

@@ -96,7 +96,20 @@ async function exchange(name: string, otherName: string, _options: unknown, comm
   await onCluster(command, async ({ pd }, { json }) => {
     if (name === otherName) throw usageError('an exchange needs two keyspaces')
     const { id } = await findKeyspace(pd, otherName)
-    const { keyspace } = await pd.changeKeyspace({ action: 'exchange', name, id })
+    const holder = await findKeyspace(pd, name)
+    const { keyspace } = await pd.changeKeyspace({ action: 'exchange', name, id }).catch(async (error: unknown) => {
+      // PD's leader may have changed after it had disabled the keyspace.
+      const reopen = async (): Promise<void> => {
+        const present = await findKeyspace(pd, name)
+        if (present.id === holder.id && present.state === 'disabled')
+          await pd.changeKeyspace({ action: 'enabled', name, id: holder.id })
+      }
+      if (holder.state === 'enabled')
+        await reopen().catch(() =>
+          printNote(`warning: keyspace ${name} may be disabled, or exchanged: see karst ctl keyspace list`),
+        )
+      throw error
+    })
     if (json) return printJson({ ok: true, keyspace })
     printLine(`keyspace ${name} has the number ${id} and its rows. Restart the clients that are connected to it`)
     printLine(`its previous rows are in the disabled keyspace ${otherName}. The same command undoes this`)
@@ -162,11 +175,9 @@ export function addKeyspaces(ctl: Command): void {
     .action(adopt)
   keyspace
     .command('exchange')
-    .description(
-      'exchange the rows of two keyspaces, as to undo `backup restore --replace`; each name keeps its grants',
-    )
+    .description('undo or redo `backup restore --replace`; each name keeps its grants')
     .argument('<name>', 'the keyspace that clients use; it is enabled afterwards')
-    .argument('<other>', 'a disabled keyspace')
+    .argument('<other>', 'the disabled keyspace with its other rows')
     .action(exchange)
   keyspace
     .command('disable <name>')

@@ -2,7 +2,7 @@
 import type { Ts } from '../../common/ids.js'
 import { grantChange, grantsOf } from '../../meta/grants.js'
 import { historyChange, unknownPointTs } from '../../meta/histories.js'
-import { movedGrants, restoreChange, sideName } from '../../meta/keyspace-restores.js'
+import { movedGrants, originOf, pointOf, restoreChange, sideName } from '../../meta/keyspace-restores.js'
 import type { KeyspaceRestore, UnfinishedRestore } from '../../meta/keyspace-restores.js'
 import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
@@ -52,8 +52,27 @@ export function finishChanges(
     ...(leaving ?? []),
     keyspaceChange({ ...own, name, state, stateChangedAt: now, config: (holder ?? own).config }),
     historyChange(id, { beganTs: ts, pointTs: BigInt(job.pointTs) as Ts }),
-    restoreChange(id, { name, run, hasRaw, finishedTs: String(ts), replacedId: holder?.id }),
+    restoreChange(id, {
+      name,
+      run,
+      hasRaw,
+      finishedTs: String(ts),
+      point: pointOf(job),
+      replacedId: holder?.id,
+      originId: holder && originOf(registry, holder.id),
+    }),
   ]
+}
+
+/** Enables the keyspace that PD has disabled for the last step of this restore, and stores the record without that. */
+export function reopenChanges(
+  registry: Registry,
+  id: number,
+  { closedId, ...restore }: KeyspaceRestore,
+): RegistryChange[] {
+  const closed = closedId === undefined ? undefined : keyspacesOf(registry).byId(closedId)
+  const opened = closed?.state === 'disabled' ? [keyspaceChange({ ...closed, state: 'enabled' })] : []
+  return [...opened, restoreChange(id, restore)]
 }
 
 /** Two disabled keyspaces exchange their names and grants, and the one that gets the name of `holder` is enabled. */

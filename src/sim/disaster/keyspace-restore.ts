@@ -24,6 +24,7 @@ import { clientOptions, isUnavailable } from './world.js'
 const file = 'sim/disaster/keyspace-restore.ts'
 const rules = {
   whole: "no client sees a partial keyspace, or another tenant's row",
+  once: 'a command that is run again does not replace a keyspace twice',
   restores: 'a keyspace of an intact location is restored',
 } as const
 /** The refusals that end when every store responds again, or when the other command has ended. */
@@ -36,6 +37,8 @@ export interface RestorePlan {
   /** The name that the rows get. */
   readonly name: string
   readonly pointTs: Ts
+  /** The same point may have been restored before. */
+  readonly isAgain: boolean
   /** The orders that each name may have while the restore runs. The original's side name counts as its name. */
   readonly allowed: ReadonlyMap<string, readonly (readonly string[])[]>
   /** Runs while the restore is interrupted. */
@@ -108,19 +111,27 @@ export class KeyspaceRestores {
         })
       return await finishedId(link)
     })
+    if (
+      id !== undefined &&
+      !plan.isAgain &&
+      plan.mode !== 'fill' &&
+      !((await site.restore(site, this.#optionsOf(plan))) instanceof BackupError)
+    )
+      throw new OracleFailure(rules.once, file, `${plan.name} was restored twice`)
     world.note(id === undefined ? 'restoreAbandoned' : `restored-${plan.mode}`)
     await world.pass(300)
     for (const node of [this.#command, this.#reader]) node.kill('stopped')
     return id
   }
 
-  #optionsOf({ mode, keyspace, name, pointTs }: RestorePlan): KeyspaceOptions {
+  #optionsOf({ mode, keyspace, name, pointTs, isAgain }: RestorePlan): KeyspaceOptions {
     return {
       ...work,
       withMetadata: true,
       keyspace,
       as: mode === 'copy' ? name : undefined,
       replaces: mode === 'replace',
+      isAgain,
       to: { fromTs: pointTs, toTs: pointTs },
       roundLimits: { bytes: 1 << 20, changes: 1_000, files: 1 },
       recordMs: 0,

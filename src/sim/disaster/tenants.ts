@@ -7,6 +7,7 @@
  */
 import { BackupError } from '../../backup/errors.js'
 import { removeKeyspace } from '../../backup/remove-keyspace.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { restoreModes } from '../../meta/keyspace-restores.js'
 import { OracleFailure } from '../failure.js'
@@ -136,8 +137,14 @@ export class TenantDrill {
   /** Restores a tenant's earlier state: as a copy, in place of the present one, or after its removal. */
   async #restoreKeyspace(restores: KeyspaceRestores, random: SimRandom, at: number): Promise<void> {
     const site = this.#site
-    const point = random.pick(this.#points.filter(({ tenants }) => tenants.size > 0))!
-    const [keyspace, { orders }] = random.pick([...point.tenants])!
+    const open = [...this.#tenants].flatMap(([name, { isEnabled }]) => (isEnabled ? name : []))
+    const own = random.fork(`destruction-${at}`)
+    const destroyed = own.chance(0.4) ? own.pick(open) : undefined
+    if (destroyed !== undefined) await this.#destroyScratch(destroyed)
+    const drawn = random.pick(this.#points.filter(({ tenants }) => tenants.size > 0))!
+    const point = destroyed === undefined ? drawn : this.#points.at(-1)!
+    const keyspace = destroyed ?? random.pick([...point.tenants.keys()])!
+    const { orders } = point.tenants.get(keyspace)!
     const mode = random.pick([...restoreModes, 'replace'] as const)!
     const name = mode === 'copy' ? `${keyspace}-copy${at}` : keyspace
     const before = this.#tenants.get(keyspace)!
@@ -150,13 +157,15 @@ export class TenantDrill {
       await (random.chance(0.5) ? this.#markPoint() : this.#takeBase())
     }
     const heal = this.#disturb()
-    const id = await restores.run({ mode, keyspace, name, pointTs: point.ts, allowed, meanwhile })
+    const id = await restores.run({ mode, keyspace, name, pointTs: point.ts, allowed, meanwhile, isAgain: at > 0 })
     heal()
-    if (id === undefined) {
-      // PD may have failed between closing the original and the exchange. `abandon` then says how to open it.
-      if (before.isEnabled)
-        await site.operate('keyspace enable', ({ pd }) => pd.changeKeyspace({ action: 'enabled', name: keyspace }))
-    } else if (mode === 'copy') {
+    if (id === undefined) return await this.#markPoint()
+    if (destroyed !== undefined) {
+      const rows = await site.use(name, client => client.snapshot().scan({ prefix: 'scratch/' }).toArray())
+      const keys = rows.map(({ key }) => fromUtf8(key)).join()
+      if (keys !== 'scratch/new') throw new OracleFailure(rules.copy, file, `${name} has ${keys}, and not scratch/new`)
+    }
+    if (mode === 'copy') {
       const found = await site.use(name, ordersIn)
       if (found.join() !== orders.toSorted().join())
         throw new OracleFailure(rules.copy, file, `${name} has ${found.join()}, and not ${orders.join()}`)
@@ -166,6 +175,17 @@ export class TenantDrill {
       this.#applications.get(keyspace)!.mayBeRefused = true
       await this.#take('write', keyspace)
     }
+    await this.#markPoint()
+  }
+
+  /** Marks a point whose log destroys a row of its base, and then writes another into that range. */
+  async #destroyScratch(name: string): Promise<void> {
+    const site = this.#site
+    const put = (key: string): Promise<unknown> => site.use(name, client => client.transact(txn => txn.put(key, key)))
+    await put('scratch/old')
+    await this.#takeBase()
+    await site.use(name, client => client.destroyKeys({ prefix: 'scratch/' }, { only: 'txn', timeoutMs: 20_000 }))
+    await put('scratch/new')
     await this.#markPoint()
   }
 

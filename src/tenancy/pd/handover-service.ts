@@ -8,7 +8,10 @@ import type { Result } from '../../common/result.js'
 import { restoreRecordKey } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
 import {
+  oldBackupText,
+  originOf,
   parseKeyspaceRestore,
+  pointOf,
   restoreChange,
   restoreLengthMax,
   restoresOf,
@@ -19,7 +22,7 @@ import type { KeyspaceRestore, UnfinishedRestore } from '../../meta/keyspace-res
 import { keyspaceChange, keyspaceIdMax, keyspacesOf, noKeyspaceText } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import type { Registry, RegistryChange } from '../../meta/registry.js'
-import { beginChanges, exchangeChanges, finishChanges } from '../../pd/core/keyspace-handover.js'
+import { beginChanges, exchangeChanges, finishChanges, reopenChanges } from '../../pd/core/keyspace-handover.js'
 import type { Moment } from '../../pd/core/keyspace-handover.js'
 import { configured, nameProblem } from '../../pd/core/keyspace-rules.js'
 import type { MemberNode } from '../../pd/member-node.js'
@@ -34,6 +37,17 @@ type Response = RpcResult<'RestoreKeyspace'>
 type Planned = Result<readonly RegistryChange[], ServerError>
 /** Plans a handover. @param holder  the keyspace that has the name now */
 type Handover = (registry: Registry, holder: Keyspace | undefined, moment: Moment) => Planned | Promise<Planned>
+
+interface Steps {
+  /** Runs before each change. false: the handover has been made */
+  readonly check: (registry: Registry, holder: Keyspace | undefined) => Result<boolean, ServerError>
+  /** @returns changes to commit with the disabling of the holder */
+  readonly onClose: (registry: Registry, holderId: number) => RegistryChange[]
+  readonly plan: Handover
+}
+
+/** For this long after a restore, a command with a relative point is taken for a repetition of it. */
+const repeatMs = 3_600_000
 
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 const displaced = invalid('another `karst backup` command has taken over or ended this restore. Run only one at a time')
@@ -69,9 +83,7 @@ export class HandoverService {
     const restore = request.restore.length > restoreLengthMax ? undefined : parseKeyspaceRestore(request.restore)
     if (restore?.job === undefined || restore.run <= 0)
       return invalid(`the restore's record is malformed, or has over ${restoreLengthMax} characters`)
-    const refusal = await this.#enable()
-    if (refusal !== undefined) return err(refusal)
-    if (action === 'check') return ok({ id, ts: tsZero })
+    if (action === 'check') return await this.#check(restore)
     if (action === 'begin') return await this.#begin(request, restore)
     if (action === 'resume') return await this.#resume(id, restore)
     if (action === 'advance') return await this.#advance(id, restore)
@@ -79,16 +91,35 @@ export class HandoverService {
     return invalid('the action must be check, begin, resume, advance or finish')
   }
 
-  async #enable(): Promise<ServerError | undefined> {
+  /** @param isCheck  does not enable the feature, after which older nodes cannot join */
+  async #enable(isCheck = false): Promise<ServerError | undefined> {
     const { leadership } = this.#node
     if (leadership === undefined) return this.#node.notLeader()
     const refusal = await new Promise<ServerError | undefined>(resolve => {
-      leadership.demand('keyspaceRestores', resolve)
+      if (isCheck) resolve(leadership.obstacleTo('keyspaceRestores'))
+      else leadership.demand('keyspaceRestores', resolve)
     })
     // A store that has yet to report to a new leader is not known to be old.
     return refusal?.kind === 'InvalidArgument' && awaitsReports(this.#node, leadership)
       ? { kind: 'ServerIsBusy', reason: refusal.reason, backoffMs: 200 }
       : refusal
+  }
+
+  /** Refuses a new restore that could not begin, or could not finish as things are. It changes nothing. */
+  async #check(restore: KeyspaceRestore): Promise<Response> {
+    const refusal = await this.#enable(true)
+    if (refusal !== undefined) return err(refusal)
+    const { name, job } = restore
+    const probed = await this.#registry.change(registry => {
+      const obstacle = job!.mode === 'fill' ? undefined : this.#beginObstacle(registry, restore)
+      return obstacle === undefined ? ok([]) : invalid(obstacle)
+    })
+    if (!probed.ok) return probed
+    const holder = keyspacesOf(this.#node.state.registry).byName(name)
+    const { unconfirmed } = probed.value
+    return job!.mode === 'replace' && holder !== undefined && unconfirmed.length > 0
+      ? needsStores(name, unconfirmed)
+      : ok({ id: 0, ts: tsZero })
   }
 
   async #moment(): Promise<Result<Moment, ServerError>> {
@@ -106,10 +137,12 @@ export class HandoverService {
       }
       const checked = configured({}, { config, deletedSettings: [] })
       if (!checked.ok) return invalid(checked.error)
-      const obstacle = nameProblem(restore.name) ?? this.#beginObstacle(registry, restore)
+      const obstacle = this.#beginObstacle(registry, restore)
       if (obstacle !== undefined) return invalid(obstacle)
       const id = await this.#numberFor(registry, restore.name, wantedId)
       if (!id.ok) return id
+      const refusal = await this.#enable()
+      if (refusal !== undefined) return err(refusal)
       const moment = await this.#moment()
       if (!moment.ok) return moment
       Object.assign(begun, { id: id.value, ts: moment.value.ts })
@@ -121,7 +154,13 @@ export class HandoverService {
   #beginObstacle(registry: Registry, restore: KeyspaceRestore): string | undefined {
     if ((this.#node.state.etcd.history.get(restoreRecordKey)?.value.length ?? 0) > 0)
       return 'a restore is unfinished: finish or abandon it before you restore a keyspace'
-    return holderObstacle(restore, keyspacesOf(registry).byName(restore.name))
+    const holder = keyspacesOf(registry).byName(restore.name)
+    const nowMs = this.#node.leadership?.timestamps.clockMs ?? 0
+    return (
+      nameProblem(restore.name) ??
+      (holder && repetitionText(registry, restore, holder, nowMs)) ??
+      holderObstacle(restore, holder)
+    )
   }
 
   /** Clients may still have a number. So one is kept only if it was that of a keyspace with this name, or was never used. */
@@ -142,15 +181,19 @@ export class HandoverService {
     const delivered = await this.#registry.change(registry => {
       const stored = restoresOf(registry).get(id)
       if (stored?.job?.beganTs !== job!.beganTs || stored.run === 0) return displaced
-      return ok([restoreChange(id, { ...stored, run, job: { ...stored.job, location: job!.location } })])
+      return ok([
+        restoreChange(id, { ...stored, run, job: { ...stored.job, location: job!.location, flags: job!.flags } }),
+      ])
     })
     return delivered.ok ? ok({ id, ts: tsZero }) : delivered
   }
 
   /** Records the progress, and issues a timestamp. So a command that was displaced has none above those of its successor. */
   async #advance(id: number, restore: KeyspaceRestore): Promise<Response> {
-    const change = restoreChange(id, restore)
-    const isNew = (registry: Registry): boolean => registry.table('restores').get(change.key) !== change.value
+    const changeIn = (registry: Registry): RegistryChange =>
+      restoreChange(id, { ...restore, closedId: restoresOf(registry).get(id)?.closedId })
+    const isNew = (registry: Registry): boolean =>
+      registry.table('restores').get(String(id)) !== changeIn(registry).value
     let ts = tsZero
     const plan = async (registry: Registry): Promise<Planned> => {
       const stored = ownRestore(registry, id, restore.run)
@@ -158,7 +201,7 @@ export class HandoverService {
       if (stored === undefined || stored.job.steps > restore.job!.steps) return displaced
       const issued = await this.#registry.timestamp()
       if (issued.ok) ts = issued.value
-      return issued.ok ? ok(isNew(registry) ? [change] : []) : issued
+      return issued.ok ? ok(isNew(registry) ? [changeIn(registry)] : []) : issued
     }
     // A rebuilt PD takes the progress from the stores.
     const done = await (isNew(this.#node.state.registry) ? this.#registry.change(plan) : this.#registry.commit(plan))
@@ -171,9 +214,11 @@ export class HandoverService {
       check: (registry, holder) => {
         const stored = restoresOf(registry).get(id)
         if (stored?.run !== run) return displaced
-        const obstacle = stored.job && holderObstacle(stored, holder)
+        const barriers = this.#node.leadership?.gc.status().barriers ?? []
+        const obstacle = stored.job && (holderObstacle(stored, holder) ?? oldBackupText(barriers))
         return obstacle === undefined ? ok(stored.job !== undefined) : invalid(obstacle)
       },
+      onClose: (registry, closedId) => [restoreChange(id, { ...restoresOf(registry).get(id)!, closedId })],
       plan: async (registry, holder, moment) => {
         const own = ownRestore(registry, id, run)!
         const used = holder !== undefined && own.job.mode === 'fill' ? await this.#numbers.used([holder.id]) : undefined
@@ -181,43 +226,57 @@ export class HandoverService {
         return ok(finishChanges(registry, own, holder && { ...holder, isUnused: used?.value.size === 0 }, moment))
       },
     })
-    if (!delivered.ok) return delivered
+    if (!delivered.ok) {
+      // An earlier leader may have disabled it.
+      await this.#registry.change(registry => {
+        const stored = restoresOf(registry).get(id)
+        return ok(stored?.run === run && stored.closedId !== undefined ? reopenChanges(registry, id, stored) : [])
+      })
+      return delivered
+    }
     const finishedTs = restoresOf(this.#node.state.registry).get(id)?.finishedTs
     return finishedTs === undefined ? displaced : ok({ id, ts: BigInt(finishedTs) as Ts })
   }
 
   /** Gives the name to the disabled keyspace with this number, which gives its own name to the present holder. */
   async exchange(name: string, id: number): Promise<Result<Delivery, ServerError>> {
-    const refusal = await this.#enable()
-    if (refusal !== undefined) return err(refusal)
-    return await this.#handOver(name, id, {
+    let closedId: number | undefined
+    const delivered = await this.#handOver(name, id, {
       check: (registry, holder) => {
         const other = keyspacesOf(registry).byId(id)
         if (holder === undefined) return invalid(noKeyspaceText(name))
         if (holder === other) return ok(false)
-        if (other?.state !== 'disabled')
-          return invalid(`keyspace "${other?.name ?? id}" must be disabled to take the place of "${name}"`)
+        if (other === undefined || originOf(registry, id) !== originOf(registry, holder.id))
+          return invalid(
+            `keyspace "${other?.name ?? id}" is not an earlier or later version of "${name}", so the clients of "${name}" must not get ` +
+              'its rows. An exchange only undoes or redoes `karst backup restore --replace`',
+          )
+        if (other.state !== 'disabled')
+          return invalid(`keyspace "${other.name}" must be disabled to take the place of "${name}"`)
         const obstacle = replacementObstacle(holder)
         return obstacle === undefined ? ok(true) : invalid(obstacle)
+      },
+      onClose: (_registry, holderId) => {
+        closedId = holderId
+        return []
       },
       plan: (registry, holder, moment) =>
         ok(exchangeChanges(registry, holder!, keyspacesOf(registry).byId(id)!, moment)),
     })
+    if (!delivered.ok && closedId !== undefined)
+      await this.#registry.change(registry => {
+        const holder = keyspacesOf(registry).byName(name)
+        const isOurs = holder?.state === 'disabled' && holder.id === closedId
+        return ok(isOurs ? [keyspaceChange({ ...holder, state: 'enabled' })] : [])
+      })
+    return delivered
   }
 
   /**
    * Disables the keyspace that has the name, waits until every store refuses it, and commits the plan. So no client writes to it once
-   * its successor is open. If that fails, the keyspace is enabled again.
-   * @param check  runs before each change. false: the handover has been made
+   * its successor is open. If that fails, the caller must enable the keyspace again.
    */
-  async #handOver(
-    name: string,
-    toId: number,
-    {
-      check,
-      plan,
-    }: { check: (...of: [Registry, Keyspace | undefined]) => Result<boolean, ServerError>; plan: Handover },
-  ): Promise<Result<Delivery, ServerError>> {
+  async #handOver(name: string, toId: number, { check, onClose, plan }: Steps): Promise<Result<Delivery, ServerError>> {
     const service = this.#registry
     const holderIn = (registry: Registry): Keyspace | undefined => keyspacesOf(registry).byName(name)
     const change = (step: Handover): Promise<Result<Delivery, ServerError>> =>
@@ -229,7 +288,7 @@ export class HandoverService {
       })
     const probed = await change(() => ok([]))
     const first = holderIn(this.#node.state.registry)
-    if (!probed.ok || first?.id === toId) return probed
+    if (!probed.ok || first?.id === toId) return this.#settled(probed)
     if (first !== undefined && probed.value.unconfirmed.length > 0) return needsStores(name, probed.value.unconfirmed)
     const pair = first === undefined ? [] : [first.id, toId]
     const isWritable = (registry: Registry): boolean =>
@@ -238,12 +297,13 @@ export class HandoverService {
     const refusal = wasWritable ? await service.guard(pair) : undefined
     if (refusal !== undefined) return err(refusal)
 
-    let closedId: number | undefined
-    const closed = await change((_registry, holder, { now }) => {
-      if (holder?.state !== 'enabled') return ok([])
-      closedId = holder.id
-      return ok([keyspaceChange({ ...holder, state: 'disabled', stateChangedAt: now })])
-    })
+    const closed = await change((registry, holder, { now }) =>
+      ok(
+        holder?.state === 'enabled'
+          ? [keyspaceChange({ ...holder, state: 'disabled', stateChangedAt: now }), ...onClose(registry, holder.id)]
+          : [],
+      ),
+    )
     if (!closed.ok) return closed
     const moved = await change((registry, holder, moment) => {
       if (holder === undefined) return plan(registry, holder, moment)
@@ -253,14 +313,40 @@ export class HandoverService {
         ? err({ kind: 'ServerIsBusy', reason: `keyspace "${name}" was changed meanwhile`, backoffMs: 200 })
         : plan(registry, holder, moment)
     })
-    if (!moved.ok)
-      await service.change(registry => {
-        const holder = holderIn(registry)
-        const isOurs = holder?.state === 'disabled' && holder.id === closedId
-        return ok(isOurs ? [keyspaceChange({ ...holder, state: 'enabled' })] : [])
-      })
-    return moved
+    return this.#settled(moved)
   }
+
+  /** Makes the caller repeat its request until the stores have the new history. */
+  #settled(delivered: Result<Delivery, ServerError>): Result<Delivery, ServerError> {
+    if (!delivered.ok) return delivered
+    const { leadership } = this.#node
+    if (leadership === undefined) return err(this.#node.notLeader())
+    const awaited = this.#registry.awaitedStores(leadership, delivered.value.unconfirmed)
+    const reason = `store ${awaited.join(', ')} has not confirmed the keyspace's new number`
+    return awaited.length === 0 ? delivered : err({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
+  }
+}
+
+/** A command that was interrupted after its last step is run again. A second replacement would take back the commits since. */
+function repetitionText(
+  registry: Registry,
+  { name, job }: KeyspaceRestore,
+  holder: Keyspace,
+  nowMs: number,
+): string | undefined {
+  const { finishedTs, point, replacedId } = restoresOf(registry).get(holder.id) ?? {}
+  if (finishedTs === undefined || job!.mode !== 'replace' || job!.isAgain) return undefined
+  const finishedMs = physicalOf(BigInt(finishedTs) as Ts)
+  const isSame = point === pointOf(job!)
+  if (!isSame && !(job!.isRelative && nowMs - finishedMs < repeatMs)) return undefined
+  const replaced = replacedId === undefined ? undefined : keyspacesOf(registry).byId(replacedId)
+  const undo =
+    replaced?.state === 'disabled' ? `, and \`karst ctl keyspace exchange ${name} ${replaced.name}\` undoes it` : ''
+  return (
+    `a restore of keyspace "${name}"${isSame ? ' to this point' : ''} has already finished, ` +
+    `${Math.max(0, Math.round((nowMs - finishedMs) / 1_000))} s ago${undo}. Nothing was changed. To replace the keyspace once more, ` +
+    'with all that was written since, add --again'
+  )
 }
 
 function replacementObstacle({ id, name, state }: Keyspace): string | undefined {

@@ -9,6 +9,7 @@ import { restoreRecordKey } from '../../meta/files/restore-record.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { firstHistory, historyChange } from '../../meta/histories.js'
+import { reopenChanges } from '../../pd/core/keyspace-handover.js'
 import { changedKeyspace, createdKeyspace } from '../../pd/core/keyspace-rules.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
@@ -69,8 +70,12 @@ export class KeyspaceService {
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       const restore = restoresOf(registry).get(keyspace.id)
       const isAbandoned = change.action === 'beginRemoval' && restore?.job !== undefined
-      if (isAbandoned) return ok([restoreChange(keyspace.id, { ...restore, run: 0 })])
-      if (!made.isNew) return ok([])
+      if (isAbandoned) return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
+      // Once the operator has chosen a state, no restore may change it back.
+      const released = [...restoresOf(registry)].flatMap(([id, { closedId, ...rest }]) =>
+        closedId === keyspace.id && change.action !== 'configure' ? restoreChange(id, rest) : [],
+      )
+      if (!made.isNew) return ok(released)
       const isNamesake = ({ name }: Keyspace): boolean => name === keyspace.name
       if (change.action === 'create' && change.id === undefined && [...keyspaces.closed.values()].some(isNamesake)) {
         // The consumers of the removed keyspace of this name must not continue here.
@@ -78,7 +83,7 @@ export class KeyspaceService {
         if (!began.ok) return began
         return ok([keyspaceChange(keyspace), historyChange(keyspace.id, { ...firstHistory, beganTs: began.value })])
       }
-      if (keyspace.state !== 'removed') return ok([keyspaceChange(keyspace)])
+      if (keyspace.state !== 'removed') return ok([keyspaceChange(keyspace), ...released])
       return ok([
         // The number of an abandoned restore stays that of the name which it was to get, so that the next restore can keep it.
         keyspaceChange(restore?.job === undefined ? keyspace : { ...keyspace, name: restore.name }),
@@ -116,7 +121,8 @@ export class KeyspaceService {
     if (!delivered.ok) return delivered
     if (this.#isRestoring) return invalid('a restore is unfinished: finish or abandon it before you remove a keyspace')
     const { unconfirmed } = delivered.value
-    return unconfirmed.length === 0
+    // No store has served the number of an unfinished restore to the clients of its name.
+    return unconfirmed.length === 0 || unfinishedRestores(this.#node.state.registry).some(({ id }) => id === change.id)
       ? undefined
       : invalid(
           `store ${unconfirmed.join(', ')} has not confirmed that keyspace "${change.name}" is disabled. Start it, or remove it from ` +

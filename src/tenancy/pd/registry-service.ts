@@ -53,6 +53,8 @@ export class RegistryService {
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
   #calling = 0
+  /** The newest revision of the table `histories` that this member has delivered, and a time after its commit. */
+  #delivery = { revision: 0, sinceMs: 0 }
 
   /** @param loggedTs  up to where a continuous backup has stored the journal; undefined if none logs the registry */
   constructor(node: MemberNode, open: (address: string) => RpcChannel, loggedTs: () => Ts | undefined) {
@@ -95,6 +97,24 @@ export class RegistryService {
       return since.ok ? ok(due.map(keyspace => guardChange(keyspace, since.value))) : since
     })
     return opened.ok ? undefined : opened.error
+  }
+
+  /**
+   * The stores that a restore must still wait for. A rebuilt PD knows only the histories that a store has kept, so every connected store
+   * must have them, and one store at least. A store that PD cannot call gets them with its next heartbeat.
+   */
+  awaitedStores({ liveness, config }: Leadership, unconfirmed: readonly StoreId[]): readonly StoreId[] {
+    const { env, state } = this.#node
+    const nowMs = env.clock.monotonicMs()
+    const revision = state.registry.revisionOf('histories')
+    if (revision !== this.#delivery.revision) this.#delivery = { revision, sinceMs: nowMs }
+    const waitedMs = nowMs - this.#delivery.sinceMs
+    const lacking = unconfirmed.filter(
+      id => liveness.of(id, nowMs) !== 'up' || liveness.silentMs(id, nowMs) >= waitedMs,
+    )
+    const storeCount = [...state.stores.values()].filter(store => store.state !== 'tombstone').length
+    if (lacking.length === storeCount) return lacking
+    return lacking.filter(id => liveness.silentMs(id, nowMs) < config.storeDisconnectMs)
   }
 
   timestamp(): Promise<Result<Ts, ServerError>> {

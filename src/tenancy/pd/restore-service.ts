@@ -1,7 +1,6 @@
 /** Puts a backup's keyspaces and grants into the registry, and records the histories that a restore begins. It runs on PD's leader. */
 import { StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
-import type { StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { grantChange, grantsOf } from '../../meta/grants.js'
@@ -13,7 +12,6 @@ import type { RegistryChange } from '../../meta/registry.js'
 import { planRestore, singlyAdvice } from '../../pd/core/registry-restore.js'
 import { keyspacesInTheWay, mergedKeyspace, moveChanges } from '../../pd/core/renumbering.js'
 import type { Incoming, Move } from '../../pd/core/renumbering.js'
-import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
@@ -43,8 +41,6 @@ const movesText = (moves: readonly Move[]): string =>
 export class RestoreService {
   readonly #node: MemberNode
   readonly #registry: RegistryService
-  /** The newest revision of the table `histories` that this member has delivered, and a time after its commit. */
-  #delivery = { revision: 0, sinceMs: 0 }
 
   constructor(node: MemberNode, registry: RegistryService) {
     this.#node = node
@@ -87,27 +83,9 @@ export class RestoreService {
       ok(histories.filter(({ key, value }) => registry.table('histories').get(key) !== value)),
     )
     if (!delivered.ok) return delivered
-    const awaited = histories.length > 0 ? this.#awaitedStores(leadership, delivered.value.unconfirmed) : []
+    const awaited = histories.length > 0 ? this.#registry.awaitedStores(leadership, delivered.value.unconfirmed) : []
     if (awaited.length > 0) return busy(`store ${awaited.join(', ')} has not confirmed the new history`)
     return ok({ warnings: [...(moves.length > 0 ? [movesText(moves)] : []), ...added.value], ...counted })
-  }
-
-  /**
-   * The stores that a restore must still wait for. A rebuilt PD knows only the histories that a store has kept, so every connected store
-   * must have them, and one store at least. A store that PD cannot call gets them with its next heartbeat.
-   */
-  #awaitedStores({ liveness, config }: Leadership, unconfirmed: readonly StoreId[]): readonly StoreId[] {
-    const { env, state } = this.#node
-    const nowMs = env.clock.monotonicMs()
-    const revision = state.registry.revisionOf('histories')
-    if (revision !== this.#delivery.revision) this.#delivery = { revision, sinceMs: nowMs }
-    const waitedMs = nowMs - this.#delivery.sinceMs
-    const lacking = unconfirmed.filter(
-      id => liveness.of(id, nowMs) !== 'up' || liveness.silentMs(id, nowMs) >= waitedMs,
-    )
-    const storeCount = [...state.stores.values()].filter(store => store.state !== 'tombstone').length
-    if (lacking.length === storeCount) return lacking
-    return lacking.filter(id => liveness.silentMs(id, nowMs) < config.storeDisconnectMs)
   }
 
   /** Plans the whole restore, and changes nothing. */

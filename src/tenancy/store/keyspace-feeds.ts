@@ -1,7 +1,9 @@
 /**
  * Ends the change feeds of keyspaces that are not enabled. A disabled keyspace can return, so its consumers get an error that they retry.
- * A removal commits no deletes, so a consumer from before it would keep rows that are gone, and gets a final error.
+ * A removal commits no deletes, so a consumer from before it would keep rows that are gone, and gets a final error. So does one
+ * of a keyspace that a restore has replaced.
  */
+import { lostNameText } from '../../meta/keyspace-restores.js'
 import { keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
 import type { RegistrySource } from '../../meta/registry.js'
 import type { Env } from '../../common/env.js'
@@ -17,9 +19,11 @@ interface Followed<Tag> {
   readonly outer: Subscription<Tag>
 }
 
-function errorOf({ registry }: RegistrySource, id: number, checkpointTs: Ts): StreamError | undefined {
+function errorOf({ registry, isCurrent }: RegistrySource, id: number, checkpointTs: Ts): StreamError | undefined {
   const keyspace = keyspacesOf(registry).closed.get(id)
   if (keyspace === undefined) return undefined
+  const lost = isCurrent === false ? undefined : lostNameText(registry, keyspace)
+  if (lost !== undefined) return { kind: 'gap', cause: 'keyspace', reason: lost }
   const reason = closedText(keyspace)
   if (keyspace.state === 'disabled') return { kind: 'busy', reason }
   // A feed of a wider range has to pass over the empty regions that a removed keyspace leaves.

@@ -8,7 +8,7 @@
  * For a restored keyspace it also refuses snapshots from before the restore, and the late writes of a command that has lost the restore.
  */
 import { firstReadTimes } from '../../meta/histories.js'
-import { restoresOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { lostNameText, restoresOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import { keyspaceIdOf, keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import type { Registry, RegistrySource } from '../../meta/registry.js'
@@ -29,15 +29,11 @@ export function closedText({ id, name, state }: Keyspace): string {
   return `keyspace "${name}" (${id}) ${what}${advice}`
 }
 
-/** Enabling the previous number of a name would not help its clients. */
-function restoreText(registry: Registry, { id, name, state }: Keyspace): string | undefined {
-  const restores = restoresOf(registry)
-  const own = restores.get(id)
-  if (own?.job !== undefined) return `keyspace "${own.name}" (${id}) is being restored`
-  const lost = own !== undefined && own.name !== name ? own : [...restores.values()].find(one => one.replacedId === id)
-  return state === 'disabled' && lost !== undefined && lost.name !== name
-    ? `keyspace "${lost.name}" no longer has the number ${id}, which is now the disabled keyspace "${name}": connect again`
-    : undefined
+function restoreText(registry: Registry, keyspace: Keyspace): string | undefined {
+  const own = restoresOf(registry).get(keyspace.id)
+  return own?.job === undefined
+    ? lostNameText(registry, keyspace)
+    : `keyspace "${own.name}" (${keyspace.id}) is being restored`
 }
 
 /** A range that covers several keyspaces passes over the removed ones, which have no rows. */
@@ -90,7 +86,7 @@ const keyspaceOfRead: Partial<Record<RpcName, (request: never) => number | undef
 }
 
 /** The requests with which the restore of a keyspace changes rows. */
-const restoreWrites: readonly RpcName[] = ['IngestFiles', 'KvIngest', 'RawIngest', 'KvDeleteRange']
+const restoreWrites: readonly RpcName[] = ['IngestFiles', 'KvIngest', 'RawIngest']
 
 export class KeyspaceGate {
   readonly #source: RegistrySource
