@@ -7,7 +7,6 @@
 import { isObject, parseJson } from '../common/encoding/json.js'
 import type { Ts } from '../common/ids.js'
 import { shellWord } from '../common/shell.js'
-import type { GcBarrier } from '../wire/messages.js'
 import { grantChange, grantsOf } from './grants.js'
 import { keyspaceChange, keyspacesOf } from './keyspaces.js'
 import type { Keyspace } from './keyspaces.js'
@@ -156,7 +155,9 @@ export const awareBackupMark = ' (allows keyspace restores)'
  * between the two would be enabled there, with some of its rows. Those commands set their barrier before they take their timestamp.
  * @returns why no restore may finish now
  */
-export function oldBackupText(barriers: readonly GcBarrier[]): string | undefined {
+export function oldBackupText(
+  barriers: readonly { readonly owner: string; readonly reason: string }[],
+): string | undefined {
   const old = barriers.find(
     ({ owner, reason }) => /^backup-[\da-f]{12}$/.test(owner) && !reason.endsWith(awareBackupMark),
   )

@@ -163,6 +163,7 @@ export class TenantDrill {
     if (destroyed !== undefined) {
       const rows = await site.use(name, client => client.snapshot().scan({ prefix: 'scratch/' }).toArray())
       const keys = rows.map(({ key }) => fromUtf8(key)).join()
+      site.world.note('restoredDestruction')
       if (keys !== 'scratch/new') throw new OracleFailure(rules.copy, file, `${name} has ${keys}, and not scratch/new`)
     }
     if (mode === 'copy') {
