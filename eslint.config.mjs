@@ -26,6 +26,9 @@ const emptyListInPattern = {
   message: 'In tap, [] in a pattern matches any list. Write { length: 0 }, or use t.strictSame.',
 }
 
+const timerNames = ['Timeout', 'Interval', 'Immediate'].flatMap(kind => [`set${kind}`, `clear${kind}`])
+const useRealTime = 'Use Env, or realTime of src/common/real-time.ts.'
+
 export default tseslint.config(
   { ignores: ['dist/**', 'build/**', 'node_modules/**', 'entry/built/**', 'entry/generated/**', ...exempt] },
   {
@@ -44,8 +47,7 @@ export default tseslint.config(
     rules: {
       ...plainRules,
       '@typescript-eslint/no-explicit-any': 'error',
-      // `KarstClient.close` never rejects, and only a process that is about to exit needs to wait for it.
-      '@typescript-eslint/no-floating-promises': ['error', { allowForKnownSafePromises: [{ from: 'file', name: 'Closing' }] }],
+      '@typescript-eslint/no-floating-promises': 'error',
       '@typescript-eslint/no-misused-promises': ['error', { checksVoidReturn: false }],
       '@typescript-eslint/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
       '@typescript-eslint/consistent-type-imports': 'error',
@@ -61,6 +63,15 @@ export default tseslint.config(
       'src/**/{s3-client,placement-input,regexp,folder-errors,tls-errors}.ts',
     ],
     rules: { 'no-restricted-syntax': ['error', ...sentenceMatches] },
+  },
+  {
+    // These run in a user's tests, whose runner may have replaced the globals with fakes.
+    files: ['src/{client,transport,engine}/**/*.ts', 'src/server/{cluster,settled}.ts'],
+    rules: {
+      'no-restricted-globals': ['error', ...timerNames.map(name => ({ name, message: useRealTime }))],
+      'no-restricted-imports': ['error', ...['node:timers', 'node:timers/promises'].map(name => ({ name, message: useRealTime }))],
+      'no-restricted-properties': ['error', ...['Date', 'performance'].map(object => ({ object, property: 'now', message: useRealTime }))],
+    },
   },
   {
     // The page runs in a browser, and has its types.

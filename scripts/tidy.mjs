@@ -25,7 +25,7 @@ const words = ['common/']
 const pure = ['common/', 'meta/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/routing/region-cache', 'store/',
   'client/routing/route.', ...['types', 'expr', 'functions', 'plan', 'executors'].map(folder => `coprocessor/${folder}/`)]
 /** The only places that may touch the real world. Everything else gets it through Env. */
-const worldly = ['engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/disk-probe.ts',
+const worldly = ['common/real-time.ts', 'engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/disk-probe.ts',
   'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',
   'runtime/', 'client/connect/', 'metrics/', 'config/', 'security/', 'datadir/', 'tenancy/', 'recovery/', 'health/', 'http/',
   'server/', 'supervisor/', 'deploy/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
@@ -96,7 +96,7 @@ function checkImports(path, inRoom, source, table) {
     }
     imported.push(join(root, 'src', target).replace(/\.js$/, target.startsWith('dashboard/page/') ? '.tsx' : '.ts'))
     const targetRoom = target.split('/')[0]
-    if (targetRoom === 'runtime' && !startsWithAny(inRoom, [...worldly, 'sim/', 'index.ts'])) find(path, line, `${target} outside Env`)
+    if ((targetRoom === 'runtime' || target === 'common/real-time.js') && !startsWithAny(inRoom, [...worldly, 'sim/', 'index.ts'])) find(path, line, `${target} outside Env`)
     if (targetRoom === room || startsWithAny(target, words) || inRoom === 'index.ts') continue
     if (!allowed) find(path, line, `room ${room} is not in the import table`)
     else if (!allowed(targetRoom, target)) find(path, line, `${room} may not import ${target}`)
@@ -112,7 +112,7 @@ function benchImports(path, text) {
 
 function checkPackage(path, inRoom, specifier, line) {
   const isNode = specifier.startsWith('node:')
-  if (isNode && startsWithAny(inRoom, pure)) find(path, line, `pure room imports ${specifier}`)
+  if (isNode && startsWithAny(inRoom, pure) && !startsWithAny(inRoom, worldly)) find(path, line, `pure room imports ${specifier}`)
   if (isNode && !startsWithAny(inRoom, worldly) && !inRoom.startsWith('sim/') && !inRoom.endsWith('-main.ts') && !startsWithAny(inRoom, pure) && specifier !== 'node:buffer') {
     find(path, line, `${specifier} outside the rooms that may touch the world`)
   }

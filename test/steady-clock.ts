@@ -4,7 +4,7 @@
  * Native code keeps the real time, so this is not for tests that wait for RocksDB's files to tell what has expired.
  */
 import { addon, logWaitsMs } from '../src/engine/native.js'
-import { realTime } from '../src/runtime/process/real-time.js'
+import { realTime } from '../src/common/real-time.js'
 
 const tickMs = 2
 /** What counts of the time between two readings of the clock. */

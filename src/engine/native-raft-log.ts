@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers'
 import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
 import { logIndex } from '../common/ids.js'
@@ -11,6 +10,7 @@ import { RecordWriter, decodeDump, decodeEntries } from './log-records.js'
 import { addon, storageError } from './native.js'
 import { RegionIndex } from './region-index.js'
 import type { IndexSizes } from './region-index.js'
+import { realTime } from '../common/real-time.js'
 
 export { LogCorruptionError } from './native.js'
 
@@ -273,7 +273,7 @@ export class NativeRaftLog implements RaftLog {
     this.#closing ??= new Promise(resolve => {
       this.#statsAtEnd = this.stats()
       addon.logClose(this.#handle)
-      setImmediate(() => {
+      realTime.setImmediate(() => {
         this.#onDurable(Number.MAX_SAFE_INTEGER)
         resolve()
       })

@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers'
 import { assert } from '../common/assert.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
@@ -40,6 +39,7 @@ import { RocksStaging } from './rocks-staging.js'
 import { RocksUpkeep } from './rocks-upkeep.js'
 import { baseLevelBytesMin, baseLevelBytesWithin, compressions } from './table-layout.js'
 import type { LastLevelCompression } from './table-layout.js'
+import { realTime } from '../common/real-time.js'
 
 export interface RocksEngineOptions {
   readonly path: string
@@ -469,11 +469,11 @@ export class RocksEngine implements Engine {
         return
       }
       // Do not wait for space on a full disk. The Raft log has everything that is not flushed.
-      const patience = setInterval(() => {
+      const patience = realTime.setInterval(() => {
         if (this.stats().isOutOfSpace) end()
       }, closePatienceMs)
       const end = (): void => {
-        clearInterval(patience)
+        realTime.clearInterval(patience)
         this.#failed = true
         addon.engineClose(this.#handle)
         this.reads.end()
@@ -485,7 +485,7 @@ export class RocksEngine implements Engine {
           end()
         })
       } catch (error) {
-        clearInterval(patience)
+        realTime.clearInterval(patience)
         reject(error as Error)
       }
     })
@@ -518,7 +518,7 @@ export class RocksEngine implements Engine {
   #scheduleDrain(): void {
     if (this.#drainScheduled) return
     this.#drainScheduled = true
-    setImmediate(() => {
+    realTime.setImmediate(() => {
       this.#drainScheduled = false
       this.#drain(this.#submits.length)
     })

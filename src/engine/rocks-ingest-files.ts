@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers'
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
@@ -15,6 +14,7 @@ import { tikvFormats } from '../meta/files/tikv-file.js'
 import type { ConversionStep, FileDone, IngestFailure, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
 import type { KeyRing } from './key-ring.js'
 import { addon as wholeAddon, storageError } from './native.js'
+import { realTime } from '../common/real-time.js'
 
 /** The functions of native/ingest/ingest_binding.cc. */
 const addon = wholeAddon as unknown as {
@@ -206,7 +206,7 @@ export class RocksIngestFiles implements IngestFiles {
   #removeThen(paths: readonly string[], done: () => void): void {
     void removeAll(paths).then(() => {
       // Call `done` outside the promise chain, so that an exception in it is not swallowed.
-      setImmediate(() => {
+      realTime.setImmediate(() => {
         if (!this.#isClosed) done()
       })
     })
@@ -219,7 +219,7 @@ export class RocksIngestFiles implements IngestFiles {
       cipher?.close()
       if (!result.ok) this.remove(file)
       // Call `done` outside the promise chain, so that an exception in it is not swallowed.
-      setImmediate(() => {
+      realTime.setImmediate(() => {
         if (!this.#isClosed) done(result)
       })
     }

@@ -28,7 +28,7 @@ import { StartupError } from '../runtime/process/startup-error.js'
 import { MemoryLogDisk, MemoryStoreDisk, openLogOnDisk, openStoreOnDisk } from '../datadir/storage.js'
 import type { StoreFaults } from './process/store-faults.js'
 import { StoreNode } from './store/store-node.js'
-import { realTime } from '../runtime/process/real-time.js'
+import { realTime } from '../common/real-time.js'
 
 export interface ClusterOptions {
   /** The number of stores. Default 3. With 0, only PD starts. */
@@ -323,7 +323,7 @@ class LocalCluster implements Cluster {
   readonly #onFatal = (name: string, error: Error): void => {
     this.#log(name, 'error', 'node.fatal', { reason: error.message })
     if (this.#options.onFatal === undefined)
-      setImmediate(() => {
+      realTime.setImmediate(() => {
         throw error
       })
     else this.#options.onFatal(name, error)

@@ -1,7 +1,7 @@
 import type { PdClient } from '../pd/api.js'
 import type { RegionRoute } from '../wire/messages.js'
 import { StartupError } from '../runtime/process/startup-error.js'
-import { realTime } from '../runtime/process/real-time.js'
+import { realTime } from '../common/real-time.js'
 
 const checkMs = 20
 const featureChecksMax = 100

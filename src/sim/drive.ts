@@ -1,4 +1,4 @@
-import { realTime } from '../runtime/process/real-time.js'
+import { realTime } from '../common/real-time.js'
 import { StoppedInMidst } from './failure.js'
 import { GlobalsGuard } from './guard.js'
 import type { Scheduler } from './scheduler.js'

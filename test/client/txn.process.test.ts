@@ -3,6 +3,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
+import { folder } from '../cli/kit.js'
+import { TestAuthority } from '../../src/security/test-authority.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -51,3 +53,25 @@ t.test(
     await t.resolves(client.begin({ pessimistic: true }).lock(['row'], { waitMs: 0 }))
   },
 )
+
+t.test('a cluster with TLS and a disk runs under fake timers, and a simulation does not keep them', async t => {
+  const tls = new TestAuthority(folder(t)).create().issue('node')
+  const url = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
+  const program = `
+    import assert from 'node:assert/strict'
+    import { mock } from 'node:test'
+    import { setImmediate } from 'node:timers'
+    import { setTimeout } from 'node:timers/promises'
+    import { startCluster } from ${url('../../src/index.js')}
+    import { simulate } from ${url('../../src/sim/program/simulate.js')}
+    const before = [setImmediate, setTimeout]
+    mock.timers?.enable()
+    await simulate({ seeds: 1, faults: false }, ({ client }) => client.raw.put('key', 'value'))
+    const cluster = await startCluster({ stores: 1, ...${JSON.stringify({ dataDir: folder(t), tls })} })
+    await cluster.client().raw.put('key', 'value')
+    await cluster.close()
+    mock.timers?.reset()
+    assert.deepEqual([setImmediate, setTimeout], before)`
+  const child = spawn(process.execPath, ['--no-warnings', '--input-type=module', '-e', program], { stdio: 'inherit' })
+  t.same(await once(child, 'exit'), [0, null])
+})

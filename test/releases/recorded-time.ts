@@ -1,4 +1,5 @@
 import type { Test } from 'tap'
+import { realTime } from '../../src/common/real-time.js'
 
 /**
  * Sets this process's wall clock until the test ends. Leases, GC barriers and certificates in a recording expire, so a test that needs
@@ -6,8 +7,8 @@ import type { Test } from 'tap'
  */
 export function setClock(t: Test, atMs: number): void {
   const [now, offsetMs] = [Date.now, atMs - Date.now()]
-  Date.now = () => now() + offsetMs
+  Date.now = realTime.wallMs = () => now() + offsetMs
   t.teardown(() => {
-    Date.now = now
+    Date.now = realTime.wallMs = now
   })
 }

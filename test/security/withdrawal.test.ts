@@ -9,6 +9,7 @@ import t from 'tap'
 import type { Test } from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { certificatesIn } from '../../src/deploy/certificates.js'
+import { realTime } from '../../src/common/real-time.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { connect } from '../../src/client/connect/connection.js'
 import { writeFileDurably } from '../../src/runtime/files/files.js'
@@ -55,7 +56,7 @@ t.test('every call names the expiry of a certificate', async t => {
   t.teardown(() => cluster.close())
   const tls = ca.issue('old', { days: -1 })
   // The client has loaded its certificate before the expiry.
-  const clock = t.capture(Date, 'now', () => 0)
+  const clock = t.capture(realTime, 'wallMs', () => 0)
   const client = cluster.client({ tls, timeoutMs: 1_000 })
   clock.restore()
   await assertRefused(t, client, /expired/)

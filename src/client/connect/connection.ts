@@ -28,7 +28,7 @@ import { openClientEnv } from './client-env.js'
 import { clientTracing } from './client-tracing.js'
 import { exposition } from '../../runtime/metrics/exposition.js'
 import type { LogSink } from '../../runtime/process/logging.js'
-import { realTime } from '../../runtime/process/real-time.js'
+import { realTime } from '../../common/real-time.js'
 import { processWarnings } from './process-warnings.js'
 
 export interface ConnectionOptions {

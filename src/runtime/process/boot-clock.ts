@@ -4,7 +4,7 @@ import type { Clock } from '../../common/env.js'
 import type { Addon } from '../../engine/native.js'
 import { busyClock } from './busy-clock.js'
 import { competesForCores } from './shared-cores.js'
-import { realTime } from './real-time.js'
+import { realTime } from '../../common/real-time.js'
 
 let loaded: Addon | undefined
 

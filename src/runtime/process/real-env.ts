@@ -4,7 +4,7 @@ import { createHistogram, performance } from 'node:perf_hooks'
 import type { Clock, Env, LogFields, LogLevel, Network, Random, Timer } from '../../common/env.js'
 import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from './logging.js'
-import { realTime } from './real-time.js'
+import { realTime } from '../../common/real-time.js'
 
 export interface RealEnvOptions {
   readonly name: string

@@ -1,5 +1,7 @@
 import { createHook } from 'node:async_hooks'
 import { syncBuiltinESMExports } from 'node:module'
+import * as timers from 'node:timers'
+import * as timersPromises from 'node:timers/promises'
 import { createContext, Script } from 'node:vm'
 import { StoppedInMidst } from '../failure.js'
 import type { Leak } from '../guard.js'
@@ -17,6 +19,23 @@ const callSlice = new Script('slice()')
 /** The types of Node's own async resources that leave the thread: timers, sockets, files, processes and the thread pool. */
 const leavesThread = /^(Timeout|Immediate|[A-Z0-9_]+)$/
 const staysInThread = new Set(['PROMISE', 'MESSAGEPORT'])
+
+/**
+ * `syncBuiltinESMExports` also copies a test runner's fake timers into the named imports of Node's timer modules, where they would
+ * outlast the runner's reset. @returns a function that syncs, but leaves those imports as they are now
+ */
+function keepTimerImports(): () => void {
+  const kept = [timers, timersPromises].flatMap(module => {
+    const owner = module.default as Record<string, unknown>
+    const faked = Object.entries(module).filter(([name, bound]) => typeof bound === 'function' && owner[name] !== bound)
+    return faked.map(([name, bound]) => ({ owner, name, bound, fake: owner[name] }))
+  })
+  return () => {
+    for (const { owner, name, bound } of kept) owner[name] = bound
+    syncBuiltinESMExports()
+    for (const { owner, name, fake } of kept) owner[name] = fake
+  }
+}
 
 /**
  * Guards each slice of a run that contains a user's program. It blocks or simulates nondeterministic globals, detects other
@@ -63,6 +82,7 @@ export class Shield {
     const others = process.rawListeners('unhandledRejection') as NodeJS.UnhandledRejectionListener[]
     process.removeAllListeners('unhandledRejection')
     process.on('unhandledRejection', this.onRejection)
+    const restoreImports = keepTimerImports()
     this.#guard.up()
     syncBuiltinESMExports()
     this.#isInside = true
@@ -71,7 +91,7 @@ export class Shield {
     } finally {
       this.#isInside = false
       this.#guard.down()
-      syncBuiltinESMExports()
+      restoreImports()
       process.off('unhandledRejection', this.onRejection)
       for (const one of others) process.on('unhandledRejection', one)
     }

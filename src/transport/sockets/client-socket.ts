@@ -2,7 +2,6 @@ import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
-import { clearTimeout, setTimeout } from 'node:timers'
 import { connect as connectTls } from 'node:tls'
 import type { TLSSocket } from 'node:tls'
 import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
@@ -20,6 +19,7 @@ import { NamedDial, dialErrorText } from './named-dial.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
 import type { MessageSink } from './ws-reader.js'
+import { realTime } from '../../common/real-time.js'
 
 /** A server that does not respond to a close frame within this time is disconnected. */
 const closeMsMax = 500
@@ -258,10 +258,10 @@ export class DialledSocket implements Connection, MessageSink {
     const text = Buffer.from(`..${reason}`)
     text.writeUInt16BE(code, 0)
     tcp.end(controlToServer('close', text))
-    const timer = setTimeout(() => tcp.destroy(), closeMsMax)
+    const timer = realTime.setTimeout(() => tcp.destroy(), closeMsMax)
     timer.unref()
     tcp.once('close', () => {
-      clearTimeout(timer)
+      realTime.clearTimeout(timer)
     })
   }
 

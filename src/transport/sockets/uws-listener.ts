@@ -11,6 +11,7 @@ import { transportLimits } from '../limits.js'
 import { isLocalUpgrade } from '../auth/loopback.js'
 import { openFiles } from './open-files.js'
 import type { Uws } from './server-library.js'
+import { realTime } from '../../common/real-time.js'
 
 /** Methods that the package's type declarations omit. */
 type App = TemplatedApp & {
@@ -110,22 +111,26 @@ export class UwsListener implements Listener {
       Math.max((this.#limits.filesMax - count) / filesCheckMs.files, filesCheckMs.min),
       filesCheckMs.max,
     )
-    this.#watchFilesAt(performance.now() + checkMs, this.#listening === undefined ? 0 : idleIterationsMax)
+    this.#watchFilesAt(realTime.monotonicMs() + checkMs, this.#listening === undefined ? 0 : idleIterationsMax)
   }
 
   /** Each new connection wakes the event loop, so an idle process needs no timer. An unreferenced immediate waits for the next wake-up. */
   #watchFilesAt(dueMs: number, iterationsLeft: number): void {
     if (this.#isClosed) return
-    const leftMs = dueMs - performance.now()
+    const leftMs = dueMs - realTime.monotonicMs()
     if (leftMs <= 0) this.#watchFiles()
     else if (iterationsLeft > 0)
-      setImmediate(() => {
-        this.#watchFilesAt(dueMs, iterationsLeft - 1)
-      }).unref()
+      realTime
+        .setImmediate(() => {
+          this.#watchFilesAt(dueMs, iterationsLeft - 1)
+        })
+        .unref()
     else
-      this.#checkTimer = setTimeout(() => {
-        this.#watchFiles()
-      }, leftMs).unref()
+      this.#checkTimer = realTime
+        .setTimeout(() => {
+          this.#watchFiles()
+        }, leftMs)
+        .unref()
   }
 
   metrics(): Record<string, number> {
@@ -135,7 +140,7 @@ export class UwsListener implements Listener {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    clearTimeout(this.#checkTimer)
+    realTime.clearTimeout(this.#checkTimer)
     this.#app.close()
     this.#onGone()
   }

@@ -20,6 +20,7 @@ import { refusalCodeHeader, refusalHeader } from '../tls/tls-errors.js'
 import type { TlsAcceptor } from '../tls/acceptor.js'
 import { receiveMessages } from './ws-fast-path.js'
 import { messageToClient } from './ws-message.js'
+import { realTime } from '../../common/real-time.js'
 
 /** The `ws` package is loaded on first use: a store on uWebSockets.js never needs it. */
 const library = () => createRequire(import.meta.url)('ws') as { readonly WebSocketServer: typeof WebSocketServer }
@@ -119,7 +120,7 @@ export class WsListener implements Listener {
   }
 
   close(): void {
-    clearInterval(this.#tick)
+    realTime.clearInterval(this.#tick)
     this.#http.close()
     this.#http.closeAllConnections()
     for (const socket of this.#sockets) socket.terminate()
@@ -176,9 +177,11 @@ export class WsListener implements Listener {
 
   #onOpen(ws: WebSocket, tcp: Socket, { address, origin, isLocal, freeSlot }: Upgraded): void {
     this.#accepted++
-    this.#tick ??= setInterval(() => {
-      for (const one of this.#sockets) one.tick()
-    }, pingMs).unref()
+    this.#tick ??= realTime
+      .setInterval(() => {
+        for (const one of this.#sockets) one.tick()
+      }, pingMs)
+      .unref()
     const socket = new WsSocket(ws, tcp)
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, origin, `${address}#${this.#accepted}`)
     accepted.identity = identityOf(tcp)
@@ -240,7 +243,7 @@ class WsSocket implements LowerSocket {
   end(code: number, reason: string): void {
     if (this.#isPaused) this.pause(false)
     this.#ws.close(code, reason)
-    setTimeout(() => this.terminate(), closeMsMax).unref()
+    realTime.setTimeout(() => this.terminate(), closeMsMax).unref()
   }
 
   /** Pings the client, or disconnects it if it was silent. A paused connection is skipped, because its pongs are not read. */

@@ -8,6 +8,7 @@ import type { Identity } from '../../common/roles.js'
 import type { LoadedTls, TlsCredentials } from './credentials.js'
 import { OpenConnections } from './open-connections.js'
 import { certificateProblem, handshakeFailure, refusalCodeHeader, refusalHeader } from './tls-errors.js'
+import { realTime } from '../../common/real-time.js'
 
 /** The time allowed from a connection's start until it is admitted. A refused one is closed by then too. */
 const handshakeMsMax = 10_000
@@ -81,16 +82,18 @@ export class TlsAcceptor {
   /** @param serve  gets the TLS socket, whose `identityOf` is set */
   accept(tcp: Socket, serve: Serve): void {
     const ends = endsOf(tcp)
-    const deadline = setTimeout(() => {
-      this.#drop(tcp, `the TLS handshake took more than ${handshakeMsMax} ms`)
-    }, handshakeMsMax).unref()
+    const deadline = realTime
+      .setTimeout(() => {
+        this.#drop(tcp, `the TLS handshake took more than ${handshakeMsMax} ms`)
+      }, handshakeMsMax)
+      .unref()
     for (const [oldestEnds, oldest] of this.#pending) {
       if (this.#pending.size < pendingMax) break
       this.#pending.delete(oldestEnds)
       this.#drop(oldest.tcp, `more than ${pendingMax} TLS handshakes are in progress`)
     }
     const forget = (): void => {
-      clearTimeout(deadline)
+      realTime.clearTimeout(deadline)
       if (this.#pending.get(ends)?.tcp === tcp) this.#pending.delete(ends)
     }
     this.#pending.set(ends, {

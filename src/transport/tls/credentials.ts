@@ -4,6 +4,7 @@ import { isIP } from 'node:net'
 import { checkServerIdentity, createSecureContext } from 'node:tls'
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls'
 import { OpenConnections } from './open-connections.js'
+import { realTime } from '../../common/real-time.js'
 
 /** Mutual TLS. Give each of the three parts as a file path or as PEM text. Files are read again when they change. */
 export interface TlsOptions {
@@ -81,7 +82,7 @@ export class TlsCredentials {
   readonly #hooks: CredentialHooks
   readonly #dialled = new OpenConnections<X509Certificate>()
   #loaded: LoadedTls
-  #readAtMs = performance.now()
+  #readAtMs = realTime.monotonicMs()
   #isChecking = false
   /** Why the latest files are not in use. */
   reloadFailure: string | undefined
@@ -94,7 +95,7 @@ export class TlsCredentials {
   }
 
   get current(): LoadedTls {
-    if (performance.now() - this.#readAtMs >= reloadMs) void this.reload()
+    if (realTime.monotonicMs() - this.#readAtMs >= reloadMs) void this.reload()
     return this.#loaded
   }
 
@@ -133,7 +134,7 @@ export class TlsCredentials {
   async reload(): Promise<void> {
     if (this.#isChecking) return
     this.#isChecking = true
-    this.#readAtMs = performance.now()
+    this.#readAtMs = realTime.monotonicMs()
     try {
       const [pem, old] = [this.#readAll(), this.#loaded.pem]
       if (pem.ca !== old.ca || pem.cert !== old.cert || pem.key !== old.key) {
@@ -205,9 +206,9 @@ export class TlsCredentials {
     const [own] = chain
     if (!own.checkPrivateKey(key))
       throw new TlsConfigError(`${this.#describe('key')} does not belong to ${this.#describe('cert')}`)
-    if (expiryMsOf(own) < Date.now())
+    if (expiryMsOf(own) < realTime.wallMs())
       throw new TlsConfigError(`${this.#describe('cert')} expired on ${own.validTo}: renew it`)
-    if (new Date(own.validFrom) > new Date()) {
+    if (Date.parse(own.validFrom) > realTime.wallMs()) {
       throw new TlsConfigError(`${this.#describe('cert')} is not valid before ${own.validFrom}: check the clock`)
     }
     this.#checkRoots(authorities)
@@ -218,9 +219,9 @@ export class TlsCredentials {
   #checkRoots(authorities: readonly X509Certificate[]): void {
     const roots = authorities.filter(({ issuer, subject }) => issuer === subject)
     const problems = roots.map(root =>
-      expiryMsOf(root) < Date.now()
+      expiryMsOf(root) < realTime.wallMs()
         ? `expired on ${root.validTo}: renew it`
-        : new Date(root.validFrom) > new Date()
+        : Date.parse(root.validFrom) > realTime.wallMs()
           ? `is not valid before ${root.validFrom}: check the clock`
           : undefined,
     )

@@ -2,6 +2,7 @@ import { Duplex } from 'node:stream'
 import { connect, createServer } from 'node:tls'
 import { certificateProblem, dialProblem } from './tls-errors.js'
 import type { LoadedTls } from './credentials.js'
+import { realTime } from '../../common/real-time.js'
 
 /** What one stream writes, the other reads. */
 function streamPair(): readonly [Duplex, Duplex] {
@@ -9,7 +10,7 @@ function streamPair(): readonly [Duplex, Duplex] {
     new Duplex({
       read: () => undefined,
       write: (chunk: Buffer, _encoding, done) => {
-        setImmediate(() => other().push(chunk))
+        realTime.setImmediate(() => other().push(chunk))
         done()
       },
     })
