@@ -116,8 +116,8 @@ class Run implements Model {
       this.#clients[depth] = new ObservedClient(this.cluster, this.#program.client)
     const session = new Session(this, this.#clients[depth]!)
     if (depth === 0 && this.#isUnsettled) this.#isUnsettled = (await this.locks.list()).length > 0
-    const isHeldBack = this.cluster.nowMs < this.#horizonEndsAtMs
-    if (depth > 0 || this.#isUnsettled || isHeldBack || session.observed.hasLostStore) session.disturb()
+    if (this.cluster.nowMs < this.#horizonEndsAtMs) session.delay()
+    if (depth > 0 || this.#isUnsettled || session.observed.hasLostStore) session.disturb()
     if (step.step === 'raw') await runRaw(session, step.ops)
     else if (step.step === 'snapshot') await runSnapshot(session, step)
     else if (step.step === 'watch') await runWatch(session, step)

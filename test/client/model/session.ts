@@ -59,15 +59,14 @@ export type Outcome<T> =
   | { readonly kind: 'rejected'; readonly error: KarstError }
   | { readonly kind: 'crashed' }
 
+/** The errors that a delay can cause: a call runs out of time, and so ends its transaction. */
+const delayedCodes: readonly KarstErrorCode[] = ['Timeout', 'LockTimeout', 'Undetermined', 'TxnEnded']
 /** The errors that contention, faults and old timestamps can cause. */
 const disturbedCodes: readonly KarstErrorCode[] = [
-  'Timeout',
-  'LockTimeout',
+  ...delayedCodes,
   'WriteConflict',
   'Deadlock',
   'TxnLost',
-  'TxnEnded',
-  'Undetermined',
   'PartialWrite',
 ]
 /** How far a call may overrun its timeout. */
@@ -89,6 +88,10 @@ export class Session {
   ) {
     this.client = model.coverage.of(observed.client)
     observed.lockers.clear()
+  }
+
+  delay(): void {
+    for (const code of delayedCodes) this.expected.add(code)
   }
 
   disturb(): void {
