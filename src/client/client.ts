@@ -90,8 +90,12 @@ export interface ClientParts {
   readonly tracing?: Tracing | undefined
 }
 
-/** A promise that never rejects, so a program need not handle it. It also fits where a program of 0.7.0 has declared `void`. */
-export type Closing = Promise<void> & void
+/**
+ * A `Promise<void>` that never rejects. `close` returned `void` up to 0.7.0, and only `any` fits both the programs that return its
+ * result as `void` and the test doubles that return nothing.
+ */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any
+export type Closing = any
 
 export const defaultTimeoutMs = 10_000
 
@@ -111,7 +115,7 @@ export class KarstClient {
   readonly #gate: Gate | undefined
   readonly #onClose: (() => void) | undefined
   #isClosed = false
-  #closing = Promise.resolve()
+  #closing: Promise<void> | undefined
 
   constructor(parts: ClientParts, options: ClientOptions = {}) {
     const { env, pd, openChannel, openTunnel, prefersStoreTimestamps, tracing } = parts
@@ -307,15 +311,21 @@ export class KarstClient {
    * @returns a promise that resolves once the client has released its locks, or given up. Await it before the process exits
    */
   close(): Closing {
-    if (this.#isClosed) return this.#closing as Closing
+    if (this.#isClosed) return this.#closing
     this.#isClosed = true
+    // The promise comes first, because a lock's abort listener may call `close` from within this call.
+    let onClosed!: () => void
+    this.#closing = new Promise(resolve => (onClosed = resolve))
     const cleanup = this.#txn.close()
-    if (cleanup === undefined) this.#leave()
-    else
-      this.#closing = cleanup
+    if (cleanup === undefined) {
+      onClosed()
+      this.#leave()
+    } else
+      void cleanup
         .then(() => this.#leave())
         .catch((error: unknown) => ignore(error, 'most programs do not await close()'))
-    return this.#closing as Closing
+        .then(onClosed)
+    return this.#closing
   }
 
   /** For `using`: calls `close`. */

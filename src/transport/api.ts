@@ -70,7 +70,7 @@ export interface RpcChannel {
   readonly isResolving?: boolean
   /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
   readonly isSilent?: boolean
-  /** This process was suspended, and the connection has shown no sign of life since. */
+  /** This process was suspended, and the connection has not responded to a ping since. */
   readonly isUnproven?: boolean
   /** When the server last confirmed a segment of a large request, in monotonic time. */
   readonly bulkAtMs?: number

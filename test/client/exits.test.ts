@@ -1,6 +1,7 @@
 /** A process may end or freeze after any `await`, and wake in a changed cluster. */
 import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
+import type { LargeTransaction } from '../../src/client/txn/large-transaction.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { TxnWorld } from './txn-kit.js'
@@ -38,6 +39,44 @@ const endings: Record<string, (client: KarstClient, keys: readonly [string, stri
     await client.begin(pessimistic).lock(keys)
     await client.close()
   },
+  'a large commit': async (client, keys) => {
+    const txn = client.beginLarge()
+    await txn.put(keys[0], 'value')
+    await txn.commit()
+  },
+  'a large commit that conflicts': async (client, keys) => {
+    const txn = await doomedLarge(client, keys)
+    await txn.commit().catch(ignored)
+  },
+  'a large write that conflicts': async (client, keys) => {
+    const txn = await doomedLarge(client, keys)
+    await txn.put(keys[1], 'again').catch(ignored)
+  },
+  "close() in a lock's listener, during close()": async (client, keys) => {
+    const lock = await client.lock(keys[0])
+    await closeOnAbort(client, lock.signal, () => client.close())
+  },
+  "close() in a lock's listener, during release()": async (client, keys) => {
+    const lock = await client.lock(keys[0])
+    await closeOnAbort(client, lock.signal, () => lock.release())
+  },
+}
+
+/** A large transaction that has locked the first key, and whose flush of the second is about to conflict. */
+async function doomedLarge(client: KarstClient, keys: readonly [string, string]): Promise<LargeTransaction> {
+  const txn = client.beginLarge({ flushBytes: 1 })
+  await txn.put(keys[0], 'value')
+  await cluster.pause(100)
+  await other.transact(rival => rival.put(keys[1], 'first'))
+  await txn.put(keys[1], 'value')
+  return txn
+}
+
+function closeOnAbort(client: KarstClient, signal: AbortSignal, cause: () => unknown): Promise<void> {
+  return new Promise(resolve => {
+    signal.addEventListener('abort', () => resolve(client.close()))
+    cause()
+  })
 }
 
 function putAll(txn: Transaction, keys: readonly string[]): void {
@@ -59,6 +98,34 @@ cluster.test('nobody waits for a process that is frozen as soon as a call settle
     t.ok(lock, name)
     await lock?.release()
   }
+})
+
+cluster.test('an aborted wait for a lock has left the queue when it rejects', async t => {
+  const held = await other.lock('awaited')
+  const env = cluster.machine()
+  const { client } = cluster.connection(env)
+  await t.rejects(client.lock('awaited', { signal: cluster.timeout(500) }), { code: 'Aborted' })
+  cluster.freeze([env])
+  await held.release()
+  t.ok(await other.tryLock('awaited'))
+})
+
+cluster.test('a response from before a freeze does not prove the connection', async t => {
+  const env = cluster.machine()
+  const { client } = cluster.connection(env)
+  await client.raw.put('woken', '0')
+  // The response arrives after the link's next tick is due, so the tick runs first.
+  const thawStores = cluster.freeze(cluster.world.storeHosts)
+  const reading = client.raw.get('woken', { timeoutMs: 60_000 })
+  await new Promise<void>(resolve => env.defer(resolve))
+  env.node.pause()
+  await cluster.pause(1_100)
+  thawStores()
+  await cluster.pause(6_000)
+  env.node.resume()
+  await reading
+  cluster.world.resetConnections(env.node)
+  t.match(await client.raw.compareAndSwap('woken', '0', '1'), { swapped: true })
 })
 
 cluster.test('close() resolves while the cluster does not respond, and again for a second call', async t => {

@@ -7,4 +7,5 @@ export const value: Uint8Array | undefined = await client.transact(txn => txn.ge
 await client.raw.put(1)
 // A program of 0.7.0 may have declared that `close` returns nothing.
 export const close = (): void => client.close()
+export const doubles: Pick<KarstClient, 'close'>[] = [{ close() {} }, { async close() {} }]
 await client.close().then(() => undefined)

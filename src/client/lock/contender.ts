@@ -20,6 +20,8 @@ const renewShare = 0.25
 const leaseShare = 0.8
 /** A grant that took half of the TTL is renewed before the caller gets it, at most so many times. */
 const slowGrantsMax = 2
+/** How long a failed call waits for the deletion of its entry. */
+const withdrawMsMax = 500
 
 export class Contender {
   readonly #queue: LockQueue
@@ -85,7 +87,7 @@ export class Contender {
       return true
     } catch (error) {
       const { aborted, reason } = this.#stop.signal as { aborted: boolean; reason: unknown }
-      void this.leave()
+      await this.withdraw()
       throw aborted ? reason : error
     }
   }
@@ -255,15 +257,26 @@ export class Contender {
 
   /** Ends a wait with `error`, or a tenure with `reason`. */
   interrupt(error: Error, reason: string): void {
-    this.#end(this.token === 0n ? error : new LockLostError(this.name, this.token, reason))
-    void this.leave()
+    void this.#leave(this.token === 0n ? error : new LockLostError(this.name, this.token, reason))
   }
 
   /** Stops, and deletes the records. Never rejects: what cannot be deleted expires. */
   leave(): Promise<void> {
-    this.#end(new LockLostError(this.name, this.token, 'it was released'))
-    if (!this.#mayHaveEntry) return Promise.resolve()
-    return (this.#leaving ??= this.#queue.services.background.run(() => this.#deleteRecords()))
+    return this.#leave(new LockLostError(this.name, this.token, 'it was released'))
+  }
+
+  /** Like `leave`, for a call that is about to reject. Its process may exit then, and a remaining entry would block the queue. */
+  async withdraw(): Promise<void> {
+    const { calls } = this.#queue.services
+    const left = this.leave()
+    if (this.#mayHaveEntry) await calls.within(left, calls.deadline(withdrawMsMax), '').catch(() => undefined)
+  }
+
+  #leave(reason: Error): Promise<void> {
+    // An abort listener may close the client, which waits only for the work that has begun by then.
+    if (this.#mayHaveEntry) this.#leaving ??= this.#queue.services.background.run(() => this.#deleteRecords())
+    this.#end(reason)
+    return this.#leaving ?? Promise.resolve()
   }
 
   async #deleteRecords(): Promise<void> {

@@ -94,7 +94,10 @@ export class Locks {
     const isHeld = await inCaller(contender.acquire(waitMs))
     ignoreSignal()
     // The signal has aborted, or the client was closed, just after the grant.
-    if (isHeld && signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
+    if (isHeld && signal?.aborted === true) {
+      await contender.withdraw()
+      throw new AbortedError({ cause: signal.reason })
+    }
     if (isHeld && this.#feeds.isClosed) throw new ClosedError()
     return isHeld ? contender : undefined
   }

@@ -133,6 +133,9 @@ class TunnelChannel implements RpcChannel {
   get isConnected(): boolean {
     return this.#tunnel.isConnected
   }
+  get isUnproven(): boolean {
+    return this.#tunnel.isUnproven === true
+  }
   get rttMs(): number {
     return this.#tunnel.rttMs ?? 0
   }

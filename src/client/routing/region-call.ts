@@ -236,7 +236,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   #approach(route: Route): void {
-    const { pool, cache } = this.#parts
+    const { cache } = this.#parts
     const { readFrom = 'leader' } = this.#settings
     this.#replica = readFrom === 'leader' ? undefined : this.#replicaOf(route, readFrom)
     const peer = this.#replica ?? route.leader ?? this.#guessLeader(route)
@@ -244,11 +244,15 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
       cache.invalidate(route)
       return this.#wait('regionMiss', 'the region has no voters')
     }
-    const channel = pool.ready(peer.storeId)
-    // A write that cannot be repeated would end undetermined on a dead connection, so a ping goes first.
-    const isUsable = channel !== undefined && (this.#settings.kind !== 'write' || channel.isUnproven !== true)
-    if (isUsable) this.#send(channel, route, peer)
+    const channel = this.#channelTo(peer)
+    if (channel !== undefined) this.#send(channel, route, peer)
     else this.#connect(route, peer)
+  }
+
+  #channelTo(peer: PeerRef): RpcChannel | undefined {
+    const channel = this.#parts.pool.ready(peer.storeId)
+    // A write that cannot be repeated would end undetermined on a dead connection, so a ping goes first.
+    return this.#settings.kind === 'write' && channel?.isUnproven === true ? undefined : channel
   }
 
   #guessLeader(route: Route): PeerRef | undefined {
@@ -475,7 +479,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
 
   /** Sends to the peer that the call has queued for, unless the route has changed meanwhile. */
   #resume(route: Route, peer: PeerRef): void {
-    const channel = this.#parts.pool.ready(peer.storeId)
+    const channel = this.#channelTo(peer)
     if (channel !== undefined && route.isCurrent && (route.isLedBy(peer) || peer === this.#replica))
       this.#send(channel, route, peer)
     else this.#attempt()

@@ -181,7 +181,8 @@ export class StorePool {
 
   #dial(storeId: StoreId, link: Link, waiting: NonNullable<Link['waiting']>): void {
     link.waiting = waiting
-    this.#ping(link, link.channel, isUp => {
+    const tunnel = link.detour?.channel
+    this.#ping(link, tunnel?.isUnproven === true ? tunnel : link.channel, isUp => {
       // The waiting calls may have been served through a tunnel meanwhile.
       if (link.waiting !== waiting) return
       if (isUp) return this.#reached(link)

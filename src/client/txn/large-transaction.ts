@@ -425,6 +425,19 @@ export class LargeTransaction {
    */
   async commit(options?: ReadOptions): Promise<bigint> {
     try {
+      return await this.#checkAndCommit(options)
+    } finally {
+      await this.#cleanupSent()
+    }
+  }
+
+  /** The process may exit as soon as a call reports the end, so the first request of the cleanup must have left by then. */
+  async #cleanupSent(): Promise<void> {
+    if (this.#left !== undefined && this.#generation > 0n) await this.#services.calls.flushed()
+  }
+
+  async #checkAndCommit(options: ReadOptions | undefined): Promise<Ts> {
+    try {
       this.#services.warnings.checkOptions(txnNames.commit, options)
     } catch (error) {
       // After a refused fence, no later commit may write without it.
@@ -559,7 +572,16 @@ export class LargeTransaction {
 
   /** A call on a transaction that has ended is not tracked: no commit would report its failure. */
   #track<T>(call: () => Promise<T>, isRead: boolean): Promise<T> {
-    return this.#acceptsWork ? this.#work.run(call, isRead) : call()
+    return this.#acceptsWork ? this.#work.run(() => this.#reporting(call), isRead) : this.#reporting(call)
+  }
+
+  async #reporting<T>(call: () => Promise<T>): Promise<T> {
+    try {
+      return await call()
+    } catch (error) {
+      await this.#cleanupSent()
+      throw error
+    }
   }
 
   #use<T>(run: () => Promise<T>): Promise<T> {

@@ -94,7 +94,8 @@ export class Link implements ConnectionHandler {
   #silentTicks = 0
   #tickAtMs = 0
   #tickAtWallMs = 0
-  #wasSuspended = false
+  /** When a tick found that the process had been suspended. Cleared by the response to a ping from then or later. */
+  #wokeAtMs: number | undefined
   #pings: FrameWriter | undefined
   /** When the unanswered pings were sent, oldest first. */
   readonly #pingTimes: number[] = []
@@ -136,14 +137,14 @@ export class Link implements ConnectionHandler {
     return (this.#silentTicks > 0 || this.#isPingLate) && !this.#hasReceived && this.#isBacklogged()
   }
 
-  /** This process was suspended, and has received nothing since. The other side may have closed the connection long ago. */
+  /** This process was suspended, so the connection may be long dead. Input proves nothing: it may have waited in the kernel. */
   get isUnproven(): boolean {
+    return this.#wokeAtMs !== undefined || this.#isTickOverdue()
+  }
+
+  #isTickOverdue(): boolean {
     const { clock } = this.#env
-    return (
-      this.#wasSuspended ||
-      clock.monotonicMs() - this.#tickAtMs > suspendedMs ||
-      clock.wallMs() - this.#tickAtWallMs > suspendedMs
-    )
+    return clock.monotonicMs() - this.#tickAtMs > suspendedMs || clock.wallMs() - this.#tickAtWallMs > suspendedMs
   }
 
   #noteTick(): void {
@@ -205,7 +206,6 @@ export class Link implements ConnectionHandler {
   /** Input that arrives ahead of a late pong shows a backlog that is moving. */
   #onInput(): void {
     this.#hasReceived = true
-    this.#wasSuspended = false
     if (this.#pingTimes.length > 0 && this.#isBacklogged()) this.progressAtMs = this.#env.clock.monotonicMs()
   }
 
@@ -267,7 +267,8 @@ export class Link implements ConnectionHandler {
   }
 
   #onPong(frame: FrameReader): FrameError | undefined {
-    this.#pingTimes.shift()
+    const sentAtMs = this.#pingTimes.shift() ?? Infinity
+    if (this.#wokeAtMs !== undefined && sentAtMs >= this.#wokeAtMs) this.#wokeAtMs = undefined
     this.#lateReceipts = 0
     const pong = this.#decoder.decodeResponse('Ping', frame)
     if (!pong.ok) return pong.error
@@ -334,13 +335,14 @@ export class Link implements ConnectionHandler {
   /** Counts intervals instead of elapsed time, so that a local pause of a minute is one silent interval and not sixty. */
   readonly #tick = (): void => {
     if (this.#state !== 'ready') return
-    this.#wasSuspended = this.isUnproven
+    if (this.#isTickOverdue()) this.#wokeAtMs = this.#env.clock.monotonicMs()
     this.#noteTick()
     const isDraining = this.#isDraining()
     this.#silentTicks = this.#hasReceived || !this.#isPinged || isDraining ? 0 : this.#silentTicks + 1
     this.#hasReceived = this.#isPingLate = false
     if (this.#silentTicks >= transportLimits.silentTicksMax) return this.#fail('no response to pings')
-    this.#isPinged = this.#owner.expectsResponses() || this.segments?.awaitsReceipt === true
+    this.#isPinged =
+      this.#owner.expectsResponses() || this.segments?.awaitsReceipt === true || this.#wokeAtMs !== undefined
     if (this.#isPinged) this.#ping()
     if (this.#silentTicks > 0) this.#owner.onSilent?.()
     const isWatched = this.#isPinged && this.#backlogBytes === 0 && this.#owner.onSilent !== undefined
