@@ -13,4 +13,5 @@ export const realTime = {
   setImmediate: setImmediate as (run: () => void) => NodeJS.Immediate,
   monotonicMs: performance.now.bind(performance),
   wallMs: Date.now,
+  Date,
 }

@@ -26,7 +26,7 @@ const staysInThread = new Set(['PROMISE', 'MESSAGEPORT'])
  */
 function keepTimerImports(): () => void {
   const kept = [timers, timersPromises].flatMap(module => {
-    const owner = module.default as Record<string, unknown>
+    const owner = Reflect.get(module, 'default') as Record<string, unknown>
     const faked = Object.entries(module).filter(([name, bound]) => typeof bound === 'function' && owner[name] !== bound)
     return faked.map(([name, bound]) => ({ owner, name, bound, fake: owner[name] }))
   })

@@ -208,7 +208,7 @@ export class TlsCredentials {
       throw new TlsConfigError(`${this.#describe('key')} does not belong to ${this.#describe('cert')}`)
     if (expiryMsOf(own) < realTime.wallMs())
       throw new TlsConfigError(`${this.#describe('cert')} expired on ${own.validTo}: renew it`)
-    if (Date.parse(own.validFrom) > realTime.wallMs()) {
+    if (new realTime.Date(own.validFrom) > new realTime.Date()) {
       throw new TlsConfigError(`${this.#describe('cert')} is not valid before ${own.validFrom}: check the clock`)
     }
     this.#checkRoots(authorities)
@@ -221,7 +221,7 @@ export class TlsCredentials {
     const problems = roots.map(root =>
       expiryMsOf(root) < realTime.wallMs()
         ? `expired on ${root.validTo}: renew it`
-        : Date.parse(root.validFrom) > realTime.wallMs()
+        : new realTime.Date(root.validFrom) > new realTime.Date()
           ? `is not valid before ${root.validFrom}: check the clock`
           : undefined,
     )
