@@ -155,6 +155,8 @@ export async function loadWhile(
   } finally {
     isOver = true
   }
+  // The requests that are still in flight count for the latencies, but not for the rate.
+  const perSecond = (1_000 * microseconds.length) / ms
   await loops
-  return { ...latencyFigures(microseconds, ms / 1_000), failed: errors.length, firstError: errors[0] }
+  return { ...latencyFigures(microseconds, ms / 1_000), perSecond, failed: errors.length, firstError: errors[0] }
 }

@@ -11,8 +11,8 @@ export async function openSql(port: number, signal: AbortSignal, database?: stri
   if (mysql === undefined)
     throw new BenchError('the SQL benchmarks need the package mysql2; run them in a clone of the repository')
   signal.throwIfAborted()
-  // Each socket leaves a listener on its signal, and Node warns about more than ten.
-  const stream = connect({ host: '127.0.0.1', port, signal: AbortSignal.any([signal]) })
+  // Each socket leaves a listener on its signal, and Node warns about more than ten. mysql2 sets `noDelay` only on its own sockets.
+  const stream = connect({ host: '127.0.0.1', port, noDelay: true, signal: AbortSignal.any([signal]) })
   const sql = await mysql.createConnection({
     stream,
     user: 'root',
