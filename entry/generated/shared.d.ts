@@ -4755,7 +4755,7 @@ interface RpcChannel {
     readonly isResolving?: boolean;
     /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
     readonly isSilent?: boolean;
-    /** This process was suspended, and the connection has shown no sign of life since. */
+    /** This process was suspended, and the connection has not responded to a ping since. */
     readonly isUnproven?: boolean;
     /** When the server last confirmed a segment of a large request, in monotonic time. */
     readonly bulkAtMs?: number;
@@ -5220,7 +5220,7 @@ interface RequestRow<N extends RpcName> {
     readonly isKeepAlive?: true;
     /** Admission times it. While it is slow in a region, a saturated store starts few transactions of TiKV's clients there. */
     readonly pacesTransactions?: true;
-    /** A request that releases a transaction's locks must not overtake one that takes them, and waits for admission. */
+    /** A request that releases a transaction's locks must not overtake a waiting one that takes them. */
     readonly pessimisticLocks?: 'takes' | 'releases';
     /** It is so frequent that those which arrive together share one trace. */
     readonly sharesTrace?: true;
@@ -5359,7 +5359,7 @@ declare class WindowSize {
  * excess of an overload has to stay in the client.
  *
  * A queued call waits as long as it can still finish in time. No forecast refuses it, because a burst, a cold start and a pause look
- * like an overload at first. Only a call that was too late proves one. The lane then *sheds* load:
+ * like an overload at first. Only a call that was too late proves one. Until the window is mostly unused, the lane then *sheds* load:
  * it refuses a new call at once if the queue would leave it too little time.
  */
 
@@ -6041,7 +6041,7 @@ interface Attempt {
     commitTs?: bigint;
     /** The wire keys of a commit that failed. */
     written?: readonly Uint8Array[];
-    /** The wire keys that a serializable commit has checked one by one. */
+    /** The wire keys that a serializable commit has checked one by one, and that a retry may lock. */
     checked?: readonly Uint8Array[];
 }
 
@@ -6306,6 +6306,9 @@ interface CheckedReads {
 declare class ReadSet {
     constructor(bytesMax?: number);
     addKey(key: Uint8Array): void;
+    /** Adds a key that many transactions read and hardly any writes, such as a table's definition. A retry must not lock it. */
+    addShared(key: Uint8Array): void;
+    isShared(key: Uint8Array): boolean;
     addRange(start: Uint8Array, end: Uint8Array): void;
     /** Records the range that each page covers. It ends at the page's last row, or at the limit's, until the scan is exhausted. */
     scanning(pages: AsyncIterable<Row[]>, scan: OwnScan): AsyncGenerator<Row[], void, undefined>;
@@ -6994,6 +6997,8 @@ declare class Contender {
     interrupt(error: Error, reason: string): void;
     /** Stops, and deletes the records. Never rejects: what cannot be deleted expires. */
     leave(): Promise<void>;
+    /** Like `leave`, for a call that is about to reject. Its process may exit then, and a remaining entry would block the queue. */
+    withdraw(): Promise<void>;
 }
 
 /**
@@ -7212,8 +7217,11 @@ interface ClientParts {
     /** Where requests and transactions are published. Default: nowhere. */
     readonly tracing?: Tracing | undefined;
 }
-/** A promise that never rejects, so a program need not handle it. It also fits where a program of 0.7.0 has declared `void`. */
-type Closing = Promise<void> & void;
+/**
+ * A `Promise<void>` that never rejects. `close` returned `void` up to 0.7.0, and only `any` fits both the programs that return its
+ * result as `void` and the test doubles that return nothing.
+ */
+type Closing = any;
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 declare class KarstClient {
     /** The key-value API without transactions. */
