@@ -196,10 +196,14 @@ async function startLarge(site: Site): Promise<() => Promise<void>> {
   const state = { isOver: false, lagMs: 0 }
   const sampled = (async () => {
     for (; !state.isOver; await sleep(250)) {
+      // The client rolls back a transaction that is not used for a minute.
+      await large.put('large/0', valueOf(0, 0))
       const { task } = await pd.controlLogBackup({})
       state.lagMs = Math.max(state.lagMs, physicalOf(await pd.tso(1)) - physicalOf(task!.storedTs))
     }
   })()
+  // A failure elsewhere closes the cluster, and must be the one that is shown.
+  void Promise.allSettled([sampled])
   return async () => {
     state.isOver = true
     await sampled
