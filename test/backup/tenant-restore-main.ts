@@ -193,13 +193,15 @@ async function startLarge(site: Site): Promise<() => Promise<void>> {
   const [bank, { pd }] = [await site.open('bank'), site.cluster.connection()]
   const large = bank.beginLarge({ flushBytes: 1 << 20 })
   for (let at = 0; at < largeRows; at++) await large.put(`large/${at}`, valueOf(at, 0))
-  const state = { isOver: false, lagMs: 0 }
+  const state = { isOver: false, lagMs: 0, storedMs: physicalOf(await pd.tso(1)) }
   const sampled = (async () => {
     for (; !state.isOver; await sleep(250)) {
       // The client rolls back a transaction that is not used for a minute.
       await large.put('large/0', valueOf(0, 0))
       const { task } = await pd.controlLogBackup({})
-      state.lagMs = Math.max(state.lagMs, physicalOf(await pd.tso(1)) - physicalOf(task!.storedTs))
+      // After a new base, PD reports 0 until a store has reported again.
+      state.storedMs = Math.max(state.storedMs, physicalOf(task!.storedTs))
+      state.lagMs = Math.max(state.lagMs, physicalOf(await pd.tso(1)) - state.storedMs)
     }
   })()
   // A failure elsewhere closes the cluster, and must be the one that is shown.
