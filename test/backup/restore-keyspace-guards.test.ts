@@ -1,6 +1,7 @@
 /** What keeps the restore of a keyspace from giving wrong rows, losing rows, or leaving a tenant closed. */
 import t from 'tap'
 import { createBackup } from '../../src/backup/create.js'
+import { Claim } from '../../src/backup/keyspace/claim.js'
 import { restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
 import { toHex } from '../../src/common/encoding/bytes.js'
 import { awareBackupMark } from '../../src/meta/keyspace-restores.js'
@@ -157,6 +158,23 @@ await t.test('the original is opened again if PD and a store fail between its cl
   }
 })
 
+await t.test('an empty keyspace stays closed if the response to the first step is lost', async t => {
+  const { site, base } = await openShop()
+  await remove(site, 'shop')
+  await site.create('shop')
+  const outcome = await site.operate('restore', link => {
+    const { begin } = Claim.prototype
+    t.teardown(() => void (Claim.prototype.begin = begin))
+    Claim.prototype.begin = async function (...args) {
+      await begin.apply(this, args)
+      throw new Error('the response is lost')
+    }
+    return restoreKeyspace(link, site.storage, { ...shop, name: base }).catch(String)
+  })
+  t.match(outcome, /the response is lost/)
+  t.equal(keyspacesOf(stateOf(site).registry).byName('shop')!.state, 'disabled')
+})
+
 await t.test('a replacement takes neither a forgotten point nor another cluster unasked', async t => {
   const { site, base, pointTs } = await openShop()
   const replace = { ...shop, replaces: true }
@@ -205,6 +223,14 @@ await t.test('a backup names the keyspace that it lacks, and the rules reach a s
   const target = await openSite(site)
   await target.restore(site, { to: 'latest' })
   t.match(await target.operate('placement', ({ pd }) => pd.getPlacement()), '"id":"shop-keyspace-2-txn"')
+  for (const id of [1, 2]) {
+    await exchange(target, 'shop', id)
+    t.equal(
+      keyspacesOf(stateOf(target).registry).byName('shop')!.id,
+      id,
+      'the replacement can be undone and redone there',
+    )
+  }
 
   const { storage } = site
   const store = storage.write.bind(storage)

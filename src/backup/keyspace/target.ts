@@ -4,10 +4,11 @@ import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { inKeyspace, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
-import { oldBackupText } from '../../meta/keyspace-restores.js'
+import { oldBackupText, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { firstKeyIn } from '../contents.js'
 import { BackupError } from '../errors.js'
+import { fetchRegistry } from '../registry.js'
 import { surveyKeyspaces } from '../remove-keyspace.js'
 import { describeKey, prefixRange } from '../spaces.js'
 
@@ -85,7 +86,7 @@ async function checkEmpty(link: ClusterLink, { id, name }: Keyspace, isClosed: b
 
 /**
  * Disables the keyspace whose place a restore is to take, unless it has rows. Its application could otherwise commit on no data.
- * @param begin  runs then. If it fails, the keyspace is enabled again
+ * @param begin  runs then. If it fails and no restore has begun, the keyspace is enabled again
  */
 export async function closeEmpty(link: ClusterLink, keyspace: Keyspace, begin: () => Promise<void>): Promise<void> {
   const { id, name, state } = keyspace
@@ -101,8 +102,13 @@ export async function closeEmpty(link: ClusterLink, keyspace: Keyspace, begin: (
     await checkEmpty(link, keyspace, true)
     await begin()
   } catch (error) {
+    const reopen = async (): Promise<void> => {
+      // Another command may have begun, or this one's response may have been lost.
+      if (unfinishedRestores(await fetchRegistry(link)).some(one => one.name === name)) return
+      await link.pd.changeKeyspace({ action: 'enabled', name, id })
+    }
     if (state === 'enabled')
-      await link.pd.changeKeyspace({ action: 'enabled', name, id }).catch((failure: unknown) => {
+      await reopen().catch((failure: unknown) => {
         if (error instanceof Error) error.message += `. Keyspace "${name}" may be disabled now: ${String(failure)}`
       })
     throw error

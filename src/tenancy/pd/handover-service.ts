@@ -181,9 +181,9 @@ export class HandoverService {
     const delivered = await this.#registry.change(registry => {
       const stored = restoresOf(registry).get(id)
       if (stored?.job?.beganTs !== job!.beganTs || stored.run === 0) return displaced
-      return ok([
-        restoreChange(id, { ...stored, run, job: { ...stored.job, location: job!.location, flags: job!.flags } }),
-      ])
+      // The last step closes the present keyspace again, and may be minutes away.
+      const resumed = { ...stored, run, job: { ...stored.job, location: job!.location, flags: job!.flags } }
+      return ok(reopenChanges(registry, id, resumed))
     })
     return delivered.ok ? ok({ id, ts: tsZero }) : delivered
   }
@@ -246,7 +246,9 @@ export class HandoverService {
         const other = keyspacesOf(registry).byId(id)
         if (holder === undefined) return invalid(noKeyspaceText(name))
         if (holder === other) return ok(false)
-        if (other === undefined || originOf(registry, id) !== originOf(registry, holder.id))
+        // A backup lacks the records of restores, so at a restored site only the name shows what was replaced.
+        const isNamedSo = other?.name.replace(/-replaced-\d+(-\d+)?$/, '') === name
+        if (other === undefined || (originOf(registry, id) !== originOf(registry, holder.id) && !isNamedSo))
           return invalid(
             `keyspace "${other?.name ?? id}" is not an earlier or later version of "${name}", so the clients of "${name}" must not get ` +
               'its rows. An exchange only undoes or redoes `karst backup restore --replace`',
@@ -260,8 +262,11 @@ export class HandoverService {
         closedId = holderId
         return []
       },
-      plan: (registry, holder, moment) =>
-        ok(exchangeChanges(registry, holder!, keyspacesOf(registry).byId(id)!, moment)),
+      plan: async (registry, holder, moment) => {
+        const refusal = await this.#enable()
+        if (refusal !== undefined) return err(refusal)
+        return ok(exchangeChanges(registry, holder!, keyspacesOf(registry).byId(id)!, moment))
+      },
     })
     if (!delivered.ok && closedId !== undefined)
       await this.#registry.change(registry => {
