@@ -68,7 +68,8 @@ class TypeWalker {
         true
       )
         continue
-      const name = `${path}.${member.name.replace(/^__@(\w+)@\d+$/, '[Symbol.$1]')}`
+      // The keys of brands were symbols that no release exported. Now they are strings, which all copies of the package share.
+      const name = `${path}.${member.name.replace(/^__@(\w+)@\d+$|^karst\.(\w+)$/, '[Symbol.$1$2]')}`
       this.lines.push(name)
       this.walk(name, checker.getTypeOfSymbol(member), depth + 1, false)
     }
