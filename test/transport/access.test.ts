@@ -65,6 +65,7 @@ const adminsOnly: readonly RpcName[] = [
   'RestoreRegistry',
   'SetGrants',
   'ChangeKeyspace',
+  'RestoreKeyspace',
   'AddOperator',
   'SetPlacement',
   'SetStoreLabels',
