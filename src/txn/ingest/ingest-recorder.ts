@@ -56,6 +56,9 @@ export interface RecordedIngest {
   readonly refuse: (refusal: { readonly ok: false; readonly error: ServerError }) => void
 }
 
+const noFeatures =
+  'a cluster accepts ingests once every store and PD member has joined: check that all are up, or finish the upgrade from 0.1.0'
+
 interface RecorderPorts {
   readonly env: Env
   readonly store: RegionStore
@@ -210,6 +213,9 @@ export class IngestRecorder implements RegionObserver {
     const { context, range, write, refuse } = ingest
     if (!store.supports('ingestHistory')) {
       if (historySinceMs() === undefined) return refuse({ ok: false, error: busy('the store has only just started') })
+      // A new cluster's history counts as complete from its start, and PD enables it before this store learns of that.
+      if (!store.supports('clusterFeatures') && ingest.destroyedEnd === undefined)
+        return refuse({ ok: false, error: busy(noFeatures) })
       return store.readAt(context, range, beforeBulkWrite, viewed => {
         if (!viewed.ok) return refuse(viewed)
         write(viewed.value.term, respond => {

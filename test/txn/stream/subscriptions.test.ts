@@ -602,6 +602,15 @@ scenario('a restarted store ingests nothing until it knows whether to record tha
   t.match(world.ingest('row1', world.now()), /only just started/)
 })
 
+scenario('a store of a new cluster ingests nothing until it has learnt of the features', (t, world) => {
+  const store = world.cluster.leader()!.store!
+  const supports = store.supports.bind(store)
+  store.supports = () => false
+  t.match(world.ingest('row1', world.now()), /ServerIsBusy.*check that all are up/)
+  store.supports = supports
+  t.match(world.ingest('row1', world.now()), /"ok":true/)
+})
+
 scenario('scans are limited in number and rate, and slow down while the store is saturated', (t, world) => {
   const from = world.now()
   for (const prefix of 'abcde') world.writeRows(prefix, 1_000, 'v'.repeat(100))
