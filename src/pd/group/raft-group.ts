@@ -86,7 +86,7 @@ export class RaftGroup {
   readonly #respondedAtMs = new Map<number, number>()
   /** The last log index at the time the latest membership change was applied. */
   #changedAtIndex = 0
-  /** The last term in which a leader was known. */
+  /** The last term in which a leader was known, or the term at the start. */
   #ledTerm = 0
   #syncsPending = 0
   #stalledMs = 0
@@ -328,6 +328,7 @@ export class RaftGroup {
     this.#voteGuard.start(run => {
       this.#guarded(run)
     })
+    this.#ledTerm = this.#node.term
     if (this.#isSole) this.#node.campaign()
     else this.#campaignSoon(5)
     this.#tickedAtMs = this.#driver.now()
@@ -366,8 +367,14 @@ export class RaftGroup {
     // A split vote is retried early, staggered by voter. The delay grows each term, because on slow disks votes need the full timeout.
     if (this.#node.lead !== 0) this.#ledTerm = this.#node.term
     const ticks = 4 * (this.#node.term - this.#ledTerm)
-    if (role === 'candidate' && electionElapsed === 1 && ticks < this.#deps.config.electionTicks) {
-      this.#node.setRandomizedElectionTicks(ticks + 2 * this.#node.confState.voters.indexOf(this.#node.id))
+    if (electionElapsed === 1 && ticks > 0 && ticks < this.#deps.config.electionTicks) {
+      const { id, vote, confState } = this.#node
+      const place = confState.voters.indexOf(id)
+      if (role === 'candidate') this.#node.setRandomizedElectionTicks(ticks + 2 * place)
+      // A candidate that a majority has rejected is a follower again, and must yield if another has won. The turns are
+      // more than a round trip apart, also before a distant member's has been measured.
+      else if (role === 'follower' && vote === id)
+        this.#driver.campaignEarly(ticks + (4 + this.#driver.slackTicks) * place, 1)
     }
     if (role !== 'preCandidate' || (electionElapsed > 0 && !isNew)) return
     this.#node.setRandomizedElectionTicks(electionElapsed + 3 + this.#env.random.below(4))

@@ -82,3 +82,24 @@ void t.test('a follower has a leader, for its metric, as soon as it hears one', 
     'although that has committed nothing yet',
   )
 })
+
+void t.test('two distant members that reject each other try again before the election timeout', async t => {
+  let ties = 0
+  for (const seed of seeds) {
+    const world = new World(seed)
+    const group = new Group(world, 2)
+    group.extraDelaysMs.set(2, 150)
+    group.startAll()
+    const all = (role: string): boolean => group.members.every(({ node }) => node!.describe().role === role)
+    const hasLeader = (): boolean => group.members.some(({ node }) => node!.describe().role === 'leader')
+    world.until(() => all('candidate') || hasLeader())
+    if (hasLeader()) continue
+    ties++
+    t.ok(world.until(() => all('follower')))
+    const [lostAtMs, { term }] = [world.nowMs, group.members[0]!.node!.describe()]
+    t.ok(world.until(hasLeader))
+    t.ok(world.nowMs - lostAtMs < 1_500, `seed ${seed}: ${world.nowMs - lostAtMs} ms`)
+    t.equal(group.awaitLeader().node!.describe().term, term + 1, 'one at a time')
+  }
+  t.ok(ties > 0)
+})
