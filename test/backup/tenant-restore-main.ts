@@ -188,8 +188,8 @@ async function startNeighbour(site: Site): Promise<() => Promise<void>> {
   }
 }
 
-/** Holds an open transaction that has flushed 10 MB, and samples the checkpoint's lag. @returns a function that commits it */
-async function startLarge(site: Site): Promise<() => Promise<void>> {
+/** Holds an open transaction that has flushed 10 MB, and samples the checkpoint's lag. */
+async function startLarge(site: Site): Promise<{ sayLag: (when: string) => void; commit: () => Promise<void> }> {
   const [bank, { pd }] = [await site.open('bank'), site.cluster.connection()]
   const large = bank.beginLarge({ flushBytes: 1 << 20 })
   for (let at = 0; at < largeRows; at++) await large.put(`large/${at}`, valueOf(at, 0))
@@ -206,16 +206,18 @@ async function startLarge(site: Site): Promise<() => Promise<void>> {
   })()
   // A failure elsewhere closes the cluster, and must be the one that is shown.
   void Promise.allSettled([sampled])
-  return async () => {
+  const sayLag = (when: string): void => {
+    say(`${when}, beside an open transaction of 10 MB, the log was up to ${(state.lagMs / 1_000).toFixed(1)} s behind`)
+    state.lagMs = 0
+  }
+  const commit = async (): Promise<void> => {
     state.isOver = true
     await sampled
     await large.commit()
     assert.equal((await bank.snapshot().scan({ prefix: 'large/' }).toArray()).length, largeRows)
     await bank.close()
-    say(
-      `beside the neighbour's open transaction of 10 MB, the checkpoint's largest lag was ${(state.lagMs / 1_000).toFixed(1)} s`,
-    )
   }
+  return { sayLag, commit }
 }
 
 /** Reads a row every 20 ms, and connects again after an error. @returns the longest time between two reads that succeeded */
@@ -253,14 +255,16 @@ async function replaceTenant(site: Site) {
   say(`loaded ${rowCount} rows of 1 KiB`)
   const stopNeighbour = await startNeighbour(site)
   say((await site.run('backup', 'create', location, '--continuous')).split('\n')[0]!)
-  const commitLarge = await startLarge(site)
+  const large = await startLarge(site)
   say((await site.run('backup', 'create', location, '--continuous')).split('\n')[0]!)
+  large.sayLag('during a new base')
   const [shop, versions] = [await site.open('shop'), new Int32Array(rowCount)]
   await change(shop, versions, Math.min(5_000, 1_000 * Number(flags.age)))
   const wanted = await pointOf(shop, versions)
   await change(shop, versions, 1_000 * Number(flags.age))
   const before = await pointOf(shop, versions)
   await shop.close()
+  large.sayLag('during ordinary writes')
 
   let isOver = false
   const [gapMs, output] = await Promise.all([
@@ -275,7 +279,8 @@ async function replaceTenant(site: Site) {
   await change(restored, wanted.versions, 1_000)
   const after = await pointOf(restored, wanted.versions)
   await restored.close()
-  await commitLarge()
+  large.sayLag('during the restore')
+  await large.commit()
   await stopNeighbour()
   await compare(site, after.versions, 'the replaced tenant, with its writes since')
   say(await site.run('backup', 'stop'))
