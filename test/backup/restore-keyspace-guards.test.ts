@@ -158,6 +158,35 @@ await t.test('the original is opened again if PD and a store fail between its cl
   }
 })
 
+await t.test('a resumed replacement opens the original until its last step', async t => {
+  const { site, base } = await openShop()
+  const { world } = site
+  const options = { ...shop, name: base, replaces: true }
+  const original = (): string => keyspacesOf(stateOf(site).registry).byId(1)!.state
+  const [command, member] = [world.addGuest('restore'), world.pdHosts[0]!.node]
+  world.spawn(command, async ({ pd }, env) => void (await restoreKeyspace(site.linkOf(pd, env), site.storage, options)))
+  while (original() === 'enabled') await world.pass(0.1)
+  command.kill('kill -9')
+  world.stop([member])
+  world.start([member])
+  await world.pass(15_000)
+  t.equal(original(), 'disabled')
+
+  const outcome = await site.operate('resume', link => {
+    const callPd = link.callPd.bind(link)
+    link.callPd = (name, request) =>
+      (request as { action?: string }).action === 'finish' ? Promise.reject(new Error('cut')) : callPd(name, request)
+    return restoreKeyspace(link, site.storage, options).catch(String)
+  })
+  t.match(outcome, /^Error: cut$/)
+  t.notMatch(await problemsOf(site), /is disabled until/)
+  t.equal(await site.use('shop', rowsOf).catch(String), atEnd)
+
+  t.match(await restore(site, options), { isResumed: true, replaced: { id: 1 } })
+  t.equal(original(), 'disabled')
+  t.equal(await site.use('shop', rowsOf), atBase)
+})
+
 await t.test('an empty keyspace stays closed if the response to the first step is lost', async t => {
   const { site, base } = await openShop()
   await remove(site, 'shop')
