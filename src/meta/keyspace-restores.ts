@@ -168,12 +168,27 @@ export function oldBackupText(
   )
 }
 
+const stemOf = (name: string): string => name.substring(0, 36)
+
 /** A free name for a keyspace that is on its way to `name`, or has lost it. */
 export function sideName(registry: Registry, name: string, role: 'restoring' | 'replaced', id: number): string {
-  const stem = `${name.substring(0, 36)}-${role}-${id}`
+  const stem = `${stemOf(name)}-${role}-${id}`
   let free = stem
   for (let count = 2; keyspacesOf(registry).byName(free) !== undefined; count++) free = `${stem}-${count}`
   return free
+}
+
+/** Whether `side` is a name for a replaced keyspace `name`, and for no other. Long names that begin alike have the same side names. */
+export function isReplacedName(registry: Registry, side: string, name: string): boolean {
+  const stem = stemOf(name)
+  const roleOf = (one: string): string | undefined =>
+    one.startsWith(stem) ? /^-(restoring|replaced)-\d+(-\d+)?$/.exec(one.substring(stem.length))?.[1] : undefined
+  if (roleOf(side) !== 'replaced') return false
+  // The table includes the removed keyspaces, whose replaced ones may remain.
+  return [...registry.table('keyspaces').keys()].every(id => {
+    const other = keyspacesOf(registry).byId(Number(id))?.name ?? name
+    return other === name || stemOf(other) !== stem || roleOf(other) !== undefined
+  })
 }
 
 /** The changes that move all grants of one keyspace to another. They replace those that it has for the same certificates. */

@@ -187,6 +187,27 @@ await t.test('a resumed replacement opens the original until its last step', asy
   t.equal(await site.use('shop', rowsOf), atBase)
 })
 
+await t.test('an exchange tells long names apart, which are cut in the name of a replaced keyspace', async t => {
+  const site = await openSite()
+  const [short, long, alone] = ['s'.repeat(36), `${'s'.repeat(36)}-eu`, 'a'.repeat(40)]
+  for (const name of [short, long, alone]) {
+    await site.create(name)
+    await write(site, { owner: name }, name)
+  }
+  await site.startLog()
+  const base = await site.takeBase()
+  for (const keyspace of [long, alone]) await restore(site, { keyspace, name: base, replaces: true })
+  await site.catchUp()
+  const target = await openSite(site)
+  await target.restore(site, { to: 'latest' })
+  for (const one of [site, target]) {
+    t.match(await exchange(one, short, 2), /is not an earlier or later version/)
+    t.equal(await one.use(short, rowsOf), `owner=${short}`)
+    t.match(await exchange(one, alone, 3), { keyspace: { id: 3, name: alone } })
+  }
+  t.match(await exchange(site, long, 2), { keyspace: { id: 2, name: long } })
+})
+
 await t.test('an empty keyspace stays closed if the response to the first step is lost', async t => {
   const { site, base } = await openShop()
   await remove(site, 'shop')

@@ -8,6 +8,7 @@ import type { Result } from '../../common/result.js'
 import { restoreRecordKey } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
 import {
+  isReplacedName,
   oldBackupText,
   originOf,
   parseKeyspaceRestore,
@@ -247,7 +248,7 @@ export class HandoverService {
         if (holder === undefined) return invalid(noKeyspaceText(name))
         if (holder === other) return ok(false)
         // A backup lacks the records of restores, so at a restored site only the name shows what was replaced.
-        const isNamedSo = other?.name.replace(/-replaced-\d+(-\d+)?$/, '') === name
+        const isNamedSo = other !== undefined && isReplacedName(registry, other.name, name)
         if (other === undefined || (originOf(registry, id) !== originOf(registry, holder.id) && !isNamedSo))
           return invalid(
             `keyspace "${other?.name ?? id}" is not an earlier or later version of "${name}", so the clients of "${name}" must not get ` +
