@@ -60,9 +60,11 @@ export function openServices(registered: RegisteredStore, replication: Replicati
   const refresh = (done: () => void): void => {
     adapter.refresh(done)
   }
+  const own = { ...storeHandlers(store, serviceEnv, txns, clock), ...v1.watching(txns.handlers) }
   const handlers = {
-    ...storeHandlers(store, serviceEnv, txns, clock),
-    ...v1.watching(txns.handlers),
+    ...own,
+    KvIngest: knowing(replication, serviceEnv, 'ingestHistory', own.KvIngest),
+    IngestFiles: knowing(replication, serviceEnv, 'ingestHistory', own.IngestFiles),
     KvDeleteRange,
     ...checks.handlers,
     KvReplay: knowing(
@@ -194,7 +196,7 @@ function openLogBackup(
  * For a handler that acts on whether a feature is enabled. A store learns the features from its heartbeats, so it knows none after a
  * restart, and learns up to one interval late that PD has enabled one. Before it takes the feature for disabled, it asks PD again.
  */
-function knowing<N extends 'KvDeleteRange' | 'KvReplay'>(
+function knowing<N extends 'IngestFiles' | 'KvDeleteRange' | 'KvIngest' | 'KvReplay'>(
   { store, adapter }: Replication,
   env: Env,
   feature: Feature,
