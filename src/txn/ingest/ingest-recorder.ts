@@ -57,7 +57,8 @@ export interface RecordedIngest {
 }
 
 const noFeatures =
-  'a cluster accepts ingests once every store and PD member has joined: check that all are up, or finish the upgrade from 0.1.0'
+  'a cluster accepts ingests once every store and PD member has joined: check that all are up, remove lost ones, ' +
+  'or finish the upgrade from 0.1.0'
 
 interface RecorderPorts {
   readonly env: Env
