@@ -1,0 +1,117 @@
+// @ts-check
+// Runs the rows that are due on a clean checkout, and records each result as soon as it is known.
+import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { SetupError } from '../install/setup-error.mjs'
+import { endMarked } from './processes.mjs'
+import { currentResults, describe, resultsFile, resultsPage, summaryOf, tableOf, withTable } from './results.mjs'
+import { logOf, markOf, runRow } from './run-row.mjs'
+
+/** @typedef {import('./results.mjs').Results} Results */
+/**
+ * @typedef {object} Checkout
+ * @property {string} root
+ * @property {string} version
+ * @property {readonly import('./rows.mjs').Row[]} rows
+ * @property {() => void} build  brings dist/ and the pinned addon up to date
+ * @property {number} [spareMinutes]  replaces the allowance for builds in a row's time limit
+ */
+
+/** @param {string} root @param {...string} args */
+const git = (root, ...args) => execFileSync('git', args, { cwd: root, encoding: 'utf8' }).trim()
+
+/** The files that this command writes may differ, or be committed during a run. @param {string} root @param {string} commit @param {string} advice */
+function refuseChanges(root, commit, advice) {
+  const others = ['--', '.', ...[resultsFile, resultsPage].flatMap(path => [`:!${path}`, `:!${path}.new`])]
+  const changed = [git(root, 'diff', '--name-only', commit, ...others), git(root, 'ls-files', '--others', '--exclude-standard', ...others)]
+    .filter(Boolean).join('\n')
+  if (changed !== '') throw new SetupError(`these files differ from commit ${commit.slice(0, 8)}. ${advice}\n${changed}`)
+}
+
+/** The lock is an abstract socket, which the kernel releases however the process ends. @param {string} root */
+async function lock(root) {
+  const server = createServer().listen(`\0karst-qualify-${createHash('sha256').update(root).digest('hex')}`).unref()
+  try {
+    await once(server, 'listening')
+  } catch (error) {
+    if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EADDRINUSE') throw error
+    throw new SetupError(`another run is using this checkout. ${resultsPage} has its results so far`)
+  }
+}
+
+/** @param {string} path @param {string} text */
+function replaceFile(path, text) {
+  writeFileSync(`${path}.new`, text, { flush: true })
+  renameSync(`${path}.new`, path)
+}
+
+/** @param {Checkout} checkout @returns {Results} */
+function load({ root, rows, version }) {
+  const path = join(root, resultsFile)
+  return currentResults(rows, existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : {}, version)
+}
+
+/** @param {Checkout} checkout @param {Results} results */
+function save({ root, rows, version }, results) {
+  const page = join(root, resultsPage)
+  replaceFile(join(root, resultsFile), `${JSON.stringify(currentResults(rows, results, version), undefined, 2)}\n`)
+  replaceFile(page, withTable(readFileSync(page, 'utf8'), tableOf(rows, results, version)))
+}
+
+/** @param {Checkout} checkout @param {Results} results  is updated @param {Checkout['rows']} due */
+async function runRows(checkout, results, due) {
+  const { root, version, spareMinutes } = checkout
+  const commit = git(root, 'rev-parse', 'HEAD')
+  refuseChanges(root, commit, 'Commit or remove the changes, and start again:')
+  // The guard of an earlier run may have been killed together with its runner.
+  await endMarked(markOf(root))
+  if (due.length > 0) checkout.build()
+  // After an interruption, a row that was to be repeated must not keep its earlier result.
+  for (const { name } of due) delete results[name]
+  save(checkout, results)
+  for (const row of due) {
+    console.log(`${row.name}: an estimated ${row.minutes} minutes; output in ${logOf(row)}`)
+    const outcome = await runRow(row, { root, commit, spareMinutes })
+    refuseChanges(root, commit, `The result of ${row.name} (${describe(outcome)}) is therefore not recorded:`)
+    results[row.name] = { ...outcome, version, commit, command: row.command }
+    save(checkout, results)
+    console.log(`  ${describe(outcome)}${outcome.seconds === undefined ? '' : ` (${outcome.seconds} s)`}`)
+  }
+}
+
+/** @param {Checkout} checkout @param {readonly string[]} args */
+async function run(checkout, args) {
+  const { rows } = checkout
+  const isReport = args.length === 1 && args[0] === '--report'
+  const names = isReport ? [] : args
+  const unknown = names.find(name => !rows.some(row => row.name === name))
+  if (unknown !== undefined) {
+    throw new SetupError(`there is no row "${unknown}". Usage: npm run qualify [-- ROW… | --report]. The rows: ${rows.map(({ name }) => name).join(' ')}`)
+  }
+  await lock(checkout.root)
+  const results = load(checkout)
+  const chosen = rows.filter(({ name }) => names.length === 0 || names.includes(name))
+  // A failed row runs again only by name, so that resuming cannot replace a rare failure with a pass.
+  const due = chosen.filter(({ name }) => names.length > 0 || (results[name]?.result ?? 'not run') === 'not run')
+  if (isReport) save(checkout, results)
+  else await runRows(checkout, results, due)
+  for (const { name } of chosen) if (results[name]?.result !== 'passed') console.log(`${name}: ${describe(results[name])}`)
+  const { text, exitCode } = summaryOf(chosen, results)
+  console.log(text)
+  return exitCode
+}
+
+/** @param {Checkout} checkout @param {readonly string[]} args @returns {Promise<number>} the exit code */
+export async function qualify(checkout, args) {
+  try {
+    return await run(checkout, args)
+  } catch (error) {
+    if (!(error instanceof SetupError)) throw error
+    console.error(`qualify: ${error.message}`)
+    return 2
+  }
+}
