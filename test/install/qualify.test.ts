@@ -7,10 +7,12 @@ import { text } from 'node:stream/consumers'
 import t from 'tap'
 import type { Test } from 'tap'
 import { manifest, packageRoot } from '#package'
+import { endMarked } from '#scripts/qualify/processes.mjs'
 import { currentResults, resultsFile, resultsPage, tableOf, withTable } from '#scripts/qualify/results.mjs'
 import type { Results } from '#scripts/qualify/results.mjs'
 import { dataFolder, rows } from '#scripts/qualify/rows.mjs'
 import type { Row } from '#scripts/qualify/rows.mjs'
+import { markOf } from '#scripts/qualify/run-row.mjs'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { exists, read } from '../docs/markdown.js'
 import { temporaryFolder, writeFiles } from './kit.js'
@@ -53,6 +55,7 @@ class Repository {
     public rows: Row[],
   ) {
     this.root = temporaryFolder(t)
+    t.teardown(() => endMarked(markOf(this.root)))
     writeFiles(this.root, {
       '.gitignore': 'karst-data/\nbuild/\n',
       'test/source': '',
