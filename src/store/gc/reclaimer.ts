@@ -8,6 +8,7 @@ import type { Peer } from '../peer/peer.js'
 import { dataFamilies, estimateSize } from '../split/region-size.js'
 import type { SizePorts } from '../split/region-size.js'
 import { Sample } from './sample.js'
+import type { SampleLimits, Stream } from './sample.js'
 
 /** A region is compacted when a quarter of its bytes or rows is dead, and that amounts to 1/32 of the split size. */
 const deadShare = 4
@@ -18,8 +19,10 @@ const splitShare = 32
  */
 const busyDeadShare = 2
 const busySplitShare = 4
-/** Sampled writes of each kind, per region and run. */
-const samplesMax = 256
+/** The store has one sample of puts and one of deletes, so that puts do not displace deletes. Each holds about 8,000 short keys. */
+const sampleLimits: SampleLimits = { bytesMax: 2 << 20, streamItemsMax: 256 }
+/** The heap that a sampled write takes apart from its keys. */
+const spanOverheadBytes = 256
 /** The limit on size estimates per run, because each may read index blocks. The remaining regions wait for the next run. */
 const measurementsPerRun = 1_024
 const regionsPerRun = 256
@@ -38,6 +41,9 @@ interface Span {
   readonly end?: Uint8Array
 }
 
+const spanBytes = ({ start, end }: Span): number =>
+  spanOverheadBytes + start.length + (end === undefined ? 0 : spanOverheadBytes + end.length)
+
 /** What has been deleted or overwritten in a region since it was last compacted. */
 class Dead {
   tombstones = 0
@@ -45,12 +51,25 @@ class Dead {
   bytes = 0
   /** The part of `bytes` in large values and ranges. */
   largeBytes = 0
-  /** Sampled writes whose dead bytes are not measured yet. */
-  readonly deletes = new Sample<Span>(samplesMax)
-  readonly ranges = new Sample<Span>(samplesMax)
-  readonly puts = new Sample<Span>(samplesMax)
   /** Something was deleted since the last run. */
   isGoingOn = false
+  /** The region's streams in the store's samples: the writes whose dead bytes are not measured yet. */
+  readonly puts: Stream<Span>
+  readonly deletes: Stream<Span>
+  readonly ranges: Stream<Span>
+
+  constructor(puts: Sample<Span>, deletes: Sample<Span>) {
+    this.puts = puts.newStream()
+    this.deletes = deletes.newStream()
+    this.ranges = deletes.newStream()
+  }
+}
+
+interface Sampled {
+  readonly span: Span
+  readonly weight: number
+  /** A smaller estimate does not count as dead. */
+  readonly bytesMin: number
 }
 
 /**
@@ -61,6 +80,8 @@ class Dead {
 export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()
   readonly #due = new Set<Peer>()
+  readonly #puts = new Sample(sampleLimits, spanBytes)
+  readonly #deletes = new Sample(sampleLimits, spanBytes)
   readonly #ports: ReclaimerPorts
   #isRunning = false
 
@@ -83,16 +104,20 @@ export class Reclaimer {
       dead ??= this.#deadOf(peer)
       if (!isPut) dead.isGoingOn = true
       if (op === BatchOp.Delete) dead.tombstones++
-      const sample = isPut ? dead.puts : op === BatchOp.Delete ? dead.deletes : dead.ranges
-      if (!sample.takesNext()) continue
+      const sample = isPut ? this.#puts : this.#deletes
+      const stream = isPut ? dead.puts : op === BatchOp.Delete ? dead.deletes : dead.ranges
+      if (!sample.takesNext(stream)) continue
       const start = copyBytes(data.subarray(keyAt, valueAt))
-      sample.add(op === BatchOp.DeleteRange ? { cf, start, end: copyBytes(data.subarray(valueAt, at)) } : { cf, start })
+      sample.add(
+        stream,
+        op === BatchOp.DeleteRange ? { cf, start, end: copyBytes(data.subarray(valueAt, at)) } : { cf, start },
+      )
     }
   }
 
   #deadOf(peer: Peer): Dead {
     let dead = this.#dead.get(peer)
-    if (dead === undefined) this.#dead.set(peer, (dead = new Dead()))
+    if (dead === undefined) this.#dead.set(peer, (dead = new Dead(this.#puts, this.#deletes)))
     this.#due.add(peer)
     return dead
   }
@@ -112,10 +137,11 @@ export class Reclaimer {
     for (let next = peers.next(); next.done !== true && measurementsLeft > 0; next = peers.next()) {
       const peer = next.value
       this.#due.delete(peer)
-      if (peer.isRemoved || peer.region === undefined) continue
       const dead = this.#dead.get(peer)!
-      const left = measurementsLeft - dead.deletes.size - dead.ranges.size - dead.puts.size
-      return this.#measure(dead, () => {
+      const samples = this.#takeSamples(dead)
+      if (peer.isRemoved || peer.region === undefined) continue
+      const left = measurementsLeft - samples.length
+      return this.#measure(dead, samples, () => {
         this.#settle(peer, dead, isSettled => {
           if (!isSettled) this.#due.add(peer)
           this.#next(peers, left)
@@ -125,13 +151,16 @@ export class Reclaimer {
     this.#isRunning = false
   }
 
+  #takeSamples(dead: Dead): Sampled[] {
+    const samples: Sampled[] = []
+    for (const stream of [dead.deletes, dead.ranges])
+      this.#deletes.drain(stream, (span, weight) => samples.push({ span, weight, bytesMin: 0 }))
+    this.#puts.drain(dead.puts, (span, weight) => samples.push({ span, weight, bytesMin: largeValueBytesMin }))
+    return samples
+  }
+
   /** Estimates the dead bytes from the sampled writes. The engine's files still hold the dead rows, so its size estimates include them. */
-  #measure(dead: Dead, done: () => void): void {
-    const samples: { readonly span: Span; readonly weight: number; readonly bytesMin: number }[] = []
-    for (const sample of [dead.deletes, dead.puts, dead.ranges]) {
-      const bytesMin = sample === dead.puts ? largeValueBytesMin : 0
-      sample.drain((span, weight) => samples.push({ span, weight, bytesMin }))
-    }
+  #measure(dead: Dead, samples: readonly Sampled[], done: () => void): void {
     const ranges = samples.map(({ span: { cf, start, end } }) => ({ cf, start, end: end ?? afterKey(start) }))
     this.#ports.engine.estimateLater(ranges, result => {
       // Only a closed engine fails.

@@ -1,9 +1,12 @@
 /** When a region is compacted, on a real engine whose rows differ in size. */
 import { randomBytes } from 'node:crypto'
+import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import type { Test } from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
+import { ok } from '../../../src/common/result.js'
 import { Cf } from '../../../src/engine/api.js'
+import type { Engine } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { entryHeaderBytes } from '../../../src/store/apply/entry.js'
@@ -23,10 +26,31 @@ const remove = (some: readonly number[]): BatchWriter =>
 const shrink = (some: readonly number[]): BatchWriter =>
   some.reduce((batch, row) => batch.put(Cf.Default, keyOf(row), key('v')), new BatchWriter())
 
-/** A region of 50 values of 128 KiB among 4,950 of 20 bytes. Each of `runs` is applied, and followed by a run of the reclaimer. */
+const entryOf = (batch: Uint8Array): Uint8Array => Buffer.concat([new Uint8Array(entryHeaderBytes), batch])
+
+/** Writes of `keys` keys, in each of `regions` regions that have no rows and follow the region of `reclaim`. */
+function applyElsewhere(
+  reclaimer: Reclaimer,
+  { regions, keys, keyBytes = 0 }: { regions: number; keys: number; keyBytes?: number },
+  write: (batch: BatchWriter, key: Uint8Array) => void,
+): void {
+  const batch = new BatchWriter()
+  for (let at = 0; at < keys; at++) write(batch, key(`x${at}`.padEnd(keyBytes)))
+  const entry = entryOf(batch.finish())
+  const region = { startKey: key('x'), endKey: emptyBytes }
+  for (let at = 0; at < regions; at++) reclaimer.onApplied({ isRemoved: false, region } as Peer, entry)
+}
+const putSmall = (batch: BatchWriter, at: Uint8Array): void => void batch.put(Cf.Default, at, key('v'))
+const del = (batch: BatchWriter, at: Uint8Array): void => void batch.del(Cf.Default, at)
+
+/**
+ * A region of 50 values of 128 KiB among 4,950 of 20 bytes. Each of `runs` is applied, and followed by a run of the reclaimer.
+ * @param afterFirst  called when the first is applied
+ */
 async function reclaim(
   t: Test,
   runs: readonly BatchWriter[],
+  afterFirst?: (reclaimer: Reclaimer) => void,
 ): Promise<{ readonly isCompacted: boolean; readonly bytes: () => number }> {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: folder.path })
@@ -42,13 +66,14 @@ async function reclaim(
   await flushed(engine)
   const compactions = t.capture(engine, 'compact', engine.compact.bind(engine))
   const reclaimer = new Reclaimer({ engine, config: { regionSplitBytes: 8 << 20 }, guarded: run => run() })
-  const peer = { isRemoved: false, region: { startKey: emptyBytes, endKey: emptyBytes } } as Peer
+  const peer = { isRemoved: false, region: { startKey: emptyBytes, endKey: key('x') } } as Peer
   for (const run of runs) {
     const batch = run.finish()
     if (batch.length > 0) {
       await submitted(engine, batch)
-      reclaimer.onApplied(peer, Buffer.concat([new Uint8Array(entryHeaderBytes), batch]))
+      reclaimer.onApplied(peer, entryOf(batch))
     }
+    if (run === runs[0]) afterFirst?.(reclaimer)
     reclaimer.run()
     await waitFor('the estimates', 60_000, () => engine.stats().readsWaiting === 0 || undefined)
   }
@@ -77,6 +102,44 @@ for (const [name, runs] of Object.entries(freeing)) {
   })
 }
 
+const crowds: Record<string, (reclaimer: Reclaimer) => void> = {
+  'a million deletes in one region': reclaimer => applyElsewhere(reclaimer, { regions: 1, keys: 1e6 }, del),
+  'deletes in 50 regions': reclaimer => applyElsewhere(reclaimer, { regions: 50, keys: 5_000 }, del),
+  'puts in 13,000 regions': reclaimer => applyElsewhere(reclaimer, { regions: 13_000, keys: 16 }, putSmall),
+}
+for (const [name, crowd] of Object.entries(crowds)) {
+  void t.test(`large values among many deleted rows are noticed despite ${name}`, async t => {
+    const runs = [remove(rows.filter(row => row % 10 === 0)), ...Array.from({ length: 20 }, pause)]
+    t.ok((await reclaim(t, runs, crowd)).isCompacted)
+  })
+}
+
+t.test('the keys that wait for an estimate are limited for the store, in number and in bytes', async t => {
+  for (const load of [
+    { regions: 2_000, keys: 256 },
+    { regions: 13_000, keys: 4 },
+    { regions: 50, keys: 256, keyBytes: 4_000 },
+  ]) {
+    const estimated = { keys: 0, bytes: 0 }
+    const estimateLater: Engine['estimateLater'] = (ranges, done) => {
+      for (const { start } of ranges.filter(({ end }) => end.length > 0)) {
+        estimated.keys++
+        estimated.bytes += start.length
+      }
+      queueMicrotask(() => done(ok(ranges.map(() => ({ bytes: 0, rows: 0, rawBytes: 0 })))))
+    }
+    const engine = { estimateLater } as Engine
+    const reclaimer = new Reclaimer({ engine, config: { regionSplitBytes: 8 << 20 }, guarded: run => run() })
+    applyElsewhere(reclaimer, load, putSmall)
+    applyElsewhere(reclaimer, load, del)
+    for (let run = 0; run < 2_000; run++) {
+      reclaimer.run()
+      await setImmediate()
+    }
+    t.ok(estimated.keys > 500 && estimated.keys <= 16_384 && estimated.bytes <= 4 << 20, JSON.stringify(estimated))
+  }
+})
+
 t.test('many small rows are enough, although they are few bytes', async t => {
   t.ok((await reclaim(t, [remove(small), pause()])).isCompacted)
 })
@@ -91,16 +154,38 @@ t.test('a few rows are not worth a compaction, nor is a hot key', async t => {
 
 t.test('a sample is bounded, and estimates a periodic stream', t => {
   for (const period of [2, 3, 8, 10]) {
-    const sample = new Sample<number>(256)
-    for (let at = 0; at < 100_000; at++) if (sample.takesNext()) sample.add(at)
-    const { size } = sample
-    let multiples = 0
-    sample.drain((item, weight) => {
+    const sample = new Sample<number>({ bytesMax: Infinity, streamItemsMax: 256 }, () => 1)
+    const stream = sample.newStream()
+    for (let at = 0; at < 100_000; at++) if (sample.takesNext(stream)) sample.add(stream, at)
+    let [size, multiples] = [0, 0]
+    sample.drain(stream, (item, weight) => {
+      size++
       if (item % period === 0) multiples += weight
     })
     t.ok(
       size <= 256 && Math.abs((multiples * period) / 100_000 - 1) < 0.25,
       `period ${period}: ${multiples} from ${size} items`,
+    )
+  }
+  t.end()
+})
+
+t.test('a sample of more streams than it has space for estimates their total, again and again', t => {
+  const sample = new Sample<number>({ bytesMax: 1_000, streamItemsMax: 256 }, () => 1)
+  const streams = Array.from({ length: 5_000 }, () => sample.newStream())
+  for (const length of [1, 3, 100, 1]) {
+    for (let at = 0; at < length; at++)
+      for (const stream of streams) if (sample.takesNext(stream)) sample.add(stream, at)
+    let [size, total] = [0, 0]
+    for (const stream of streams) {
+      sample.drain(stream, (_, weight) => {
+        size++
+        total += weight
+      })
+    }
+    t.ok(
+      size >= 700 && size <= 1_000 && Math.abs(total / streams.length / length - 1) < 0.25,
+      `streams of ${length}: ${total} from ${size} items`,
     )
   }
   t.end()
