@@ -73,7 +73,7 @@ process.on('message', ({ name, args }: ProbeCall) => {
     process.send!({ value: await (probes[name] as (...all: readonly unknown[]) => unknown)(...args) })
   })
 })
-tuneStoreProcess()
+tuneStoreProcess().onReady()
 stalls.enable()
 // The monitor records nothing before its first sample, and would miss the stall of opening the engine.
 await sleep(2 * stallSampleMs)

@@ -2,7 +2,7 @@
 import { availableParallelism } from 'node:os'
 import { cacheBytesOf, dedicatedCacheBytes } from './cache-size.js'
 import type { Values } from './fields.js'
-import { mallocTrimKey, memoryLimitKey, memoryLimitOf, semiSpaceKey } from './tuning-fields.js'
+import { heapGrowthLimitKey, mallocTrimKey, memoryLimitKey, memoryLimitOf, semiSpaceKey } from './tuning-fields.js'
 
 const mib = 1 << 20
 /** The limits may take this part of a store's share. The rest is for its heap, its threads and oversized messages. */
@@ -83,12 +83,14 @@ function processBudgets(limits: StoreLimits, memoryBytes: number): Record<string
   const heaps = 1 + workers + Math.ceil(workers / 4)
   // The young generations get an eighth of the share. Each has three semi-spaces, whose size V8 rounds up to a power of two.
   const semiSpaceBytes = 2 ** Math.floor(Math.log2(memoryBytes / 8 / heaps / 3))
+  const isStated = limits.isGiven(memoryLimitKey)
   const budgets = {
     [semiSpaceKey]: Math.max(2 * mib, semiSpaceBytes),
     [mallocTrimKey]: Math.max(2, Math.floor(memoryBytes / 128 / mib)) * mib,
     'raft-engine.memory-limit': Math.max(1, Math.floor(memoryBytes / 16 / mib)) * mib,
     // A host's memory is divided only nominally, and a store may borrow from the others. A stated limit has to hold for garbage too.
-    ...(limits.isGiven(memoryLimitKey) && { [growthKey]: Math.max(100, Math.floor(memoryBytes / (5 * mib))) }),
+    [heapGrowthLimitKey]: Math.max(16, Math.floor(memoryBytes / (isStated ? 16 : 8) / mib)) * mib,
+    ...(isStated && { [growthKey]: Math.max(100, Math.floor(memoryBytes / (5 * mib))) }),
   }
   return Object.fromEntries(
     Object.entries(budgets).filter(([key, value]) => !limits.isGiven(key) && value < limits.get(key)),

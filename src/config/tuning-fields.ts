@@ -5,10 +5,13 @@ import { formatBytes } from './units.js'
 
 export interface Tuning {
   readonly heapGrowthPercent: number
+  /** 0: only the percentage limits the growth. */
+  readonly heapGrowthBytes: number
   readonly backgroundNice: number
 }
 
-export const defaultTuning: Tuning = { heapGrowthPercent: 400, backgroundNice: 10 }
+const mib = 1 << 20
+export const defaultTuning: Tuning = { heapGrowthPercent: 400, heapGrowthBytes: 256 * mib, backgroundNice: 10 }
 
 export interface MemoryOptions {
   /** The store's memory; 0: that of its host or cgroup. */
@@ -18,10 +21,10 @@ export interface MemoryOptions {
   readonly releaseMs: number
 }
 
-const mib = 1 << 20
 export const memoryLimitKey = 'memory-usage-limit'
 export const semiSpaceKey = 'server.semi-space-size'
 export const mallocTrimKey = 'server.malloc-trim-threshold'
+export const heapGrowthLimitKey = 'server.heap-growth-limit'
 const cacheKey = 'storage.block-cache.capacity'
 /** The lowest values of a store's limits fit three quarters of this. */
 export const limitBytesMin = 640 * mib
@@ -95,6 +98,16 @@ export const tuningFields: readonly Field[] = [
       'value saves memory, but large writes then cause more collections. 0: V8 decides.',
   },
   {
+    key: heapGrowthLimitKey,
+    kind: 'size',
+    default: defaultTuning.heapGrowthBytes,
+    min: 16 * mib,
+    mayBeZero: true,
+    doc:
+      'The most that server.heap-growth-percent lets the heap grow. The store lowers the percentage for a large heap, down to 10. By ' +
+      "default at most an eighth of the store's memory, or a sixteenth with memory-usage-limit. 0: no limit.",
+  },
+  {
     key: 'server.background-nice',
     kind: 'integer',
     default: defaultTuning.backgroundNice,
@@ -130,5 +143,6 @@ export const memoryOptionsOf = (values: ConfigValues): MemoryOptions => ({
 
 export const tuningOf = (values: ConfigValues): Tuning => ({
   heapGrowthPercent: values.number('server.heap-growth-percent'),
+  heapGrowthBytes: values.number(heapGrowthLimitKey),
   backgroundNice: values.number('server.background-nice'),
 })

@@ -34,6 +34,7 @@ void t.test("a store's limits, heaps and allocator follow from one setting", asy
     [semiSpace]: '8MiB',
     'server.malloc-trim-threshold': '8MiB',
     'server.heap-growth-percent': 204,
+    'server.heap-growth-limit': '64MiB',
     'coprocessor.oversized-task-memory-limit': '256MiB',
   })
   t.equal(values.number(cache), Math.round(gib / 10))
@@ -50,6 +51,7 @@ void t.test('without the setting only a small machine changes a default, and nev
   t.ok(store({}, small).number('server.request-memory') < 64 * mib)
   t.has(store({}, small).all(), {
     'server.heap-growth-percent': 400,
+    'server.heap-growth-limit': '128MiB',
     'coprocessor.oversized-task-memory-limit': '1GiB',
   })
 })

@@ -89,7 +89,7 @@ async function run(
   // These load the addon, which the other commands do not need.
   const { tuneStoreProcess } = await import('../../server/process/store-tuning.js')
   const { limitStoreMemory } = await import('../../server/process/store-memory.js')
-  tuneStoreProcess(tuningOf(values))
+  const tuned = tuneStoreProcess(tuningOf(values))
   limitStoreMemory(memoryOptionsOf(values))
   return await runNode({
     log,
@@ -121,6 +121,7 @@ async function run(
           ),
       }),
     onReady: node => {
+      tuned.onReady()
       link?.serving(node)
       if (options.json) {
         printJson({
