@@ -67,10 +67,10 @@ export class Raft {
   isLearner = false
 
   /** Outgoing messages that may be sent at once. */
-  messages: Message[] = []
+  readonly messages: Message[] = []
   /** Messages that may be sent, or stepped if addressed to this node, only when all earlier log writes are durable. */
-  messagesAfterAppend: Message[] = []
-  readStates: ReadState[] = []
+  readonly messagesAfterAppend: Message[] = []
+  readonly readStates: ReadState[] = []
   /** Reads that arrived before the first commit of this leader's term. */
   pendingReads: Message[] = []
 

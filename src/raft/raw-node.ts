@@ -3,6 +3,7 @@ import type { LogIndex, Term } from '../common/ids.js'
 import type { RaftConfig } from './config.js'
 import { encodeConfChange, encodeConfChangeV2, toConfChangeV2 } from './confchange/conf-change.js'
 import type { ConfChange, ConfChangeV2 } from './confchange/conf-change.js'
+import { drain } from './drain.js'
 import {
   draft,
   entriesBytes,
@@ -103,6 +104,8 @@ export interface SteadyReady {
 
 const noReadStates: readonly ReadState[] = []
 const noMessages: readonly Message[] = []
+
+const takeMessages = (list: Message[]): readonly Message[] => (list.length > 0 ? drain(list) : noMessages)
 
 /**
  * The public interface of this module: one node of one Raft group. It is not re-entrant, and it never blocks, reads a clock or
@@ -516,7 +519,7 @@ export class RawNode {
     const ready: Ready = {
       softState: softChanged ? { lead: raft.lead, role: raft.role } : undefined,
       hardState,
-      readStates: raft.readStates.length > 0 ? raft.readStates : noReadStates,
+      readStates: raft.readStates.length > 0 ? drain(raft.readStates) : noReadStates,
       entries,
       snapshot,
       committedEntries,
@@ -550,14 +553,12 @@ export class RawNode {
       entries = unstable.nextEntries()
       unstable.acceptInProgress()
       messagesAfterAppend.push(storageAppendResponse(raft, undefined)!)
-      responses = messagesAfterAppend
-      raft.messagesAfterAppend = []
+      responses = drain(messagesAfterAppend)
     } else if (messagesAfterAppend.length > 0) return undefined
-    if (messages.length > 0) raft.messages = []
     const isCommitNew = log.committed !== previous.commit
     previous.commit = asIndex(log.committed)
     return {
-      messages: messages.length > 0 ? messages : noMessages,
+      messages: takeMessages(messages),
       entries,
       responses,
       isCommitNew,
@@ -577,13 +578,13 @@ export class RawNode {
     const { messages } = this.#raft
     if (needsStorageAppend(this.#raft, write)) messages.push(storageAppend(this.#raft, write))
     if (committedEntries.length > 0) messages.push(storageApply(this.#raft, committedEntries))
-    return messages.length > 0 ? messages : noMessages
+    return takeMessages(messages)
   }
 
   #messagesForOthers(): readonly Message[] {
     const { messages, messagesAfterAppend, id } = this.#raft
     for (const after of messagesAfterAppend) if (after.to !== id) messages.push(after)
-    return messages.length > 0 ? messages : noMessages
+    return takeMessages(messages)
   }
 
   #planAdvance(write: StorageWrite, committedEntries: readonly Entry[]): void {
@@ -600,9 +601,8 @@ export class RawNode {
     this.#previousLead = raft.lead
     this.#previousRole = raft.role
     if (ready.hardState !== undefined) Object.assign(this.#previousHard, ready.hardState)
-    if (ready.readStates.length > 0) raft.readStates = []
-    if (raft.messages.length > 0) raft.messages = []
-    if (raft.messagesAfterAppend.length > 0) raft.messagesAfterAppend = []
+    // With synchronous storage, the Ready and the steps of advance() have these messages by now.
+    if (raft.messagesAfterAppend.length > 0) raft.messagesAfterAppend.length = 0
     raft.log.unstable.acceptInProgress()
     const { committedEntries } = ready
     if (committedEntries.length > 0) {

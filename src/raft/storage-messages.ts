@@ -1,3 +1,4 @@
+import { drain } from './drain.js'
 import { draft, localAppendThread, localApplyThread } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import type { Raft } from './raft.js'
@@ -37,8 +38,7 @@ export function storageAppend(raft: Raft, write: StorageWrite): Message {
   }
   request.entries = write.entries
   request.snapshot = write.snapshot
-  // No copy is needed: ready() gives the node a new list.
-  if (raft.messagesAfterAppend.length > 0) request.responses = raft.messagesAfterAppend
+  if (raft.messagesAfterAppend.length > 0) request.responses = drain(raft.messagesAfterAppend)
   return request
 }
 

@@ -15,8 +15,8 @@ export class Unstable {
   snapshotInProgress = false
   offset: number
   offsetInProgress: number
-  /** entries[i] has index offset + i. Never aliased outside: callers get copies of ranges. */
-  #entries: Entry[] = []
+  /** entries[i] has index offset + i. Never aliased outside: callers get copies of ranges. Never replaced either (drain.ts). */
+  readonly #entries: Entry[] = []
   /** Every entry from this index to the end of the log has `tailTerm`, durable or not; 0 if that is not known. */
   tailIndex = 0
   tailTerm = 0
@@ -74,7 +74,8 @@ export class Unstable {
    */
   stableTo(index: number, term: number): void {
     if (index < this.offset || this.term(index) !== term) return
-    this.#entries = this.#entries.slice(index + 1 - this.offset)
+    if (index === this.endIndex) this.#entries.length = 0
+    else this.#entries.splice(0, index + 1 - this.offset)
     this.offset = index + 1
     this.offsetInProgress = Math.max(this.offsetInProgress, this.offset)
   }
@@ -89,7 +90,7 @@ export class Unstable {
   restore(snapshot: RaftSnapshot): void {
     this.offset = snapshot.meta.index + 1
     this.offsetInProgress = this.offset
-    this.#entries = []
+    this.#entries.length = 0
     this.tailIndex = this.tailTerm = 0
     this.snapshot = snapshot
     this.snapshotInProgress = false
@@ -104,13 +105,9 @@ export class Unstable {
       this.tailIndex = last.index
       this.tailTerm = last.term
     }
-    if (from <= this.offset) {
-      this.#entries = entries.slice(start)
-      this.offset = from
-      this.offsetInProgress = from
-      return
-    }
-    if (from < this.offset + this.#entries.length) this.#entries.length = from - this.offset
+    const kept = Math.max(0, from - this.offset)
+    if (kept < this.#entries.length) this.#entries.length = kept
+    this.offset = Math.min(this.offset, from)
     this.offsetInProgress = Math.min(this.offsetInProgress, from)
     for (let i = start; i < entries.length; i++) this.#entries.push(entries[i]!)
   }

@@ -139,8 +139,7 @@ for (const [mode, options] of modes) {
   t.test(`${mode}: a candidate's vote for itself that arrives after it lost does not count again`, async t => {
     const node = new TestNode(1, options)
     node.campaign()
-    const own = node.raft.messagesAfterAppend
-    node.raft.messagesAfterAppend = []
+    const own = node.raft.messagesAfterAppend.splice(0)
     node.step({ type: type.Heartbeat, from: 2, term: node.term })
     t.equal(node.role, 'follower')
     for (const one of own) step(node.raft, one)
@@ -152,8 +151,7 @@ for (const [mode, options] of modes) {
 t.test('a candidate whose own pre-vote comes late still needs a majority of real votes', async t => {
   const node = new TestNode(1, { preVote: true })
   node.campaign()
-  const ownPreVote = node.raft.messagesAfterAppend
-  node.raft.messagesAfterAppend = []
+  const ownPreVote = node.raft.messagesAfterAppend.splice(0)
   for (const from of [2, 3]) node.step({ type: type.PreVoteResponse, from, term: node.term + 1 })
   t.equal(node.role, 'candidate')
   for (const one of ownPreVote) step(node.raft, one)

@@ -153,10 +153,8 @@ export class TestNode {
   take(): Message[] {
     const taken: Message[] = []
     while (this.raft.messages.length > 0 || this.raft.messagesAfterAppend.length > 0) {
-      taken.push(...this.raft.messages)
-      const after = this.raft.messagesAfterAppend
-      this.raft.messages = []
-      this.raft.messagesAfterAppend = []
+      taken.push(...this.raft.messages.splice(0))
+      const after = this.raft.messagesAfterAppend.splice(0)
       for (const one of after) {
         if (one.to === this.id) step(this.raft, one)
         else taken.push(one)

@@ -72,6 +72,58 @@ function lead(options: NodeOptions = {}): Driven {
   return driven
 }
 
+t.test('the lists that a node has handed out never change, and no message is handed out twice', async t => {
+  for (const way of ['synchronous', 'asynchronous', 'steady']) {
+    const { storage, options } = new TestNode(1, { asyncStorageWrites: way !== 'synchronous' })
+    const node = new RawNode(options)
+    const lists: [list: readonly object[], copy: readonly object[]][] = []
+    const keep = <T extends object>(list: readonly T[]): readonly T[] => {
+      lists.push([list, [...list]])
+      return list
+    }
+    const sent: Message[] = []
+    const deliver = (messages: readonly Message[]): void => {
+      for (const one of keep(messages)) {
+        sent.push(one)
+        const { to: from, from: to, term, context } = one
+        const index = one.index + keep(one.entries).length
+        if (one.to === node.id) node.step(one)
+        else if (one.type === type.Vote) node.step(message({ type: type.VoteResponse, from, to, term }))
+        else if (one.type === type.Append) node.step(message({ type: type.AppendResponse, from, to, term, index }))
+        else if (one.type === type.Heartbeat)
+          node.step(message({ type: type.HeartbeatResponse, from, to, term, context }))
+        else if (one.type === type.StorageAppend) storage.append(one.entries)
+        deliver(one.responses)
+      }
+    }
+    let reads = 0
+    node.campaign()
+    for (let round = 0; round <= 5; round++) {
+      while (node.hasReady()) {
+        const steady = way === 'steady' ? node.steadyReady() : undefined
+        if (steady !== undefined) {
+          storage.append(keep(steady.entries))
+          for (const messages of [steady.messages, steady.responses, steady.apply?.responses ?? []]) deliver(messages)
+          continue
+        }
+        const ready = node.ready()
+        reads += keep(ready.readStates).length
+        if (way === 'synchronous') {
+          storage.append(keep(ready.entries))
+          node.advance()
+        }
+        deliver(ready.messages)
+      }
+      node.propose(utf8('x'))
+      node.readIndex(utf8(`read ${round}`))
+    }
+    const changed = lists.filter(
+      ([list, copy]) => list.length !== copy.length || list.some((one, at) => one !== copy[at]),
+    )
+    t.same([node.applied, reads, changed.length, new Set(sent).size], [6, 5, 0, sent.length], way)
+  }
+})
+
 t.test('local messages from other nodes are refused, and so are responses from non-members', async t => {
   const { node } = drive({ voters: [1, 2] })
   for (const [name, number] of Object.entries(type)) {

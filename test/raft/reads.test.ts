@@ -16,8 +16,7 @@ const read = (network: TestNetwork, id: number, context: string): void =>
 
 /** Takes what a node may serve now. */
 function served(node: TestNode): string[] {
-  const states = node.raft.readStates
-  node.raft.readStates = []
+  const states = node.raft.readStates.splice(0)
   return states.map(state => `${state.index}:${fromUtf8(state.context)}`)
 }
 

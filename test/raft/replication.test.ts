@@ -296,8 +296,7 @@ t.test('the answer of an old term to ourselves does not count in the new one', a
   const network = led(3)
   const node = network.node(1)
   node.propose()
-  const own = node.raft.messagesAfterAppend
-  node.raft.messagesAfterAppend = []
+  const own = node.raft.messagesAfterAppend.splice(0)
   network.campaign(2)
   t.equal(node.role, 'follower')
   network.campaign(1)
