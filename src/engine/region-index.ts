@@ -316,7 +316,8 @@ export class RegionIndex {
       region.cached[region.head++] = undefined
       first++
     }
-    if (region.head > 64 && region.head * 2 > region.cached.length) {
+    if (region.head > 0 && region.head === region.cached.length) region.cached.length = region.head = 0
+    else if (region.head > 64 && region.head * 2 > region.cached.length) {
       region.cached = region.cached.slice(region.head)
       region.head = 0
     }

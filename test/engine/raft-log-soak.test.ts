@@ -130,3 +130,17 @@ void t.test('the in-memory log releases its space', t => {
   t.ok(isFlat(live) && isFlat(disk), `live ${live.at(-1)}, disk ${disk.at(-1)}`)
   t.end()
 })
+
+void t.test('a region without cached entries keeps no slots for them', t => {
+  const index = new RegionIndex(1 << 30)
+  for (let i = 1; i <= 60; i++) {
+    const batch = new OpBatch()
+    for (let id = 1; id <= 100; id++) batch.entries(region(id), [entry(i, 1)])
+    index.apply(batch.take())
+    t.equal(index.cached(region(1), i, i + 1, Infinity)?.[0]?.index, i)
+    for (let id = 1; id <= 100; id++) index.uncache(region(id), i)
+  }
+  t.has(index.sizes(), { cachedEntries: 0, cacheSlots: 0 })
+  t.equal(index.firstCached(region(1)), 61)
+  t.end()
+})

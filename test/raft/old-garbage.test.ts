@@ -78,3 +78,20 @@ for (const [name, take] of Object.entries({ steadyReady: 'node.steadyReady()', r
     t.ok(bytes < 500, `${bytes} bytes for a write on three nodes`)
   })
 }
+
+t.test('a window of appends in flight frees its memory after a burst', async t => {
+  const bytes = await measure(`
+    import { Inflights } from ${moduleOf('../../src/raft/tracker/inflights.js')}
+    globalThis.windows = Array.from({ length: 2_000 }, () => new Inflights(256, 0))
+    gc()
+    const before = oldBytes()
+    for (const [at, window] of windows.entries()) {
+      for (let index = 1; index <= 256; index++) window.add(index, 1)
+      if (at % 2 === 0) window.freeUpTo(256)
+      else window.reset()
+    }
+    gc()
+    gc()
+    console.log((oldBytes() - before) / windows.length)`)
+  t.ok(bytes < 500, `${bytes} bytes for a window`)
+})

@@ -1,5 +1,8 @@
 import { assert } from '../../common/assert.js'
 
+/** An empty ring keeps this many slots. A full one takes kilobytes, which each group that was ever busy would keep. */
+const idleSlotsMax = 16
+
 /**
  * Appends sent to one follower and not yet acknowledged, oldest first: the last index of each and its bytes.
  * A ring that grows up to `messagesMax`. The byte limit is soft: the message that crosses it is still
@@ -50,12 +53,13 @@ export class Inflights {
       if (this.#start >= this.#messagesMax) this.#start = 0
     }
     // Restart an empty ring at index 0, so that it grows no larger than the most messages that were ever in flight.
-    if (this.#count === 0) this.#start = 0
+    if (this.#count === 0) this.reset()
   }
 
   reset(): void {
     this.#start = 0
     this.#count = 0
     this.#bytes = 0
+    if (this.#indexes.length > idleSlotsMax) this.#indexes.length = this.#sizes.length = 0
   }
 }
