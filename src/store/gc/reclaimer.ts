@@ -8,7 +8,7 @@ import type { Peer } from '../peer/peer.js'
 import { dataFamilies, estimateSize } from '../split/region-size.js'
 import type { SizePorts } from '../split/region-size.js'
 import { Sample } from './sample.js'
-import type { SampleLimits, Stream } from './sample.js'
+import type { Drained, SampleLimits, Stream } from './sample.js'
 
 /** A region is compacted when a quarter of its bytes or rows is dead, and that amounts to 1/32 of the split size. */
 const deadShare = 4
@@ -21,6 +21,10 @@ const busyDeadShare = 2
 const busySplitShare = 4
 /** The store has one sample of puts and one of deletes, so that puts do not displace deletes. Each holds about 8,000 short keys. */
 const sampleLimits: SampleLimits = { bytesMax: 2 << 20, streamItemsMax: 256 }
+/** A region's sample is sparse if the store's limit has left it fewer keys than this. */
+const denseItemsMin = 64
+/** The average of sparse samples covers about the last 256 regions. */
+const averageDecay = 1 - 1 / 256
 /** The heap that a sampled write takes apart from its keys. */
 const spanOverheadBytes = 256
 /** The limit on size estimates per run, because each may read index blocks. The remaining regions wait for the next run. */
@@ -65,11 +69,22 @@ class Dead {
   }
 }
 
-interface Sampled {
-  readonly span: Span
-  readonly weight: number
-  /** A smaller estimate does not count as dead. */
-  readonly bytesMin: number
+/** The bytes of large values that one write has freed recently, on average over the regions whose samples were sparse. */
+class SparseAverage {
+  #bytes = 0
+  #writes = 0
+
+  /** Adds a region's writes, and the bytes that its sample shows. @returns the bytes that so many writes free on average */
+  add(writes: number, bytes: number): number {
+    this.#bytes = averageDecay * this.#bytes + bytes
+    this.#writes = averageDecay * this.#writes + writes
+    return (writes * this.#bytes) / this.#writes
+  }
+}
+
+/** A region's sampled writes of one kind. */
+interface Sampled extends Drained<Span> {
+  readonly kind: 'puts' | 'deletes' | 'ranges'
 }
 
 /**
@@ -82,6 +97,7 @@ export class Reclaimer {
   readonly #due = new Set<Peer>()
   readonly #puts = new Sample(sampleLimits, spanBytes)
   readonly #deletes = new Sample(sampleLimits, spanBytes)
+  readonly #averages = { puts: new SparseAverage(), deletes: new SparseAverage(), ranges: new SparseAverage() }
   readonly #ports: ReclaimerPorts
   #isRunning = false
 
@@ -140,7 +156,7 @@ export class Reclaimer {
       const dead = this.#dead.get(peer)!
       const samples = this.#takeSamples(dead)
       if (peer.isRemoved || peer.region === undefined) continue
-      const left = measurementsLeft - samples.length
+      const left = samples.reduce((rest, { items }) => rest - items.length, measurementsLeft)
       return this.#measure(dead, samples, () => {
         this.#settle(peer, dead, isSettled => {
           if (!isSettled) this.#due.add(peer)
@@ -152,27 +168,38 @@ export class Reclaimer {
   }
 
   #takeSamples(dead: Dead): Sampled[] {
-    const samples: Sampled[] = []
-    for (const stream of [dead.deletes, dead.ranges])
-      this.#deletes.drain(stream, (span, weight) => samples.push({ span, weight, bytesMin: 0 }))
-    this.#puts.drain(dead.puts, (span, weight) => samples.push({ span, weight, bytesMin: largeValueBytesMin }))
-    return samples
+    return [
+      { kind: 'deletes', ...this.#deletes.drain(dead.deletes) },
+      { kind: 'puts', ...this.#puts.drain(dead.puts) },
+      { kind: 'ranges', ...this.#deletes.drain(dead.ranges) },
+    ]
   }
 
   /** Estimates the dead bytes from the sampled writes. The engine's files still hold the dead rows, so its size estimates include them. */
   #measure(dead: Dead, samples: readonly Sampled[], done: () => void): void {
-    const ranges = samples.map(({ span: { cf, start, end } }) => ({ cf, start, end: end ?? afterKey(start) }))
+    const spans = samples.flatMap(({ items }) => items)
+    const ranges = spans.map(({ cf, start, end }) => ({ cf, start, end: end ?? afterKey(start) }))
     this.#ports.engine.estimateLater(ranges, result => {
       // Only a closed engine fails.
       if (!result.ok) return
-      for (const [at, { span, weight, bytesMin }] of samples.entries()) {
-        const { bytes, rows } = result.value[at]!
-        if (bytes >= bytesMin) dead.bytes += weight * bytes
-        if (bytes >= largeValueBytesMin) dead.largeBytes += weight * bytes
-        if (span.end !== undefined) dead.rangeRows += weight * rows
-      }
+      let at = 0
+      for (const sample of samples) this.#count(dead, sample, result.value.slice(at, (at += sample.items.length)))
       this.#ports.guarded(done)
     })
+  }
+
+  #count(dead: Dead, { kind, weight, length }: Sampled, sizes: readonly { bytes: number; rows: number }[]): void {
+    let largeBytes = 0
+    for (const { bytes, rows } of sizes) {
+      if (bytes >= largeValueBytesMin) largeBytes += weight * bytes
+      else if (kind !== 'puts') dead.bytes += weight * bytes
+      if (kind === 'ranges') dead.rangeRows += weight * rows
+    }
+    // A sparse sample often misses a region's large values, but the samples of many regions together show them.
+    if (sizes.length < Math.min(length, denseItemsMin))
+      largeBytes = Math.max(largeBytes, this.#averages[kind].add(length, largeBytes))
+    dead.bytes += largeBytes
+    dead.largeBytes += largeBytes
   }
 
   /** Compacts the region if enough of it is dead. @param done  false if the next run should check it again */

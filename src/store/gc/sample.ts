@@ -21,6 +21,14 @@ export interface Stream<T> {
   share: number
 }
 
+export interface Drained<T> {
+  readonly items: readonly T[]
+  /** The number of the stream's items that each sampled one stands for. */
+  readonly weight: number
+  /** The items of the stream, kept or not. */
+  readonly length: number
+}
+
 /**
  * A deterministic, evenly spread sample of any number of streams of unknown length, within one limit. It holds every item until a limit
  * is exceeded. Each stream has its own sampling rate, and those with the most items are thinned first, so a busy stream does not
@@ -62,16 +70,15 @@ export class Sample<T> {
     if (this.#bytes > this.#limits.bytesMax) this.#thin()
   }
 
-  /** Removes a stream's items. `weight` is the number of the stream's items that each sampled one stands for. */
-  drain(stream: Stream<T>, visit: (item: T, weight: number) => void): void {
-    const weight = 1 / stream.share
+  /** Removes and returns a stream's items. */
+  drain(stream: Stream<T>): Drained<T> {
+    const drained = { items: stream.items.map(({ item }) => item), weight: 1 / stream.share, length: stream.length }
     stream.share = 1
     stream.length = 0
     this.#streams.delete(stream)
-    for (const { item } of stream.items.splice(0)) {
-      this.#bytes -= this.#bytesOf(item)
-      visit(item, weight)
-    }
+    stream.items.length = 0
+    for (const item of drained.items) this.#bytes -= this.#bytesOf(item)
+    return drained
   }
 
   /** It goes by the expected number of a stream's items. The actual number depends on their ranks, and would bias the weights. */

@@ -3,10 +3,10 @@ import { randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import type { Test } from 'tap'
-import { emptyBytes } from '../../../src/common/encoding/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { ok } from '../../../src/common/result.js'
 import { Cf } from '../../../src/engine/api.js'
-import type { Engine } from '../../../src/engine/api.js'
+import type { Engine, FamilyRange } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { entryHeaderBytes } from '../../../src/store/apply/entry.js'
@@ -140,6 +140,37 @@ t.test('the keys that wait for an estimate are limited for the store, in number 
   }
 })
 
+t.test('regions with only a few sampled keys are compacted if such regions delete large values', async t => {
+  /** Each of 2,000 regions has 6 MiB, and deletes 256 rows. `largeRows` of them have 128 KiB. */
+  const compactedWith = async (largeRows: number): Promise<number> => {
+    let compacted = 0
+    const bytesOf = ({ cf, start, end }: FamilyRange): number => {
+      if (end.length === 0) return cf === Cf.Default ? 6 << 20 : 0
+      return (Number(fromUtf8(start).slice(1)) * 37) % 256 < largeRows ? 128 << 10 : 0
+    }
+    const engine: Pick<Engine, 'estimateLater' | 'compact'> = {
+      estimateLater: (ranges, done) =>
+        queueMicrotask(() => done(ok(ranges.map(range => ({ bytes: bytesOf(range), rows: 1e5, rawBytes: 0 }))))),
+      compact: cf => {
+        if (cf === Cf.Default) compacted++
+        return true
+      },
+    }
+    const config = { regionSplitBytes: 8 << 20 }
+    const reclaimer = new Reclaimer({ engine: engine as Engine, config, guarded: run => run() })
+    applyElsewhere(reclaimer, { regions: 2_000, keys: 256 }, del)
+    for (let run = 0; run < 30; run++) {
+      reclaimer.run()
+      await setImmediate()
+    }
+    return compacted
+  }
+  const [ofMany, ofFew] = [await compactedWith(26), await compactedWith(1)]
+  t.ok(ofMany >= 1_980, `${ofMany} regions of which half is dead`)
+  t.ok(ofFew <= 50, `${ofFew} regions of which a fiftieth is dead`)
+  t.equal(await compactedWith(0), 0)
+})
+
 t.test('many small rows are enough, although they are few bytes', async t => {
   t.ok((await reclaim(t, [remove(small), pause()])).isCompacted)
 })
@@ -157,11 +188,8 @@ t.test('a sample is bounded, and estimates a periodic stream', t => {
     const sample = new Sample<number>({ bytesMax: Infinity, streamItemsMax: 256 }, () => 1)
     const stream = sample.newStream()
     for (let at = 0; at < 100_000; at++) if (sample.takesNext(stream)) sample.add(stream, at)
-    let [size, multiples] = [0, 0]
-    sample.drain(stream, (item, weight) => {
-      size++
-      if (item % period === 0) multiples += weight
-    })
+    const { items, weight } = sample.drain(stream)
+    const [size, multiples] = [items.length, weight * items.filter(item => item % period === 0).length]
     t.ok(
       size <= 256 && Math.abs((multiples * period) / 100_000 - 1) < 0.25,
       `period ${period}: ${multiples} from ${size} items`,
@@ -178,10 +206,9 @@ t.test('a sample of more streams than it has space for estimates their total, ag
       for (const stream of streams) if (sample.takesNext(stream)) sample.add(stream, at)
     let [size, total] = [0, 0]
     for (const stream of streams) {
-      sample.drain(stream, (_, weight) => {
-        size++
-        total += weight
-      })
+      const { items, weight } = sample.drain(stream)
+      size += items.length
+      total += weight * items.length
     }
     t.ok(
       size >= 700 && size <= 1_000 && Math.abs(total / streams.length / length - 1) < 0.25,
