@@ -1,4 +1,6 @@
 import t from 'tap'
+import { restoreChange } from '../../src/meta/keyspace-restores.js'
+import type { RestoreJob } from '../../src/meta/keyspace-restores.js'
 import { defaultKeyspace, keyspaceChange } from '../../src/meta/keyspaces.js'
 import { Registry } from '../../src/meta/registry.js'
 import { KeyCodec } from '../../src/common/keys/key-codec.js'
@@ -32,5 +34,33 @@ t.test("a restarted store's refusal of a disabled keyspace is final only once PD
   t.match(refusals(), all('ServerIsBusy'))
   source.isCurrent = true
   t.match(refusals(), all('InvalidArgument'))
+  t.end()
+})
+
+t.test("a restarted store admits a restore's writes only once PD has confirmed which command has the restore", t => {
+  const texts = { mode: 'copy', location: '/backups', flags: '', backup: 'base', source: 'shop' }
+  const job = { ...texts, clusterId: '1', pointTs: '1', beganTs: '2', replayedTs: '0', steps: 0 } as RestoreJob
+  const registry = Registry.of(1, [restoreChange(5, { name: 'copy', run: 7, hasRaw: true, job })])
+  const source = { registry, isCurrent: false, onRegistryChange: () => () => undefined }
+  const outcomesOf = (restoreRun: number | undefined): string[] => {
+    const outcomes: string[] = []
+    const run = (): void => void outcomes.push('admitted')
+    const handlers = new KeyspaceGate(source).handlers({
+      IngestFiles: run,
+      KvIngest: run,
+      RawIngest: run,
+    } as RpcHandlers)
+    for (const handler of [handlers.IngestFiles!, handlers.KvIngest!, handlers.RawIngest!])
+      handler(
+        { context: { extras: { restoreRun } } } as never,
+        result => outcomes.push(result.ok ? 'done' : result.error.kind),
+        {} as RpcHandlerContext,
+      )
+    return outcomes
+  }
+  const all = (outcome: string): string[] => [outcome, outcome, outcome]
+  t.same([outcomesOf(7), outcomesOf(undefined)], [all('ServerIsBusy'), all('admitted')])
+  source.isCurrent = true
+  t.same([outcomesOf(7), outcomesOf(6)], [all('admitted'), all('ServerIsBusy')])
   t.end()
 })

@@ -127,8 +127,11 @@ export class KeyspaceGate {
   #fenced(handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
     return (request, respond, rpc) => {
       const run = (request as { readonly context: RequestContext }).context.extras?.restoreRun
-      if (run === undefined || unfinishedRestores(this.#source.registry).some(one => one.run === run))
-        return handler(request, respond, rpc)
+      if (run === undefined) return handler(request, respond, rpc)
+      // The restore may have ended while the store was down.
+      if (this.#source.isCurrent === false)
+        return respond(err({ kind: 'ServerIsBusy', reason: 'PD has not confirmed the restore', backoffMs: 100 }))
+      if (unfinishedRestores(this.#source.registry).some(one => one.run === run)) return handler(request, respond, rpc)
       respond(err({ kind: 'ServerIsBusy', reason: 'another command has the restore, or it has ended', backoffMs: 200 }))
     }
   }
