@@ -19,7 +19,7 @@ const splitShare = 32
  */
 const busyDeadShare = 2
 const busySplitShare = 4
-/** The store has one sample of puts and one of deletes, so that puts do not displace deletes. Each holds about 8,000 short keys. */
+/** The store has one sample for each kind of write, so that no kind displaces another. Each holds about 8,000 short keys. */
 const sampleLimits: SampleLimits = { bytesMax: 2 << 20, streamItemsMax: 256 }
 /** A region's sample is sparse if the store's limit has left it fewer keys than this. */
 const denseItemsMin = 64
@@ -62,10 +62,10 @@ class Dead {
   readonly deletes: Stream<Span>
   readonly ranges: Stream<Span>
 
-  constructor(puts: Sample<Span>, deletes: Sample<Span>) {
+  constructor(puts: Sample<Span>, deletes: Sample<Span>, ranges: Sample<Span>) {
     this.puts = puts.newStream()
     this.deletes = deletes.newStream()
-    this.ranges = deletes.newStream()
+    this.ranges = ranges.newStream()
   }
 }
 
@@ -97,6 +97,7 @@ export class Reclaimer {
   readonly #due = new Set<Peer>()
   readonly #puts = new Sample(sampleLimits, spanBytes)
   readonly #deletes = new Sample(sampleLimits, spanBytes)
+  readonly #ranges = new Sample(sampleLimits, spanBytes)
   readonly #averages = { puts: new SparseAverage(), deletes: new SparseAverage(), ranges: new SparseAverage() }
   readonly #ports: ReclaimerPorts
   #isRunning = false
@@ -120,7 +121,7 @@ export class Reclaimer {
       dead ??= this.#deadOf(peer)
       if (!isPut) dead.isGoingOn = true
       if (op === BatchOp.Delete) dead.tombstones++
-      const sample = isPut ? this.#puts : this.#deletes
+      const sample = isPut ? this.#puts : op === BatchOp.Delete ? this.#deletes : this.#ranges
       const stream = isPut ? dead.puts : op === BatchOp.Delete ? dead.deletes : dead.ranges
       if (!sample.takesNext(stream)) continue
       const start = copyBytes(data.subarray(keyAt, valueAt))
@@ -133,7 +134,7 @@ export class Reclaimer {
 
   #deadOf(peer: Peer): Dead {
     let dead = this.#dead.get(peer)
-    if (dead === undefined) this.#dead.set(peer, (dead = new Dead(this.#puts, this.#deletes)))
+    if (dead === undefined) this.#dead.set(peer, (dead = new Dead(this.#puts, this.#deletes, this.#ranges)))
     this.#due.add(peer)
     return dead
   }
@@ -171,7 +172,7 @@ export class Reclaimer {
     return [
       { kind: 'deletes', ...this.#deletes.drain(dead.deletes) },
       { kind: 'puts', ...this.#puts.drain(dead.puts) },
-      { kind: 'ranges', ...this.#deletes.drain(dead.ranges) },
+      { kind: 'ranges', ...this.#ranges.drain(dead.ranges) },
     ]
   }
 

@@ -171,6 +171,28 @@ t.test('regions with only a few sampled keys are compacted if such regions delet
   t.equal(await compactedWith(0), 0)
 })
 
+t.test('deleted ranges are noticed despite deletes in 13,000 regions', async t => {
+  let compacted = 0
+  const engine: Pick<Engine, 'estimateLater' | 'compact'> = {
+    estimateLater: (ranges, done) => {
+      // Only a whole region and its deleted range have rows.
+      const sizes = ranges.map(({ cf, start }) => (cf === Cf.Default && fromUtf8(start) === 'x' ? 6 << 20 : 0))
+      queueMicrotask(() => done(ok(sizes.map(bytes => ({ bytes, rows: bytes / 64, rawBytes: 0 })))))
+    },
+    compact: cf => {
+      if (cf === Cf.Default) compacted++
+      return true
+    },
+  }
+  const config = { regionSplitBytes: 8 << 20 }
+  const reclaimer = new Reclaimer({ engine: engine as Engine, config, guarded: run => run() })
+  applyElsewhere(reclaimer, { regions: 20, keys: 1 }, batch => batch.deleteRange(Cf.Default, key('x'), key('y')))
+  applyElsewhere(reclaimer, { regions: 13_000, keys: 16 }, del)
+  reclaimer.run()
+  await setImmediate()
+  t.equal(compacted, 20)
+})
+
 t.test('many small rows are enough, although they are few bytes', async t => {
   t.ok((await reclaim(t, [remove(small), pause()])).isCompacted)
 })
