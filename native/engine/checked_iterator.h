@@ -27,4 +27,9 @@ std::unique_ptr<rocksdb::Iterator> NewVersionsIterator(rocksdb::DB* db, rocksdb:
  */
 void CheckTogether(rocksdb::Iterator& checked, const std::function<void(rocksdb::Iterator&)>& steps);
 
+/** A read from the caches alone is also Incomplete when it misses a block, and only the message tells the two apart. */
+inline bool HasSkippedTooMany(const rocksdb::Status& status) {
+  return status.getState() != nullptr && rocksdb::Slice(status.getState()).starts_with("Too many internal keys");
+}
+
 }  // namespace karst

@@ -266,7 +266,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   std::unique_ptr<Engine> engine(new Engine(options));
   engine->scale_ = options.scale;
   engine->versions_ = std::make_shared<Versions>(options.knobs);
-  engine->scans_ = std::make_shared<ScanMemory>(*engine->versions_, options.knobs, options.scale);
+  engine->scans_ = std::make_shared<ScanMemory>(*engine->versions_, *engine->writes_, options.knobs, options.scale);
   engine->writes_->SetListener(engine->scans_.get());
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   for (size_t i = 0; i < kFamilies; i++) {

@@ -247,6 +247,7 @@ napi_value ReadLater(napi_env env, napi_callback_info info) {
   read->count = static_cast<size_t>(std::max(0, args.Int(6)));
   read->reverse = (args.Int(7) & kFlagReverse) != 0;
   read->once = (args.Int(7) & kFlagOnce) != 0;
+  read->usesEmptyRanges = (args.Int(7) & kFlagEmptyRanges) != 0;
   read->limits.rowsMax = static_cast<uint32_t>(std::max(1, args.Int(8)));
   read->limits.bytesMax = args.U64(9);
   read->limits.tailBytes = TailBytes(args.Int(10));

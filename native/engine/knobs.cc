@@ -26,6 +26,7 @@ constexpr std::array<KnobField, sizeof(EngineKnobs) / sizeof(uint64_t)> kKnobFie
     {"runsFoundMax", &EngineKnobs::runsFoundMax},
     {"writeRangesBytes", &EngineKnobs::writeRangesBytes},
     {"lockRangesBytes", &EngineKnobs::lockRangesBytes},
+    {"rawRangesBytes", &EngineKnobs::rawRangesBytes},
     {"journalBytes", &EngineKnobs::journalBytes},
     {"cutPiecesMax", &EngineKnobs::cutPiecesMax},
     {"cutsMax", &EngineKnobs::cutsMax},

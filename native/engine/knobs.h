@@ -28,6 +28,7 @@ struct EngineKnobs {
   uint64_t runsFoundMax = 0;
   uint64_t writeRangesBytes = 0;
   uint64_t lockRangesBytes = 0;
+  uint64_t rawRangesBytes = 0;
   uint64_t journalBytes = 0;
   uint64_t cutPiecesMax = 0;
   uint64_t cutsMax = 0;

@@ -141,6 +141,8 @@ void ReadPool::Run(ColdRead& read) {
       range.start = read.first;
       range.end = read.second;
       range.reverse = read.reverse;
+      range.snapshot = read.snapshot;
+      range.usesEmptyRanges = read.usesEmptyRanges;
       options.max_skippable_internal_keys = kHiddenStep;
       range.Place(*engine_, family, options);
       read.failure = ReadPage(range, read.limits, &read.cancelled, sink, &read.length);

@@ -30,6 +30,7 @@ struct ColdRead {
   size_t count = 0;
   bool reverse = false;
   bool once = false;
+  bool usesEmptyRanges = false;
   PageLimits limits;
   /** The state that the read answers for; held until it is answered. */
   std::shared_ptr<EngineSnapshot> snapshot;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <optional>
+#include <utility>
 
 #include "../common/bytes.h"
 #include "checked_iterator.h"
@@ -52,10 +53,10 @@ class PageWriter {
   }
 
   uint32_t rows() const { return rows_; }
-  bool EndsWith(const rocksdb::Slice& key) {
-    if (rows_ == 0) return false;
+  bool EndsWith(const rocksdb::Slice& key) { return rows_ > 0 && key == LastKey(); }
+  rocksdb::Slice LastKey() {
     const uint8_t* row = out_.Data() + lastRowAt_;
-    return key == rocksdb::Slice(reinterpret_cast<const char*>(row) + 8, Load<uint32_t>(row));
+    return {reinterpret_cast<const char*>(row) + 8, Load<uint32_t>(row)};
   }
 
  private:
@@ -175,15 +176,30 @@ void RangeIterator::Place(const Engine& engine, rocksdb::ColumnFamilyHandle* fam
     startSlice = start;
     options.iterate_lower_bound = &startSlice;
   }
+  if (usesEmptyRanges && engine.caches().emptyRanges && family == engine.Family(kFamilyDefault)) {
+    runs.emplace(engine, snapshot.get(), reverse);
+    options.max_skippable_internal_keys = pauseSteps = engine.scans().pauseSteps();
+  }
   it = NewCheckedIterator(engine.db(), options, family);
+  if (runs) {
+    std::string from = reverse ? end : start;
+    if (runs->Start(&from)) return Continue(Within(from));
+  }
   if (reverse) it->SeekToLast();
   else it->SeekToFirst();
 }
 
 void RangeIterator::Continue(const std::string& from) {
   if (!reverse) return it->Seek(from);
+  // Begin at the key that paused the iterator. The old values of two keys together could pause it there again, for ever.
+  if (from > start && from.back() == '\0') return it->SeekForPrev({from.data(), from.size() - 1});
   it->SeekForPrev(from);
   if (it->Valid() && it->key() == rocksdb::Slice(from)) it->Prev();
+}
+
+const std::string& RangeIterator::Within(const std::string& position) const {
+  if (reverse) return std::max(position, start);
+  return end.empty() ? position : std::min(position, end);
 }
 
 Failure ReadOne(const Engine& engine, rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family, const rocksdb::Slice& key,
@@ -253,6 +269,12 @@ Failure ReadPage(RangeIterator& range, const PageLimits& limits, const std::atom
   PageWriter page(sink);
   uint64_t bytes = 0;
   uint64_t hidden = 0;
+  uint32_t rowsAtPause = 0;
+  const auto finish = [&](int32_t result) {
+    if (range.runs) range.runs->Remember();
+    *answer = result;
+    return Failure();
+  };
   const auto isCancelled = [&] { return cancelled != nullptr && cancelled->load(std::memory_order_relaxed); };
   for (;;) {
     for (; it->Valid(); range.reverse ? it->Prev() : it->Next()) {
@@ -265,28 +287,32 @@ Failure ReadPage(RangeIterator& range, const PageLimits& limits, const std::atom
       if (page.rows() % kCancelPollRows == 0 && isCancelled()) return Failure::Of(Code::closed, "scan was cancelled");
     }
     const rocksdb::Status status = it->status();
-    if (status.ok()) {
-      *answer = page.Finish(it->Valid() ? kPageMore : 0);
-      return {};
-    }
+    if (status.ok()) return finish(page.Finish(it->Valid() ? kPageMore : 0));
     if (!status.IsIncomplete()) return Failure::Of(status);
-    // Too many hidden keys in one step, or something is in no cache; the first only where hidden keys are counted at all.
+    // Too many hidden keys in one step, or something is in no cache.
+    const bool isHot = limits.hiddenMax == 0;
+    const bool mayContinue = !isHot || (range.runs && HasSkippedTooMany(status));
     std::string stoppedAt;
-    if (limits.hiddenMax == 0 || !it->GetProperty("rocksdb.iterator.internal-key", &stoppedAt).ok()) {
-      *answer = kCold;
-      return {};
-    }
+    if (!mayContinue || !it->GetProperty("rocksdb.iterator.internal-key", &stoppedAt).ok()) return finish(kCold);
     if (isCancelled()) return Failure::Of(Code::closed, "scan was cancelled");
     // Everything up to this key has been looked at; of the key itself perhaps not all. A row is never answered twice.
     const bool isAnswered = page.EndsWith(stoppedAt);
     if (range.reverse ? !isAnswered : isAnswered) stoppedAt.push_back('\0');
-    hidden += kHiddenStep;
-    if (hidden >= limits.hiddenMax) {
-      page.Resume(stoppedAt);
-      *answer = page.Finish(kPageMore | kPageResume);
-      return {};
+    if (range.runs) {
+      if (std::exchange(rowsAtPause, page.rows()) != page.rows()) {
+        range.runs->PassRow(page.LastKey());
+        // On the event loop, the limit applies to each run, as it does without the pauses.
+        if (isHot) hidden = 0;
+      }
+      range.runs->Pause(&stoppedAt);
     }
-    range.Continue(stoppedAt);
+    hidden += range.pauseSteps;
+    if (hidden >= (isHot ? kHiddenStep : limits.hiddenMax)) {
+      if (isHot) return finish(kCold);
+      page.Resume(range.Within(stoppedAt));
+      return finish(page.Finish(kPageMore | kPageResume));
+    }
+    range.Continue(range.Within(stoppedAt));
   }
 }
 

@@ -6,9 +6,11 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "deleted_runs.h"
 #include "engine.h"
 #include "../common/output.h"
 
@@ -20,6 +22,8 @@ enum Tier : int32_t { kTierAll = 0, kTierPersisted = 1, kTierCached = 2 };
 constexpr int32_t kFlagReverse = 1;
 /** Nobody reads it again soon: what is not in the cache does not go there. */
 constexpr int32_t kFlagOnce = 2;
+/** A page of CF default uses and adds empty ranges. */
+constexpr int32_t kFlagEmptyRanges = 4;
 
 /** ReadOptions.max_skippable_internal_keys of bounded scans: half a millisecond, then budget and cancel flag are looked at. */
 constexpr uint64_t kHiddenStep = 4096;
@@ -43,12 +47,19 @@ struct RangeIterator {
   rocksdb::Slice startSlice;
   rocksdb::Slice endSlice;
   bool reverse = false;
+  /** kFlagEmptyRanges, for an iterator that reads one page and limits its hidden keys. */
+  bool usesEmptyRanges = false;
+  std::optional<DeletedRuns> runs;
+  /** The hidden keys between two pauses of the iterator. */
+  uint64_t pauseSteps = kHiddenStep;
   std::unique_ptr<rocksdb::Iterator> it;
 
   /** Stands on the first row of [start, end), on its last when `reverse`. @param options completed and copied */
   void Place(const Engine& engine, rocksdb::ColumnFamilyHandle* family, rocksdb::ReadOptions options);
   /** Goes on at `from`, downwards below it. */
   void Continue(const std::string& from);
+  /** An empty range may extend beyond [start, end), but the iterator must stay within its bounds. */
+  const std::string& Within(const std::string& position) const;
 };
 
 /** @param answer the length of the value, kNone, kSpilled or kCold */

@@ -66,6 +66,7 @@ napi_value Scan(napi_env env, napi_callback_info info) {
   if (args.Int(9) == kTierCached) {
     if (!LookIn(kTierCached, &reader)) return Int(env, kCold);
     reader.options.max_skippable_internal_keys = kHiddenStep;
+    cursor.usesEmptyRanges = (args.Int(3) & kFlagEmptyRanges) != 0;
   }
   Place(reader, cursor, args.Int(3), args.Int(8));
   int32_t answer = 0;

@@ -12,7 +12,7 @@ WriteTracker::Writing::~Writing() {
   const std::lock_guard lock(tracker_.mutex_);
   std::vector<uint64_t>& running = tracker_.running_;
   running.erase(std::find(running.begin(), running.end(), number_));
-  tracker_.finished_.store(running.empty() ? tracker_.begun_ : running.front() - 1, std::memory_order_release);
+  tracker_.finished_.store(running.empty() ? tracker_.begun() : running.front() - 1, std::memory_order_release);
 }
 
 void WriteTracker::Writing::Key(size_t family, bool isPut, const Slice& key) {

@@ -89,6 +89,8 @@ class WriteTracker {
 
   /** All writes up to this number have finished, so a snapshot that is taken afterwards includes them. */
   uint64_t finished() const { return finished_.load(std::memory_order_acquire); }
+  /** No write with a higher number has reached the listener. */
+  uint64_t begun() const { return begun_; }
 
  private:
   // With the mutex held.
@@ -100,7 +102,8 @@ class WriteTracker {
   std::mutex mutex_;
   /** The first segment starts at the empty key, and is never removed. */
   Segments segments_{{std::string(), Segment{0, 1}}};
-  uint64_t begun_ = 0;
+  /** Changes only with the mutex held. */
+  std::atomic<uint64_t> begun_{0};
   /** In ascending order; at most one for each thread. */
   std::vector<uint64_t> running_;
   std::atomic<uint64_t> finished_{0};

@@ -14,19 +14,25 @@ namespace {
 constexpr size_t kScaledBytesMin = 1024;
 /** An estimate of the tree node, the list node and the string headers of a range. */
 constexpr size_t kRangeOverheadBytes = 208;
+/** The least number of tombstones between two pauses, also in a scaled engine. RocksDB steps over fewer within one key. */
+constexpr uint64_t kPauseStepsMin = 32;
 
 size_t ScaledBytes(size_t bytes, uint64_t scale) { return std::max<size_t>(bytes / scale, kScaledBytesMin); }
 
 }  // namespace
 
 void EmptyRanges::OnWrite(const WriteJournal::Entry& change) {
+  if (!isListening_) return;
   const std::lock_guard lock(mutex_);
   journal_.Add(change);
   Invalidate(change);
   Evict();
+  // The scan that began the listening gets the length of the journal to add its range.
+  if (isRaw() && ranges_.empty() && !journal_.HasAllAfter(lastMissed_)) isListening_ = false;
 }
 
 std::optional<EmptyRanges::Jump> EmptyRanges::Find(const Slice& position, bool isReverse, const ScanPoint& read) {
+  if (!isListening_) return std::nullopt;
   const std::lock_guard lock(mutex_);
   auto range = isReverse ? ranges_.lower_bound(position.ToStringView()) : ranges_.upper_bound(position.ToStringView());
   if (range == ranges_.begin()) return std::nullopt;
@@ -48,6 +54,7 @@ std::optional<EmptyRanges::Jump> EmptyRanges::Find(const Slice& position, bool i
 
 void EmptyRanges::Add(const std::vector<Found>& found, const ScanPoint& read) {
   const std::lock_guard lock(mutex_);
+  if (!isListening_) Listen();
   if (found.empty() || !journal_.HasAllAfter(read.writes)) return;
   Slice low = found.front().start;
   Slice high = found.front().end;
@@ -75,6 +82,16 @@ EmptyRanges::Figures EmptyRanges::figures() const {
   return {ranges_.size(), bytes_ + journal_.bytes(), jumps_};
 }
 
+/**
+ * A write takes its number and then reads the flag, while this sets the flag and then reads the last number. All four
+ * accesses are sequentially consistent, so every write with a higher number sees the flag.
+ */
+void EmptyRanges::Listen() {
+  isListening_ = true;
+  lastMissed_ = rawWrites_->begun();
+  journal_.MissUpTo(lastMissed_);
+}
+
 EmptyRanges::Ranges::iterator EmptyRanges::FirstEndingAfter(const Slice& position) {
   const auto above = ranges_.upper_bound(position.ToStringView());
   if (above == ranges_.begin()) return above;
@@ -85,11 +102,13 @@ EmptyRanges::Ranges::iterator EmptyRanges::FirstEndingAfter(const Slice& positio
 /** Always cuts out whole keys: a scan that resumed among a key's versions would miss the newest. */
 void EmptyRanges::Invalidate(const WriteJournal::Entry& change) {
   if (change.isRange) {
+    if (isRaw()) return Cut(change.start, change.end, change.write);
     const std::string end = DividesVersions(change.end) ? PastVersions(LeadingKey(change.end)) : change.end.ToString();
     return Cut(LeadingKey(change.start), end, change.write);
   }
   const auto range = FirstEndingAfter(change.start);
   if (range == ranges_.end() || change.start.compare(range->first) < 0) return;
+  if (isRaw()) return Cut(change.start, change.start.ToString() + '\0', change.write);
   const Slice key = LeadingKey(change.start);
   Cut(key, PastVersions(key), change.write);
 }
@@ -184,12 +203,15 @@ void EmptyRanges::Evict() {
   while (bytes_ > bytesMax_) Remove(ranges_.find(*(used_.empty() ? cut_ : used_).back()));
 }
 
-ScanMemory::ScanMemory(const Versions& versions, const EngineKnobs& knobs, uint64_t scale)
+ScanMemory::ScanMemory(const Versions& versions, const WriteTracker& tracker, const EngineKnobs& knobs, uint64_t scale)
     : versions_(versions),
+      pauseSteps_(std::max(kPauseStepsMin, knobs.runPauseSteps / scale)),
       writes_(knobs, ScaledBytes(knobs.writeRangesBytes, scale), ScaledBytes(knobs.journalBytes, scale)),
-      locks_(knobs, ScaledBytes(knobs.lockRangesBytes, scale), ScaledBytes(knobs.journalBytes, scale)) {}
+      locks_(knobs, ScaledBytes(knobs.lockRangesBytes, scale), ScaledBytes(knobs.journalBytes, scale)),
+      raw_(knobs, ScaledBytes(knobs.rawRangesBytes, scale), ScaledBytes(knobs.journalBytes, scale), &tracker) {}
 
 void ScanMemory::OnKey(uint64_t write, size_t family, bool isPut, const Slice& key) {
+  if (family == kFamilyDefault && isPut) raw_.OnWrite({write, key, {}, false});
   if (family == kFamilyLock && isPut) locks_.OnWrite({write, key, {}, false});
   if (family != kFamilyWrite) return;
   // Only GC deletes a Put or a Delete record, and it uncovers nothing. Its tombstones must stay within their range.
@@ -201,14 +223,19 @@ void ScanMemory::OnKey(uint64_t write, size_t family, bool isPut, const Slice& k
 void ScanMemory::OnRange(uint64_t write, const Slice& start, const Slice& end) {
   writes_.OnWrite({write, start, end, true});
   locks_.OnWrite({write, start, end, true});
+  raw_.OnWrite({write, start, end, true});
 }
 
-EmptyRanges& ScanMemory::RangesOf(size_t family) { return family == kFamilyLock ? locks_ : writes_; }
+EmptyRanges& ScanMemory::RangesOf(size_t family) {
+  if (family == kFamilyDefault) return raw_;
+  return family == kFamilyLock ? locks_ : writes_;
+}
 
 EmptyRanges::Figures ScanMemory::figures() const {
   const EmptyRanges::Figures writes = writes_.figures();
   const EmptyRanges::Figures locks = locks_.figures();
-  return {writes.ranges + locks.ranges, writes.bytes + locks.bytes, writes.jumps + locks.jumps};
+  const EmptyRanges::Figures raw = raw_.figures();
+  return {writes.ranges + locks.ranges + raw.ranges, writes.bytes + locks.bytes + raw.bytes, writes.jumps + locks.jumps + raw.jumps};
 }
 
 }  // namespace karst

@@ -30,6 +30,8 @@ struct ScanPoint {
  * The empty ranges of one column family. A range has nothing visible, and no record above its timestamp, for every read
  * that includes its ScanPoint. A write is cut out of the ranges before RocksDB applies it. The ranges are disjoint, and
  * no bound divides the versions of a key. Thread-safe.
+ *
+ * The ranges of CF default are *raw*: their keys have no versions, and they ignore writes until a scan wants to add one.
  */
 class EmptyRanges {
  public:
@@ -50,8 +52,9 @@ class EmptyRanges {
     uint64_t jumps = 0;
   };
 
-  EmptyRanges(const EngineKnobs& knobs, size_t bytesMax, size_t journalBytes)
-      : knobs_(knobs), bytesMax_(bytesMax), journal_(journalBytes) {}
+  /** @param rawWrites  the engine's tracker if the ranges are raw */
+  EmptyRanges(const EngineKnobs& knobs, size_t bytesMax, size_t journalBytes, const WriteTracker* rawWrites = nullptr)
+      : knobs_(knobs), bytesMax_(bytesMax), rawWrites_(rawWrites), isListening_(rawWrites == nullptr), journal_(journalBytes) {}
 
   /** Call it before RocksDB applies the change. */
   void OnWrite(const WriteJournal::Entry& change);
@@ -79,7 +82,10 @@ class EmptyRanges {
     Queue::iterator queued;
   };
 
+  bool isRaw() const { return rawWrites_ != nullptr; }
+
   // With the mutex held.
+  void Listen();
   Ranges::iterator FirstEndingAfter(const rocksdb::Slice& position);
   void Invalidate(const WriteJournal::Entry& change);
   /** Removes [start, end) from the ranges whose snapshot lacks the write of this number. */
@@ -94,7 +100,12 @@ class EmptyRanges {
 
   const EngineKnobs knobs_;
   const size_t bytesMax_;
+  const WriteTracker* const rawWrites_;
   mutable std::mutex mutex_;
+  /** Changes only with the mutex held. While it is false, there are no ranges and the journal misses writes. */
+  std::atomic<bool> isListening_;
+  /** The last write that may have been missed. */
+  uint64_t lastMissed_ = 0;
   WriteJournal journal_;
   Ranges ranges_;
   /** The starts of the ranges, newest first. Writes can leave many useless pieces, which must not evict the others. */
@@ -110,15 +121,17 @@ class Versions;
 class ScanMemory final : public WriteListener {
  public:
   /** @param scale  divides the limits, like EngineOptions::scale */
-  ScanMemory(const Versions& versions, const EngineKnobs& knobs, uint64_t scale);
+  ScanMemory(const Versions& versions, const WriteTracker& tracker, const EngineKnobs& knobs, uint64_t scale);
 
   void OnKey(uint64_t write, size_t family, bool isPut, const rocksdb::Slice& key) override;
   void OnRange(uint64_t write, const rocksdb::Slice& start, const rocksdb::Slice& end) override;
 
-  /** Of CF write or CF lock. */
+  /** Of CF default, CF lock or CF write. */
   EmptyRanges& RangesOf(size_t family);
-  /** The sums for both families. */
+  /** The sums for all families. */
   EmptyRanges::Figures figures() const;
+  /** The tombstones between two pauses of a scan that uses the ranges. */
+  uint64_t pauseSteps() const { return pauseSteps_; }
 
   /** The work of all scans, as RecordSource::Spend counts it. */
   uint64_t steps() const { return steps_.load(std::memory_order_relaxed); }
@@ -126,8 +139,10 @@ class ScanMemory final : public WriteListener {
 
  private:
   const Versions& versions_;
+  const uint64_t pauseSteps_;
   EmptyRanges writes_;
   EmptyRanges locks_;
+  EmptyRanges raw_;
   std::atomic<uint64_t> steps_{0};
 };
 

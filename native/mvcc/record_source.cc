@@ -12,11 +12,6 @@ constexpr uint32_t kCancelPollSteps = 1024;
 /** How much of a key or record an error message shows. */
 constexpr size_t kShownBytes = 64;
 
-/** A read from the caches alone is also Incomplete when it misses a block, and only the message tells the two apart. */
-bool HasSkippedTooMany(const rocksdb::Status& status) {
-  return status.getState() != nullptr && rocksdb::Slice(status.getState()).starts_with("Too many internal keys");
-}
-
 }  // namespace
 
 bool RecordSource::Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value) {

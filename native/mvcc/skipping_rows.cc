@@ -6,16 +6,10 @@
 #include "key_positions.h"
 
 namespace karst {
-namespace {
-
-/** The least number of tombstones between two pauses, also in a scaled engine. RocksDB steps over fewer within one key. */
-constexpr uint64_t kPauseStepsMin = 32;
-
-}  // namespace
 
 SkippingRows::SkippingRows(RecordSource& source, size_t family, const std::string& low, const std::string& high,
                            const char* ts)
-    : Rows(source, family, low, high, std::max(kPauseStepsMin, source.engine().Scaled(source.engine().knobs().runPauseSteps))),
+    : Rows(source, family, low, high, source.engine().scans().pauseSteps()),
       source_(source), knobs_(source.engine().knobs()) {
   const EngineSnapshot* snapshot = source.snapshot();
   // A scan that sees only some versions of a key cannot tell whether the key is empty.

@@ -37,10 +37,7 @@ class WriteJournal {
     }
     // Concurrent writes may arrive out of order. A number that is too high only invalidates more.
     last_ = std::max(last_, entry.write);
-    if (bytes > bufferBytes_) {
-      dropped_ = lastOfOlder_ = last_;
-      return;
-    }
+    if (bytes > bufferBytes_) return MissUpTo(last_);
     const Trailer trailer{last_, static_cast<uint32_t>(entry.start.size()),
                           entry.isRange ? static_cast<uint32_t>(entry.end.size()) : kNoEnd};
     std::string& buffer = buffers_[0];
@@ -48,6 +45,9 @@ class WriteJournal {
     buffer.append(entry.start.data(), entry.start.size()).append(entry.end.data(), entry.end.size());
     buffer.append(reinterpret_cast<const char*>(&trailer), sizeof trailer);
   }
+
+  /** Writes up to this number may have happened without an entry. */
+  void MissUpTo(uint64_t write) { dropped_ = lastOfOlder_ = last_ = std::max(last_, write); }
 
   bool HasAllAfter(uint64_t write) const { return write >= dropped_; }
 

@@ -36,6 +36,8 @@ export interface ScanOptions {
   readonly isOnce?: boolean
   /** `tryScan` only: the rows may point into a buffer that the next engine call overwrites. Use them immediately. */
   readonly isBorrowed?: boolean
+  /** `tryScan` and `scanLater` of CF default: remember long runs of deleted keys, and seek past known ones. The rows are the same. */
+  readonly usesEmptyRanges?: boolean
 }
 
 export type { Row }

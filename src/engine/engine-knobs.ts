@@ -33,9 +33,10 @@ export const engineKnobs = {
   runPauseSteps: knob('engine.empty-ranges.pause-steps', { usual: 256, least: 32 }),
   /** The ranges that one scan adds. It limits how long the scan holds their mutex. */
   runsFoundMax: knob('engine.empty-ranges.found', { usual: 256, least: 1 }),
-  /** The memory for the empty ranges of CF write and of CF lock. */
+  /** The memory for the empty ranges of CF write, of CF lock and of CF default. */
   writeRangesBytes: knob('engine.empty-ranges.write-bytes', { usual: 8 * mib, least: kib }),
   lockRangesBytes: knob('engine.empty-ranges.lock-bytes', { usual: mib, least: kib }),
+  rawRangesBytes: knob('engine.empty-ranges.raw-bytes', { usual: 4 * mib, least: kib }),
   /** The recently written keys, about 8,000. A scan whose snapshot is older than this journal adds no range. */
   journalBytes: knob('engine.empty-ranges.journal-bytes', { usual: 512 * kib, least: kib }),
   /** The pieces that writes have left and no scan has used since, and how often each may be cut. */

@@ -12,6 +12,7 @@ import { copyOut, decodePage, decodeValues } from './pages.js'
 
 const scanReverse = 1
 const scanOnce = 2
+const scanEmptyRanges = 4
 const none = -1
 const spilled = -2
 const cold = -3
@@ -33,6 +34,9 @@ const readManyForApply = 7
 const borrowedBytesMax = 1 << 20
 /** The most deleted keys that one asynchronous page skips, which takes about 50 ms on a read thread. */
 const hiddenKeysMax = 256 << 10
+
+const scanFlags = ({ reverse, usesEmptyRanges }: ScanOptions): number =>
+  (reverse === true ? scanReverse : 0) | (usesEmptyRanges === true ? scanEmptyRanges : 0)
 
 /** Completes an asynchronous read by decoding its result. `answer` is undefined if the key does not exist. */
 export type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined, blocksRead?: number) => void
@@ -146,7 +150,7 @@ export class RocksReads {
     const arena = arenaFor(start.length + end.length)
     arena.set(start)
     arena.set(end, start.length)
-    const flags = (options.reverse === true ? scanReverse : 0) | (options.isOnce === true ? scanOnce : 0)
+    const flags = scanFlags(options) | (options.isOnce === true ? scanOnce : 0)
     return this.#later(
       snapshot,
       cf,
@@ -261,7 +265,7 @@ export class RocksReads {
         this.#handle,
         snapshot,
         cf,
-        options.reverse === true ? scanReverse : 0,
+        scanFlags(options),
         start.length,
         end.length,
         Math.min(rowsMax, rowsUnlimited),

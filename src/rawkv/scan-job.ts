@@ -86,6 +86,7 @@ export class RawScanJob {
       bytesMax: turn.bytesMax,
       reverse,
       isBorrowed: this.#caller.isWrittenAtOnce,
+      usesEmptyRanges: true,
       ...((keysOnly || isSkipping) && { valueTailBytes: storedTailBytes }),
     }
     let page: Hot<ScanPage> = 'cold'

@@ -5,20 +5,20 @@ import type { Test } from 'tap'
 import { compareBytes, emptyBytes, toHex } from '../../src/common/encoding/bytes.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { Cf } from '../../src/engine/api.js'
-import type { Engine, EngineReader, EngineSnapshot, ScanOptions } from '../../src/engine/api.js'
+import type { Engine, EngineReader, EngineSnapshot, ScanOptions, ScanPage } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { fixedKnobs } from '../knobs.js'
 import { rounds } from '../long.js'
-import { crashRocks, flushed, submitted, temporaryFolder } from './helpers.js'
+import { awaited, crashRocks, flushed, ingest, sealed, submitted, temporaryFolder } from './helpers.js'
 import { seededRandom } from '../raft/random.js'
 
 const operationsMin = rounds(60_000, 1_000_000)
 const families = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft] as const
 /** Many partitions in each file. */
-const knobs = fixedKnobs({ 'engine.table.block-bytes': 256, 'engine.table.partition-bytes': 64 })
+const smallBlocks = { 'engine.table.block-bytes': 256, 'engine.table.partition-bytes': 64 }
 type Rng = ReturnType<typeof seededRandom>
 
 /** Small alphabets, so that keys meet: prefixes of each other, 0x00 and 0xff, and 8-byte tails as in the write CF. */
@@ -49,7 +49,7 @@ class Pair {
   readonly memory = new MemEngine({ defer: run => setImmediate(run) })
   snapshots: [EngineSnapshot, EngineSnapshot][] = []
 
-  constructor(readonly random: Rng) {
+  constructor(readonly random: Rng, readonly knobs = fixedKnobs(smallBlocks)) {
     this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20, knobs })
   }
 
@@ -131,7 +131,7 @@ class Pair {
   crash(): void {
     while (this.snapshots.length > 0) this.releaseOne()
     crashRocks(this.rocks)
-    this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20, knobs })
+    this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20, knobs: this.knobs })
     this.memory.crash()
   }
 
@@ -206,4 +206,92 @@ void t.test('a million operations leave no difference', async t => {
   let operations = 0
   for (const seed of [1, 2, 3, 0xbeef]) operations += await run(t, seed)
   t.ok(operations >= operationsMin, `${operations} operations`)
+})
+
+/** Few keys, so that puts meet the runs of deleted ones. Some are a prefix of the next, with a zero byte between them. */
+const denseKeys = 900
+const denseKey = (number: number): Uint8Array =>
+  Uint8Array.of(107, number >> 9, (number >> 1) & 0xff, ...(number % 2 === 0 ? [] : [0]))
+
+/** Deletes a stretch of keys, one by one or as a range, or puts a few. */
+function denseBatch(random: Rng): Uint8Array {
+  const batch = new BatchWriter()
+  const [pick, from] = [random.below(40), random.below(denseKeys)]
+  const to = Math.min(denseKeys, from + 1 + random.below(400))
+  if (pick === 0) batch.deleteRange(Cf.Default, denseKey(from), denseKey(to))
+  else if (pick < 14) for (let at = from; at < to; at++) batch.del(Cf.Default, denseKey(at))
+  else {
+    const stride = [0, 1, 97][random.below(3)]!
+    for (let left = random.below(pick === 14 ? 60 : 3); left >= 0; left--)
+      batch.put(Cf.Default, denseKey((from + left * stride) % denseKeys), random.bytes(2))
+  }
+  return batch.finish()
+}
+
+function denseScan(random: Rng): ScanOptions {
+  const from = random.below(2) * random.below(denseKeys)
+  const start = random.below(10) === 0 ? emptyBytes : denseKey(from)
+  const end = random.below(10) === 0 ? emptyBytes : denseKey(from + 1 + random.below(2 * denseKeys))
+  const rowsMax = [1, 3, 1_000][random.below(3)]!
+  return { cf: Cf.Default, start, end, rowsMax, bytesMax: 1e6, reverse: random.below(2) === 0, usesEmptyRanges: true }
+}
+
+const describePage = ({ rows, more }: ScanPage): string =>
+  `${rows.map(row => `${toHex(row.key)}=${toHex(row.value)}`).join()} more=${more}`
+
+/** Starts the scan within the call, so that later writes race with it. @returns what differs, or undefined */
+async function differsWithRanges(rocks: EngineReader, expected: EngineReader, random: Rng): Promise<string | undefined> {
+  const options = denseScan(random)
+  const right = describePage(expected.scan(options))
+  const hot = random.below(2) === 0 ? rocks.tryScan(options) : 'cold'
+  const left = describePage(hot === 'cold' ? await awaited<ScanPage>(done => rocks.scanLater(options, done)) : hot)
+  const asked = JSON.stringify({ ...options, start: toHex(options.start), end: toHex(options.end) })
+  return left === right ? undefined : `scan ${asked}: ${left} against ${right}`
+}
+
+/** @returns the jumps over empty ranges */
+async function runWithRanges(t: Test, seed: number): Promise<number> {
+  const random = seededRandom(seed)
+  const tight = {
+    'engine.empty-ranges.raw-bytes': 1_024,
+    'engine.empty-ranges.journal-bytes': 1_024,
+    'engine.empty-ranges.found': 2,
+    'engine.empty-ranges.cuts': 2,
+    'engine.empty-ranges.cut-pieces': 2,
+    'engine.empty-ranges.adjacent': 1,
+  }
+  const knobs = { 'engine.empty-ranges.pause-steps': 32, 'engine.write.inline-bytes': 0, 'engine.snapshot.batch-bytes': 0 }
+  const pair = new Pair(random, fixedKnobs({ ...smallBlocks, ...knobs, ...(seed % 2 === 0 && tight) }))
+  const { rocks, memory } = pair
+  for (let step = 0; step < rounds(300, 3_000) && t.passing(); step++) {
+    const scans = [differsWithRanges(rocks, memory, random), differsWithRanges(rocks, memory, random)]
+    const batch = denseBatch(random)
+    const written = [submitted(rocks, batch), submitted(memory, batch)]
+    // The apply thread may be in the middle of the batch, so only a scan without ranges can tell what this snapshot has.
+    const racing = rocks.snapshot()
+    for (const [left, right] of [[racing, racing] as const, ...pair.snapshots])
+      scans.push(differsWithRanges(left, right, random))
+    await Promise.all(written)
+    for (const found of await Promise.all(scans)) if (found !== undefined) t.fail(`seed ${seed} step ${step}: ${found}`)
+    racing.release()
+    if (random.below(5) === 0) pair.snapshot()
+    if (random.below(60) === 0) await flushed(rocks)
+    if (random.below(200) === 0) rocks.compact(Cf.Default, emptyBytes, emptyBytes)
+    if (random.below(40) === 0) {
+      const at = random.below(denseKeys)
+      const row = new BatchWriter().put(Cf.Default, denseKey(at), random.bytes(2)).finish()
+      await ingest(await sealed(rocks.stage(denseKey(at), denseKey(at + 1)), [row]))
+      memory.write(row)
+    }
+  }
+  const { jumps } = rocks.stats().emptyRanges!
+  await pair.end()
+  return jumps
+}
+
+void t.test('scans that use empty ranges leave no difference', async t => {
+  for (const seed of [2, 3]) {
+    const jumps = await runWithRanges(t, seed)
+    t.ok(jumps > 500, `seed ${seed}: ${jumps} jumps`)
+  }
 })

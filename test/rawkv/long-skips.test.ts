@@ -63,13 +63,11 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
   t.teardown(() => {
     tikv.close()
   })
-  const views = async (): Promise<number> => {
+  const total = async (pattern: RegExp): Promise<number> => {
     const metrics = await (await fetch(`http://${statusAddress}/metrics`)).text()
-    return [...metrics.matchAll(/^karst_store_(?:lease|index)_reads_total\S* (\d+)/gm)].reduce(
-      (sum, [, value]) => sum + Number(value),
-      0,
-    )
+    return [...metrics.matchAll(pattern)].reduce((sum, [, value]) => sum + Number(value), 0)
   }
+  const views = (): Promise<number> => total(/^karst_store_(?:lease|index)_reads_total\S* (\d+)/gm)
   const native = async (start: string, end: string, reverse: boolean): Promise<string[]> => {
     const keys = []
     for await (const { key } of raw[reverse ? 'reverseScan' : 'scan']({ start, end }, { limit: 1 }))
@@ -104,4 +102,14 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
       }
     }
   }
+
+  const steps = (): Promise<number> => total(/^karst_engine_scan_steps_total\S* (\d+)/gm)
+  const walked = await steps()
+  t.ok(walked > count, `the first scans took ${walked} steps`)
+  for (const scan of [native, grpc]) {
+    t.same(await scan('deleted/b', 'deleted/~', false), ['deleted/z'])
+    t.same(await scan('deleted/', 'deleted/y', true), ['deleted/a'])
+  }
+  const again = (await steps()) - walked
+  t.ok(again < 2_000, `four later scans took ${again} steps`)
 })
