@@ -49,7 +49,10 @@ class Pair {
   readonly memory = new MemEngine({ defer: run => setImmediate(run) })
   snapshots: [EngineSnapshot, EngineSnapshot][] = []
 
-  constructor(readonly random: Rng, readonly knobs = fixedKnobs(smallBlocks)) {
+  constructor(
+    readonly random: Rng,
+    readonly knobs = fixedKnobs(smallBlocks),
+  ) {
     this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20, knobs })
   }
 
@@ -240,7 +243,11 @@ const describePage = ({ rows, more }: ScanPage): string =>
   `${rows.map(row => `${toHex(row.key)}=${toHex(row.value)}`).join()} more=${more}`
 
 /** Starts the scan within the call, so that later writes race with it. @returns what differs, or undefined */
-async function differsWithRanges(rocks: EngineReader, expected: EngineReader, random: Rng): Promise<string | undefined> {
+async function differsWithRanges(
+  rocks: EngineReader,
+  expected: EngineReader,
+  random: Rng,
+): Promise<string | undefined> {
   const options = denseScan(random)
   const right = describePage(expected.scan(options))
   const hot = random.below(2) === 0 ? rocks.tryScan(options) : 'cold'
@@ -260,7 +267,11 @@ async function runWithRanges(t: Test, seed: number): Promise<number> {
     'engine.empty-ranges.cut-pieces': 2,
     'engine.empty-ranges.adjacent': 1,
   }
-  const knobs = { 'engine.empty-ranges.pause-steps': 32, 'engine.write.inline-bytes': 0, 'engine.snapshot.batch-bytes': 0 }
+  const knobs = {
+    'engine.empty-ranges.pause-steps': 32,
+    'engine.write.inline-bytes': 0,
+    'engine.snapshot.batch-bytes': 0,
+  }
   const pair = new Pair(random, fixedKnobs({ ...smallBlocks, ...knobs, ...(seed % 2 === 0 && tight) }))
   const { rocks, memory } = pair
   for (let step = 0; step < rounds(300, 3_000) && t.passing(); step++) {

@@ -24,7 +24,11 @@ class Queue {
 
   constructor(t: Test, reverse: boolean, emptyRanges = true) {
     const folder = temporaryFolder()
-    this.engine = openRocksEngine({ path: folder.path, memtableBytes: 256 << 20, caches: { ...allCaches, emptyRanges } })
+    this.engine = openRocksEngine({
+      path: folder.path,
+      memtableBytes: 256 << 20,
+      caches: { ...allCaches, emptyRanges },
+    })
     const range = { start: key('q'), end: key('r') }
     this.#options = { cf: Cf.Default, ...range, rowsMax: 1, bytesMax: 1 << 20, reverse, usesEmptyRanges: true }
     t.teardown(async () => {

@@ -375,7 +375,8 @@ const sentences: Readonly<Record<string, string>> = {
     'Replicas on the store on_store that lack committed entries and receive none. Sum it over all stores.',
   store_peers_apply_stalled: 'Replicas on this store that have committed entries, and have applied none for 30 s.',
   engine_reads_waiting: 'Reads waiting for the disk on a read thread.',
-  engine_scan_steps_total: 'Work of MVCC scans, and of raw scans in long runs of deleted keys: one step for each record or tombstone, and eight for a seek.',
+  engine_scan_steps_total:
+    'Work of MVCC scans, and of raw scans in long runs of deleted keys: one step for each record or tombstone, and eight for a seek.',
   engine_empty_ranges: 'Key ranges in which scans have found only deleted rows, and which later scans skip.',
   engine_empty_range_bytes: 'Memory of the empty ranges and of their journal of recent writes. At most 10 MiB.',
   engine_empty_range_jumps_total: 'Seeks with which a scan has skipped empty ranges.',
