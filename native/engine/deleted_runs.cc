@@ -8,8 +8,8 @@ namespace karst {
 
 DeletedRuns::DeletedRuns(const Engine& engine, const EngineSnapshot* snapshot, bool isReverse)
     : engine_(engine), ranges_(engine.scans().RangesOf(kFamilyDefault)), hasSnapshot_(snapshot != nullptr), isReverse_(isReverse) {
-  read_.writes = hasSnapshot_ ? snapshot->finishedWrites : engine.writes()->finished();
-  read_.sequence = hasSnapshot_ ? snapshot->snapshot->GetSequenceNumber() : engine.db()->GetLatestSequenceNumber();
+  read_.writes = snapshot != nullptr ? snapshot->finishedWrites : engine.writes()->finished();
+  read_.sequence = snapshot != nullptr ? snapshot->snapshot->GetSequenceNumber() : engine.db()->GetLatestSequenceNumber();
 }
 
 bool DeletedRuns::Start(std::string* position) {
