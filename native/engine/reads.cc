@@ -299,11 +299,7 @@ Failure ReadPage(RangeIterator& range, const PageLimits& limits, const std::atom
     const bool isAnswered = page.EndsWith(stoppedAt);
     if (range.reverse ? !isAnswered : isAnswered) stoppedAt.push_back('\0');
     if (range.runs) {
-      if (std::exchange(rowsAtPause, page.rows()) != page.rows()) {
-        range.runs->PassRow(page.LastKey());
-        // On the event loop, the limit applies to each run, as it does without the pauses.
-        if (isHot) hidden = 0;
-      }
+      if (std::exchange(rowsAtPause, page.rows()) != page.rows()) range.runs->PassRow(page.LastKey());
       range.runs->Pause(&stoppedAt);
     }
     hidden += range.pauseSteps;

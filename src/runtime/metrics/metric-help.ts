@@ -378,7 +378,7 @@ const sentences: Readonly<Record<string, string>> = {
   engine_scan_steps_total:
     'Work of MVCC scans, and of raw scans in long runs of deleted keys: one step for each record or tombstone, and eight for a seek.',
   engine_empty_ranges: 'Key ranges in which scans have found only deleted rows, and which later scans skip.',
-  engine_empty_range_bytes: 'Memory of the empty ranges and of their journal of recent writes. At most 10 MiB.',
+  engine_empty_range_bytes: 'Memory of the empty ranges and of their journal of recent writes. At most 15 MiB.',
   engine_empty_range_jumps_total: 'Seeks with which a scan has skipped empty ranges.',
   engine_range_tombstones: 'Range tombstones in the memtable. Many of them slow reads down and trigger a flush.',
   engine_damaged_files: 'Engine files in which corruption was found.',
