@@ -9,8 +9,8 @@ import { KarstCluster } from '../systems/karst-cluster.js'
 
 const names = ['a', 'b', 'c', 'd', 'e'] as const
 const kills = 3
-/** So that those who wait are known when the store dies. */
-const knownMs = 100
+/** Locks that are younger than `pessimistic-txn.replicate-after` would be lost with the store, and the cycle with them. */
+const replicatedMs = 3_000
 const waitMs = 20_000
 
 interface Found {
@@ -49,7 +49,7 @@ export async function runDeadlock(bench: Bench): Promise<void> {
 async function besideKill(cluster: KarstCluster): Promise<Found> {
   const node = cluster.processAt((await cluster.routeOf(emptyBytes, emptyBytes)).address)
   const found = await ring(cluster, async () => {
-    await pause(knownMs)
+    await pause(replicatedMs)
     await cluster.processes.kill(node)
   })
   await cluster.relaunch(node)

@@ -17,6 +17,8 @@ const stretches = 32
 const deleteBatchKeys = 1_000
 /** The count of regions has come to rest when it stays for so long. */
 const restMs = 20_000
+/** Merges must divide the count of regions by this. */
+const mergeFactor = 5
 
 export async function runShrink(bench: Bench): Promise<void> {
   const { options } = bench
@@ -33,8 +35,10 @@ export async function runShrink(bench: Bench): Promise<void> {
   const registers = borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`)
   const checked = await withRegisters(cluster, registers, async () => {
     const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
+    if (whole < mergeFactor)
+      throw new BenchError(`the data fills ${whole} regions, and ${mergeFactor} are needed to merge: raise --records`)
     await cluster.phase('90 % are deleted', () => deleteStretches(cluster.karst.client, borders))
-    await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / 5))
+    await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / mergeFactor))
     await cluster.phase('written again', () => cluster.fill(kept))
     await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
   })
