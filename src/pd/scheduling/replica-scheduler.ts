@@ -323,10 +323,9 @@ export class ReplicaScheduler {
   #danger(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
-    // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. Nothing would retry a manual operator, and
-    // the region's leader waits for the learner anyway.
+    // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. A new leader also reports a distant learner
+    // as lagging until it hears from it, so a move that replaces the leader would be cancelled every time. The leader waits for the learner.
     const isLagging =
-      (pending.source === 'manual' || pending.by === 'balance-hot-region') &&
       pending.at > 0 &&
       record.down.length === 0 &&
       votersOf(operator).some(peer => record.pending.includes(peer.peerId))

@@ -3,6 +3,7 @@ import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { regionId, storeId } from '../../../src/common/ids.js'
 import type { PeerRef } from '../../../src/common/cluster/region.js'
+import { replacePlan } from '../../../src/pd/core/operators/operator-steps.js'
 import type { ReceivedOperator } from '../../../src/wire/messages.js'
 import { engineKeyOf, wireKey } from '../../../src/rawkv/codec.js'
 import { ownFeatures } from '../../../src/wire/features.js'
@@ -236,6 +237,31 @@ t.test('an operator that became unsafe before it ran is cancelled', async t => {
   cluster.silence([a, b])
   t.same(cluster.beat({}), [])
 })
+
+for (const by of ['balance-region', 'balance-hot-region', 'scatter-range', undefined]) {
+  t.test(`a move by ${by ?? 'hand'} goes on when a new leader has not yet heard from its learner`, async t => {
+    const cluster = new Cluster(4)
+    cluster.upgrade()
+    const [first, second] = cluster.peers as [PeerRef, PeerRef]
+    const [voter, learner] = (['voter', 'learner'] as const).map(role => peer(cluster.id + 4, cluster.stores[3]!, role))
+    const place = { regionId: regionId(cluster.id), epoch: { confVer: cluster.confVer, version: 1 } }
+    const plan = replacePlan({ kind: 'changePeers', ...place, peers: [voter!, { ...first, role: 'learner' }] }, [
+      voter!,
+    ])
+    const { operators } = cluster.group.leader!.node!.leadership!
+    operators.add(
+      { ...plan, ...(by && { by }) },
+      by === undefined ? 'manual' : 'scheduler',
+      cluster.group.leader!.env.clock.monotonicMs(),
+    )
+    cluster.peers.push(learner!)
+    cluster.confVer++
+    t.match(cluster.beat({}), [{ kind: 'changePeers' }])
+    cluster.beat({ leader: second, term: 6, pending: [learner!] })
+    cluster.world.runFor(5_000)
+    t.match(cluster.beat({ leader: second, term: 6 }), [{ kind: 'changePeers' }])
+  })
+}
 
 t.test('tombstoning a store with replicas lists what each region loses, and needs force', async t => {
   const cluster = new Cluster(3)
