@@ -1,0 +1,125 @@
+/** A move whose caught-up learner lags again is kept, but must give way to more urgent work. */
+import t from 'tap'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
+import { regionId } from '../../../src/common/ids.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
+import { replacePlan } from '../../../src/pd/core/operators/operator-steps.js'
+import type { ReceivedOperator } from '../../../src/wire/messages.js'
+import { ownFeatures } from '../../../src/wire/features.js'
+import { Group, must, mustOk, World } from '../kit.js'
+import { beat, peer, region, stats, store } from '../samples.js'
+
+type Beat = Parameters<typeof beat>[0]
+
+/** Five stores, and one region with voters on the first three and a learner on the fourth. */
+class Cluster {
+  readonly world = new World(11)
+  readonly group = new Group(this.world, 1)
+  readonly stores: number[]
+  readonly voters: [PeerRef, PeerRef, PeerRef]
+  readonly learner: PeerRef
+  readonly id: number
+  #progress = 0
+
+  constructor() {
+    this.group.startAll()
+    const { first } = mustOk(this.group, 'AllocId', { count: 12 })
+    this.stores = [0, 1, 2, 3, 4].map(at => first + at)
+    this.id = first + 5
+    this.voters = [peer(first + 6, first), peer(first + 7, first + 1), peer(first + 8, first + 2)]
+    this.learner = peer(first + 9, first + 3, 'learner')
+    mustOk(this.group, 'Bootstrap', { store: store(first), region: region({ id: this.id, peers: [this.voters[0]] }) })
+    for (const id of this.stores.slice(1))
+      mustOk(this.group, 'PutStore', { store: store(id), force: false, incarnation: 0, previous: [] })
+    this.run(500)
+    this.run(500)
+    this.beat({ confVer: 5, peers: this.voters })
+  }
+
+  run(ms: number): void {
+    for (const id of this.stores) {
+      const request = { stats: stats(id), incarnation: 0, tsoBoundMs: 0 }
+      must(this.group, 'StoreHeartbeat', request, { role: 'store', nodeId: id, features: ownFeatures })
+    }
+    this.world.runFor(ms)
+  }
+
+  beat(more: Beat): readonly ReceivedOperator[] {
+    const shape = { id: this.id, confVer: 6, peers: [...this.voters, this.learner], ...more }
+    const beats = [{ ...beat(shape), pendingProgress: (this.#progress += 1_000) }]
+    return mustOk(this.group, 'RegionHeartbeat', { beats }).operators
+  }
+
+  /** Starts a move of balance-region, and takes it to its joint change. */
+  move(old: PeerRef): void {
+    const place = { regionId: regionId(this.id), epoch: { confVer: 5, version: 1 } }
+    const voter: PeerRef = { ...this.learner, role: 'voter' }
+    const plan = replacePlan({ kind: 'changePeers', ...place, peers: [voter, { ...old, role: 'learner' }] }, [voter])
+    const { node, env } = this.group.leader!
+    node!.leadership!.operators.add({ ...plan, by: 'balance-region' }, 'scheduler', env.clock.monotonicMs())
+    this.beat({})
+  }
+
+  /** The learner advances but stays behind. @returns the seconds until PD sends another step than the joint change */
+  secondsHeld(more: Beat = {}): number {
+    let seconds = 0
+    for (; seconds < 900; seconds += 5) {
+      if (this.beat({ pending: [this.learner], ...more })[0]?.kind !== 'changePeers') break
+      this.run(5_000)
+    }
+    return seconds
+  }
+
+  offline(id: number): void {
+    const request = { store: store(id, { state: 'offline' }), force: false, incarnation: 0, previous: [] }
+    mustOk(this.group, 'PutStore', request)
+  }
+}
+
+t.test('it gives way to an eviction of the leader', async t => {
+  const cluster = new Cluster()
+  cluster.move(cluster.voters[2])
+  const scheduler = `evict-leader-${cluster.stores[0]!}`
+  const range = { start: emptyBytes, end: emptyBytes }
+  mustOk(cluster.group, 'ChangeScheduling', { action: 'add', scheduler, ...range, storeId: 0, limit: 0 })
+  const seconds = cluster.secondsHeld()
+  t.ok(seconds <= 15, `held for ${seconds} s`)
+})
+
+t.test('it gives way to the replacement of a voter on an offline store', async t => {
+  const cluster = new Cluster()
+  cluster.move(cluster.voters[2])
+  cluster.offline(cluster.stores[1]!)
+  const seconds = cluster.secondsHeld()
+  t.ok(seconds <= 15, `held for ${seconds} s`)
+})
+
+t.test('it does not promote a learner whose store went offline meanwhile', async t => {
+  const cluster = new Cluster()
+  cluster.move(cluster.voters[2])
+  cluster.beat({ pending: [cluster.learner] })
+  cluster.offline(cluster.learner.storeId)
+  cluster.run(5_000)
+  t.match(cluster.beat({}), [{ kind: 'removePeer', peer: cluster.learner }])
+})
+
+t.test('it gives way when a voter is down', async t => {
+  const cluster = new Cluster()
+  cluster.move(cluster.voters[2])
+  t.equal(cluster.secondsHeld({ down: [{ peer: cluster.voters[1], downSeconds: 11 }] }), 0)
+})
+
+t.test('a manual joint change with an existing learner survives its own leader transfer', async t => {
+  const cluster = new Cluster()
+  const [first, second] = cluster.voters
+  cluster.beat({})
+  const peers: PeerRef[] = [
+    { ...cluster.learner, role: 'voter' },
+    { ...first, role: 'learner' },
+  ]
+  const place = { regionId: regionId(cluster.id), epoch: { confVer: 0, version: 0 } }
+  mustOk(cluster.group, 'AddOperator', { operator: { kind: 'changePeers', ...place, peers } })
+  t.match(cluster.beat({}), [{ kind: 'changePeers' }])
+  cluster.beat({ leader: second, term: 6, pending: [cluster.learner] })
+  t.match(cluster.beat({ leader: second, term: 6 }), [{ kind: 'changePeers' }])
+})
