@@ -17,6 +17,8 @@ const stretches = 32
 const deleteBatchKeys = 1_000
 /** The count of regions has come to rest when it stays for so long. */
 const restMs = 20_000
+/** The load keeps its own regions from merging, so too little data never gets far enough. */
+const stalledMs = 180_000
 /** Merges must divide the count of regions by this. */
 const mergeFactor = 5
 
@@ -35,8 +37,6 @@ export async function runShrink(bench: Bench): Promise<void> {
   const registers = borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`)
   const checked = await withRegisters(cluster, registers, async () => {
     const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
-    if (whole < mergeFactor)
-      throw new BenchError(`the data fills ${whole} regions, and ${mergeFactor} are needed to merge: raise --records`)
     await cluster.phase('90 % are deleted', () => deleteStretches(cluster.karst.client, borders))
     await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / mergeFactor))
     await cluster.phase('written again', () => cluster.fill(kept))
@@ -63,9 +63,16 @@ async function deleteStretches({ raw }: KarstClient, borders: readonly number[])
 
 async function regionsAtRest(cluster: MovingCluster, isFarEnough: (count: number) => boolean): Promise<number> {
   let last = { count: 0, sinceMs: 0 }
+  const seen = { counts: new Set<number>(), newAtMs: 0 }
   await cluster.until('the count of regions follows the data', stores => {
     const count = Math.max(...stores.map(store => store.regions))
     if (count !== last.count) last = { count, sinceMs: performance.now() }
+    if (!seen.counts.has(count)) seen.newAtMs = performance.now()
+    seen.counts.add(count)
+    if (performance.now() - seen.newAtMs > stalledMs)
+      throw new BenchError(
+        `the count of regions has stalled at about ${count}: raise --records, or lower coprocessor.region-split-size with --set`,
+      )
     return isFarEnough(count) && performance.now() - last.sinceMs >= restMs
   })
   return last.count
