@@ -10,7 +10,14 @@ import { Learners } from '../core/learners.js'
 import { areRivals, secondVoterText, stepRefusal } from '../core/stores/nodes.js'
 import type { Nodes } from '../core/stores/nodes.js'
 import { tombstoneImpact, tombstoneWarning, operatorRefusal } from '../core/operators/operator-safety.js'
-import { isBegun, isSamePlan, planOf, replacePlan, votersOf } from '../core/operators/operator-steps.js'
+import {
+  isBegun,
+  isSamePlan,
+  planOf,
+  replacePlan,
+  votersOf,
+  waitsForLearner,
+} from '../core/operators/operator-steps.js'
 import type { OperatorPlan } from '../core/operators/operator-steps.js'
 import { Operators } from '../core/operators/operators.js'
 import type { PendingOperator } from '../core/operators/operators.js'
@@ -325,10 +332,7 @@ export class ReplicaScheduler {
     const isForced = 'isForced' in operator && operator.isForced === true
     // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. A new leader also reports a distant learner
     // as lagging until it hears from it, so a move that replaces the leader would be cancelled every time. The leader waits for the learner.
-    const isLagging =
-      pending.at > 0 &&
-      record.down.length === 0 &&
-      votersOf(operator).some(peer => record.pending.includes(peer.peerId))
+    const isLagging = record.down.length === 0 && waitsForLearner(operator, record)
     const refusal =
       isLagging || isBegun(operator, record)
         ? this.#stuckText(record)

@@ -102,6 +102,10 @@ export function isBegun(step: Operator, region: RegionRecord): boolean {
   )
 }
 
+/** Whether the step has yet to promote a learner, which the leader reports as lagging. */
+export const waitsForLearner = (step: Operator, region: RegionRecord): boolean =>
+  votersOf(step).some(peer => region.pending.includes(peer.peerId)) && !isBegun(step, region)
+
 /** Compares plans by their stores and roles, not peer ids, because a retried request gets new ids for its new peers. */
 export function isSamePlan(left: OperatorPlan, right: OperatorPlan): boolean {
   return left.steps.length === right.steps.length && left.steps.every((step, at) => isSameStep(step, right.steps[at]!))

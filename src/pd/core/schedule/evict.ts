@@ -1,6 +1,6 @@
 /** The schedulers evict-leader, evict-slow-store, evict-stopping-store and grant-leader. None of them waits for a cooldown. */
 import type { StoreId } from '../../../common/ids.js'
-import { planOf } from '../operators/operator-steps.js'
+import { planOf, waitsForLearner } from '../operators/operator-steps.js'
 import { leaderPenalties, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import type { Decisions } from './decisions.js'
@@ -29,8 +29,10 @@ export const evictLeaders = (storesOf: (round: Round) => readonly StoreId[], idl
 function evict(round: Round, decisions: Decisions, region: RegionRecord, reason: string): void {
   const { regionId } = region
   const pending = round.cluster.operators.pendingOf(regionId)
-  // An eviction replaces a balancing move that is waiting for a Raft snapshot.
-  const givesWay = pending?.source === 'scheduler' && pending.operator.kind === 'addLearner'
+  // An eviction replaces a balancing move that is waiting for a Raft snapshot, or for a learner that lags again.
+  const givesWay =
+    pending?.source === 'scheduler' &&
+    (pending.operator.kind === 'addLearner' || waitsForLearner(pending.operator, region))
   if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
   const from = round.leaderOf(region)
   const isBest = from !== undefined && round.cluster.conditions.leaderBarIn(region, from.storeId) === undefined

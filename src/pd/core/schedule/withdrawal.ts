@@ -1,4 +1,5 @@
 import { scatterName } from '../../../wire/schedule-messages.js'
+import { isBegun, votersOf } from '../operators/operator-steps.js'
 import type { PendingOperator } from '../operators/operators.js'
 import { peerViewOf } from '../peer-view.js'
 import type { Round } from './round.js'
@@ -21,7 +22,9 @@ export function withdrawalReason(round: Round, { operator, steps, at, by = '' }:
       (step.kind === 'transferLeader' ? conditions.leaderBarIn(region, storeId) : undefined)
     if (refusal !== undefined) return refusal
   }
-  if (operator.kind !== 'addLearner') return undefined
+  const mayWaitForLearner =
+    operator.kind === 'addLearner' || (votersOf(operator).length > 0 && !isBegun(operator, region))
+  if (!mayWaitForLearner) return undefined
   const lost = region.peers().find(peer => peerViewOf(peer, region, round.views, config, true).isLost)
   return lost && `the replica on store ${lost.storeId} has to be replaced first`
 }
