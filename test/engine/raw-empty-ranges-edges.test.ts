@@ -61,7 +61,7 @@ void t.test('scans progress through long chains of versions, and lose no row', a
         const [hot, expected] = [reader.tryScan(options), keysOf(reader.scan(options))]
         const cold = await later(reader, options)
         if (cold.more || keysOf(cold) !== expected || (hot !== 'cold' && keysOf(hot) !== expected))
-          return t.fail(`seed ${seed}, round ${round}, scan ${scan}`)
+          throw new Error(`the rows differ: seed ${seed}, round ${round}, scan ${scan}`)
       }
     }
     for (const snapshot of snapshots) snapshot.release()

@@ -330,8 +330,8 @@ export class ReplicaScheduler {
   #danger(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
-    // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. A new leader also reports a distant learner
-    // as lagging until it hears from it, so a move that replaces the leader would be cancelled every time. The leader waits for the learner.
+    // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. The leader waits for the learner. A new
+    // leader also reports a distant learner as lagging, so a move that replaces the leader would be cancelled every time.
     const isLagging = record.down.length === 0 && waitsForLearner(operator, record)
     const refusal =
       isLagging || isBegun(operator, record)
