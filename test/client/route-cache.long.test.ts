@@ -1,9 +1,8 @@
 /** The client's cache at the size of the largest cluster. It prints the memory of a route. */
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { RegionCache } from '../../src/client/routing/region-cache.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
+import { liveBytes } from '../live-bytes.js'
 
 const regions = 500_000
 
@@ -14,15 +13,7 @@ function keyOf(index: number): Uint8Array {
 }
 
 t.test('the cache holds 500,000 routes in less than its limit', async t => {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
-  const usedBytes = (): number => {
-    collect()
-    collect()
-    const { heapUsed, arrayBuffers } = process.memoryUsage()
-    return heapUsed + arrayBuffers
-  }
-  const [cache, before] = [new RegionCache(), usedBytes()]
+  const [cache, before] = [new RegionCache(), liveBytes()]
   for (let step = 0; step < regions; step++) {
     const at = (step * 7_919) % regions
     const id = 4e6 + 4 * at
@@ -34,7 +25,7 @@ t.test('the cache holds 500,000 routes in less than its limit', async t => {
   }
   let hits = 0
   for (let at = 0; at < regions; at++) if (cache.find(keyOf(at))?.leader?.peerId === 4e6 + 4 * at + 1) hits++
-  const bytes = usedBytes() - before
+  const bytes = liveBytes() - before
   t.comment(`${Math.round(bytes / cache.size)} bytes for each route`)
   t.equal(hits, regions)
   t.ok(bytes < 256 * 2 ** 20, `${bytes} bytes`)

@@ -1,6 +1,4 @@
 /** The heat map: its columns, their history, and what PD records of modelled stores. */
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
 import { busiestRows, rowLength, sampleRows, summarized, totalsOf } from '../../../src/common/cluster/traffic.js'
@@ -15,6 +13,7 @@ import { fc } from '../../fast-check.js'
 import { rounds } from '../../long.js'
 import { heatOf, sum, totalOf } from './heat-kit.js'
 import { mib, minute, Model } from '../model-kit.js'
+import { liveBytes } from '../../live-bytes.js'
 
 const step = (at: number) => ({ atMs: at * stepMs, ms: stepMs, coveredMs: stepMs })
 const whole = (column: HeatColumn, measure = 0): number => column.project(['', afterAllKeys], measure)[0]!
@@ -27,16 +26,6 @@ function filled(regions: number): Model {
   model.fill(regions, evenly(model.first))
   model.run(1_000)
   return model
-}
-
-function memoryBytes(): number {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
-  // Array buffers are swept in the background, and the next collection waits for that.
-  collect()
-  collect()
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return heapUsed + arrayBuffers
 }
 
 t.test('no count is lost or doubled: by overlaps, by any rows, by coarsening, on the wire', async t => {
@@ -288,7 +277,7 @@ t.test(
       },
     } = model
     const rateOf = (region: number, atMs: number): number => 1 + ((region + 7 * Math.floor(atMs / minute)) % 100)
-    const before = memoryBytes()
+    const before = liveBytes()
     let nowMs = 0
     const recorder = new HeatRecorder(new HeatHistory(), { tree: () => tree, storeCount: () => 3, nowMs: () => nowMs })
     while (nowMs < 62 * minute) {
@@ -298,7 +287,7 @@ t.test(
       recorder.onHeartbeat(storeId(1), 1, { sequence: nowMs, ms: stepMs, rows })
       if (nowMs % (10 * minute) === 0) for (const region of regions) tree.putHeartbeat(model.groups.heartbeatOf(region))
     }
-    const bytes = memoryBytes() - before
+    const bytes = liveBytes() - before
     t.ok(
       bytes <= (32 * mib * busy) / 10_000,
       `${(bytes / mib).toFixed(1)} MiB; by its own count ${(recorder.history.bytes / mib).toFixed(1)}`,

@@ -1,28 +1,17 @@
 // The live heap that writes leave behind in a store with many regions. PD and the client share the process, and count too.
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { startCluster } from '../../../src/index.js'
 import { engineKeyOf, wireKey } from '../../../src/rawkv/codec.js'
 import { waitFor } from '../../../src/verify/waiting.js'
 import { temporaryFolder } from '../../engine/helpers.js'
+import { liveBytes } from '../../live-bytes.js'
 
 const [regions, keysPerRegion, keysPerRequest, requestsInFlight] = [2_000, 256, 16, 100]
 const patienceMs = 120_000
 const prefixOf = (region: number): string => `r${String(region).padStart(5, '0')}`
 const engineKey = (region: number): Uint8Array => engineKeyOf(wireKey(0, utf8(prefixOf(region))))
 const range = (from: number, length: number): number[] => Array.from({ length }, (_, at) => from + at)
-
-function liveBytes(): number {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
-  // Array buffers are swept in the background, and the next collection waits for that.
-  collect()
-  collect()
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return heapUsed + arrayBuffers
-}
 
 t.test('256 small puts and 256 deletes in each of 2,000 regions leave less than 10 KiB for a region', async t => {
   const folder = temporaryFolder()
