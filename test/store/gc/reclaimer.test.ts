@@ -43,6 +43,20 @@ function applyElsewhere(
 const putSmall = (batch: BatchWriter, at: Uint8Array): void => void batch.put(Cf.Default, at, key('v'))
 const del = (batch: BatchWriter, at: Uint8Array): void => void batch.del(Cf.Default, at)
 
+function openEngine(t: Test): Engine {
+  const folder = temporaryFolder()
+  const engine = openRocksEngine({ path: folder.path })
+  t.teardown(async () => {
+    await engine.close()
+    folder.remove()
+  })
+  return engine
+}
+const reclaimerOf = (engine: Engine): Reclaimer =>
+  new Reclaimer({ engine, config: { regionSplitBytes: 8 << 20 }, guarded: run => run() })
+const estimates = (engine: Engine): Promise<true> =>
+  waitFor('the estimates', 60_000, () => engine.stats().readsWaiting === 0 || undefined, 1)
+
 /**
  * A region of 50 values of 128 KiB among 4,950 of 20 bytes. Each of `runs` is applied, and followed by a run of the reclaimer.
  * @param afterFirst  called when the first is applied
@@ -52,12 +66,7 @@ async function reclaim(
   runs: readonly BatchWriter[],
   afterFirst?: (reclaimer: Reclaimer) => void,
 ): Promise<{ readonly isCompacted: boolean; readonly bytes: () => number }> {
-  const folder = temporaryFolder()
-  const engine = openRocksEngine({ path: folder.path })
-  t.teardown(async () => {
-    await engine.close()
-    folder.remove()
-  })
+  const engine = openEngine(t)
   const all = rows.reduce(
     (batch, row) => batch.put(Cf.Default, keyOf(row), randomBytes(isLarge(row) ? 128 << 10 : 20)),
     new BatchWriter(),
@@ -65,7 +74,7 @@ async function reclaim(
   await submitted(engine, all.finish())
   await flushed(engine)
   const compactions = t.capture(engine, 'compact', engine.compact.bind(engine))
-  const reclaimer = new Reclaimer({ engine, config: { regionSplitBytes: 8 << 20 }, guarded: run => run() })
+  const reclaimer = reclaimerOf(engine)
   const peer = { isRemoved: false, region: { startKey: emptyBytes, endKey: key('x') } } as Peer
   for (const run of runs) {
     const batch = run.finish()
@@ -75,7 +84,7 @@ async function reclaim(
     }
     if (run === runs[0]) afterFirst?.(reclaimer)
     reclaimer.run()
-    await waitFor('the estimates', 60_000, () => engine.stats().readsWaiting === 0 || undefined)
+    await estimates(engine)
   }
   return { isCompacted: compactions().length > 0, bytes: () => engine.stats().diskBytes }
 }
@@ -111,6 +120,41 @@ for (const [name, crowd] of Object.entries(crowds)) {
   void t.test(`large values among many deleted rows are noticed despite ${name}`, async t => {
     const runs = [remove(rows.filter(row => row % 10 === 0)), ...Array.from({ length: 20 }, pause)]
     t.ok((await reclaim(t, runs, crowd)).isCompacted)
+  })
+}
+
+for (const [name, write] of Object.entries({ 'small puts': putSmall, deletes: del })) {
+  void t.test(`of 13,000 regions with ${name}, those that lose their large values are compacted, and no other`, async t => {
+    const engine = openEngine(t)
+    const regions = Array.from({ length: 13_000 }, (_, at) => `r${String(at).padStart(5, '0')}`)
+    // Each of these has 3 values of 100 KiB among 1,000 small ones. The second kind keeps them.
+    const [losing, keeping] = [0, 1].map(rest => regions.filter((_, at) => at % 200 === rest)) as [string[], string[]]
+    const mixed = new Set([...losing, ...keeping])
+    const rowOf = (region: string, row: number): Uint8Array => key(`${region}-${String(row).padStart(3, '0')}`)
+    const stored = new BatchWriter()
+    for (const region of mixed)
+      for (let row = 0; row < 1_000; row++)
+        stored.put(Cf.Default, rowOf(region, row), row % 20 === 7 && row < 60 ? randomBytes(100 << 10) : key('v'))
+    await submitted(engine, stored.finish())
+    await flushed(engine)
+    const compactions = t.capture(engine, 'compact', () => true)
+    const reclaimer = reclaimerOf(engine)
+    for (const [at, region] of regions.entries()) {
+      const batch = new BatchWriter()
+      const from = keeping.includes(region) ? 100 : 0
+      for (let row = 0; row < (mixed.has(region) ? 64 : 16); row++) write(batch, rowOf(region, from + row))
+      const peer = { isRemoved: false, region: { startKey: key(region), endKey: key(`${region}.`) } } as Peer
+      reclaimer.onApplied(peer, entryOf(batch.finish()))
+      if (at % 500 === 0) await estimates(engine)
+    }
+    // A run checks 256 regions, and a region with deletes needs two checks.
+    for (let run = 0; run < 110; run++) {
+      reclaimer.run()
+      await estimates(engine)
+    }
+    const compacted = new Set(compactions().map(({ args }) => fromUtf8(args[1])))
+    t.equal(losing.filter(region => compacted.delete(region)).length, losing.length)
+    t.equal(compacted.size, 0, 'regions without a dead large value')
   })
 }
 
