@@ -20,6 +20,7 @@
 #include "compaction_step.h"
 #include "discard.h"
 #include "expiry.h"
+#include "large_values.h"
 #include "memtable.h"
 #include "range_tombstones.h"
 #include "stager.h"
@@ -176,7 +177,10 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
     cf.compaction_filter_factory = NewVersionFilterFactory(versions);
   }
   cf.table_properties_collector_factories = {rocksdb::NewCompactOnDeletionCollectorFactory(kDeletionWindow, kDeletionsInWindow)};
-  if (family == kFamilyDefault) cf.table_properties_collector_factories.push_back(NewExpiryCollectorFactory());
+  if (family == kFamilyDefault) {
+    cf.table_properties_collector_factories.push_back(NewExpiryCollectorFactory());
+    cf.table_properties_collector_factories.push_back(NewLargeValuesFactory());
+  }
   if (family == kFamilyWrite) {
     cf.table_properties_collector_factories.push_back(NewRecentVersionsFactory(options.knobs.listedVersionsMax));
   }

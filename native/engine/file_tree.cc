@@ -82,7 +82,7 @@ void FileTrees::Refresh(Family& family) {
   if (family.tree != nullptr && version == family.listedVersion) return;
   std::shared_ptr<const FileTree> tree = ListFiles(db_, family.handle);
   family.listedVersion = version;
-  family.files = family.filesAddedSince = 0;
+  family.files = family.filesAddedSince = family.lookupsSince = 0;
   for (const auto& level : tree->levels) family.files += level.size();
   const std::lock_guard<std::mutex> lock(mutex_);
   family.tree.swap(tree);
@@ -93,6 +93,16 @@ std::shared_ptr<const FileTree> FileTrees::Current(size_t family) {
   const std::lock_guard<std::mutex> listing(listingMutex_);
   Refresh(families_[family]);
   return families_[family].tree;
+}
+
+std::shared_ptr<const FileTree> FileTrees::CurrentIfCheaper(size_t family, size_t lookups) {
+  const std::lock_guard<std::mutex> listing(listingMutex_);
+  Family& listed = families_[family];
+  if (NumberOf(listed, rocksdb::DB::Properties::kCurrentSuperVersionNumber) == listed.listedVersion) return listed.tree;
+  listed.lookupsSince += lookups;
+  if (listed.lookupsSince < listed.files) return nullptr;
+  Refresh(listed);
+  return listed.tree;
 }
 
 std::shared_ptr<const FileTree> FileTrees::Recent(size_t family) {

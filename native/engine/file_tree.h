@@ -69,6 +69,11 @@ class FileTrees : public rocksdb::EventListener {
 
   /** Lists the files again if they have changed. Not for the event loop. */
   std::shared_ptr<const FileTree> Current(size_t family);
+  /**
+   * Like Current, for a frequent caller that can do without a listing, at the cost of `lookups` in RocksDB. It returns null instead of
+   * listing the files again, until such lookups outnumber the files.
+   */
+  std::shared_ptr<const FileTree> CurrentIfCheaper(size_t family, size_t lookups);
   /** The last listing, without waiting. It may lack a small share of the files below level 0. */
   std::shared_ptr<const FileTree> Recent(size_t family);
   /** The size of all table files, including replaced ones that readers still hold. */
@@ -93,6 +98,7 @@ class FileTrees : public rocksdb::EventListener {
     uint64_t listedVersion = 0;
     size_t files = 0;
     size_t filesAddedSince = 0;
+    size_t lookupsSince = 0;
     uint64_t diskBytes = 0;
     /** The super version and the number of live versions at which `diskBytes` was measured. */
     std::pair<uint64_t, uint64_t> measuredAt;

@@ -11,9 +11,11 @@
 #include "compactor.h"
 #include "discard.h"
 #include "expiry.h"
+#include "large_values.h"
 #include "../common/modules.h"
 #include "reader.h"
 #include "../mvcc/versions.h"
+#include "write_batch.h"
 
 namespace karst {
 namespace {
@@ -22,6 +24,8 @@ namespace {
 constexpr uint64_t kExactBytesMax = 2u << 20;
 constexpr uint64_t kExactRowsMax = 8192;
 constexpr int kBisectSteps = 48;
+/** Each may read index blocks, and the store's other upkeep waits meanwhile. */
+constexpr size_t kHiddenLookupsMax = 64;
 
 /** Replaces an unbounded end by one behind every key that anybody writes: to find the last key would read the disk. */
 std::string Bounded(std::string end) { return end.empty() ? std::string(64, '\xff') : std::move(end); }
@@ -337,6 +341,38 @@ Failure EstimateRanges(Engine& engine, const std::string& request, size_t keyCou
                            static_cast<double>(contents.rawBytes)};
     answer->append(reinterpret_cast<const char*>(size), sizeof size);
   }
+  return {};
+}
+
+Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, std::string* answer) {
+  const std::shared_ptr<const FileTree> values = engine.files().CurrentIfCheaper(kFamilyDefault, kHiddenLookupsMax);
+  std::vector<double> numbers{0};
+  Reader reader;
+  reader.engine = &engine;
+  std::string key;
+  for (size_t at = 0, index = 0, lookups = 0; at < batch.size(); index++) {
+    if (batch.size() - at < kBatchHeaderBytes) return Failure::Of(Code::invalid, "batch: cut record header");
+    const auto op = static_cast<uint8_t>(batch[at]);
+    const auto cf = static_cast<uint8_t>(batch[at + 1]);
+    const size_t keyAt = at + kBatchHeaderBytes;
+    const size_t valueAt = keyAt + Load<uint32_t>(batch.data() + at + 4);
+    at = valueAt + Load<uint32_t>(batch.data() + at + 8);
+    if (at > batch.size()) return Failure::Of(Code::invalid, "batch: record longer than the batch");
+    if (index < first) continue;
+    reader.family = engine.Family(cf);
+    if (reader.family == nullptr) return Failure::Of(Code::invalid, "unknown column family");
+    key.assign(batch, keyAt, valueAt - keyAt);
+    if (op == kPut && cf == kFamilyDefault && values != nullptr && !MayHaveLargeValue(*values, key)) continue;
+    if (lookups++ == kHiddenLookupsMax) {
+      numbers[0] = static_cast<double>(index);
+      break;
+    }
+    const std::string end = op == kDeleteRange ? Bounded(batch.substr(valueAt, at - valueAt)) : key + '\0';
+    const uint64_t bytes = ApproximateBytes(reader, key, end);
+    const uint64_t rows = op == kDeleteRange ? ApproximateRows(reader, key, end) : 0;
+    if (bytes + rows > 0) numbers.insert(numbers.end(), {static_cast<double>(index), static_cast<double>(bytes), static_cast<double>(rows)});
+  }
+  answer->assign(reinterpret_cast<const char*>(numbers.data()), numbers.size() * sizeof(double));
   return {};
 }
 

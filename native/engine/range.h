@@ -11,6 +11,12 @@ namespace karst {
 /** @param request  packed keys, three for each range: its family as one byte, start and end @param answer  f64 bytes and rows of each */
 Failure EstimateRanges(Engine& engine, const std::string& request, size_t keyCount, std::string* answer);
 
+/**
+ * Estimates the older rows that the records of a packed batch hide, from record number `first` on. It stops after a bounded amount of work.
+ * @param answer  f64: the number of the record at which to resume, or 0 at the end; then the number, bytes and rows of each that hides any
+ */
+Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, std::string* answer);
+
 /** Reads up to 2 MiB of rows. @param middle  stays empty if the range has fewer than two keys */
 Failure FindMiddle(Engine& engine, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family, const std::string& start,
                    const std::string& end, std::string* middle);

@@ -132,6 +132,8 @@ void ReadPool::Run(ColdRead& read) {
       read.failure = ReadPersisted(*engine_, family, read);
     } else if (read.kind == ColdRead::kSizes) {
       read.failure = EstimateRanges(*engine_, read.first, read.count, &read.answer);
+    } else if (read.kind == ColdRead::kHidden) {
+      read.failure = EstimateHidden(*engine_, read.first, read.count, &read.answer);
     } else if (read.kind == ColdRead::kMiddle) {
       read.failure = FindMiddle(*engine_, options, family, read.first, read.second, &read.answer);
     } else if (read.kind == ColdRead::kRecords) {

@@ -19,7 +19,7 @@ namespace karst {
 
 /** Everything is copied in: the JS thread may go on with its arena. */
 struct ColdRead {
-  enum Kind : int32_t { kOne = 0, kMany = 1, kPage = 2, kRecords = 3, kSizes = 4, kMiddle = 5, kPersisted = 6 };
+  enum Kind : int32_t { kOne = 0, kMany = 1, kPage = 2, kRecords = 3, kSizes = 4, kMiddle = 5, kPersisted = 6, kHidden = 8 };
   uint32_t id = 0;
   int32_t kind = kOne;
   int32_t cf = 0;

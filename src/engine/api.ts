@@ -207,6 +207,15 @@ export interface RangeSize {
   readonly rawBytes: number
 }
 
+/** An estimate of the older rows that a write hides. */
+export interface HiddenSize {
+  /** The position of the write's record in its batch. */
+  readonly index: number
+  readonly bytes: number
+  /** 0 unless the write deletes a range. */
+  readonly rows: number
+}
+
 /**
  * Reads for a store's upkeep. They run on a read thread, one at a time, so they leave the other threads to clients. They go ahead of the
  * clients' reads, and a full queue does not refuse them: callers limit what they have pending. Each sees a state between the call and
@@ -215,6 +224,11 @@ export interface RangeSize {
 export interface UpkeepReader {
   /** One estimate for each range. It reads only index blocks. */
   estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void
+  /**
+   * Like `estimateLater`, for the keys and ranges that a packed batch writes. It omits the records whose estimate is 0. It may also omit
+   * a put whose key has no value above 16 KiB in the files, and then usually reads nothing for it.
+   */
+  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void
   /** Some key that splits the range's data in about two halves; undefined when it has too little data. */
   middleKeyLater(range: FamilyRange, done: ReadDone<Uint8Array | undefined>): void
   /** The values that would survive a crash. It is meant for a few hundred small rows. */

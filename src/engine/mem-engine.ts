@@ -2,6 +2,7 @@ import { concatBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { StorageError } from '../common/errors.js'
+import { afterKey } from '../common/keys/key-range.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { BatchOp, Cf, wholeValue } from './api.js'
@@ -12,6 +13,7 @@ import type {
   EngineStats,
   ExpiryEstimate,
   FamilyRange,
+  HiddenSize,
   Hot,
   PendingRead,
   RangeSize,
@@ -366,6 +368,15 @@ export class MemEngine implements Engine {
       return { bytes, rows: this.approximateRows(cf, start, end), rawBytes: bytes }
     })
     this.#respondLater(sizes, done)
+  }
+  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void {
+    const sizes = [...readBatch(batch)].map(({ op, cf, key, value }, index) =>
+      op === BatchOp.DeleteRange
+        ? { index, bytes: this.approximateBytes(cf, key, value), rows: this.approximateRows(cf, key, value) }
+        : { index, bytes: this.approximateBytes(cf, key, afterKey(key)), rows: 0 },
+    )
+    const hiding = sizes.filter(({ bytes }) => bytes > 0)
+    this.#respondLater(hiding, done)
   }
   middleKeyLater({ cf, start, end }: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {
     this.#respondLater(this.middleKey(cf, start, end), done)

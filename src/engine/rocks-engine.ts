@@ -15,6 +15,7 @@ import type {
   EngineStats,
   ExpiryEstimate,
   FamilyRange,
+  HiddenSize,
   Hot,
   PendingRead,
   RangeSize,
@@ -280,6 +281,9 @@ export class RocksEngine implements Engine {
 
   estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void {
     this.#upkeep.estimateLater(ranges, done)
+  }
+  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void {
+    this.#upkeep.estimateHiddenLater(batch, done)
   }
   middleKeyLater(range: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {
     this.#upkeep.middleKeyLater(range, done)

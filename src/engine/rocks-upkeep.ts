@@ -2,15 +2,16 @@ import { emptyBytes } from '../common/encoding/bytes.js'
 import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { Cf } from './api.js'
-import type { FamilyRange, RangeSize, ReadDone, UpkeepReader } from './api.js'
+import type { FamilyRange, HiddenSize, RangeSize, ReadDone, UpkeepReader } from './api.js'
 import { decodeValues } from './pages.js'
 import type { RocksReads, UpkeepRead } from './rocks-reads.js'
 
 /** Mirrors ColdRead::Kind in native/engine/read_pool.h. */
-const Kind = { Sizes: 4, Middle: 5, Persisted: 6 } as const
+const Kind = { Sizes: 4, Middle: 5, Persisted: 6, Hidden: 8 } as const
 /** A longer list of ranges takes turns with the other reads. */
 const rangesPerRead = 64
 const rangeSizeBytes = 24
+const hiddenSizeBytes = 24
 
 /** Queues the upkeep reads of one RocksEngine, and passes them to the read pool one at a time. */
 export class RocksUpkeep implements UpkeepReader {
@@ -41,6 +42,26 @@ export class RocksUpkeep implements UpkeepReader {
       })
     }
     next()
+  }
+
+  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void {
+    const sizes: HiddenSize[] = []
+    const next = (from: number): void => {
+      this.#add({ kind: Kind.Hidden, cf: Cf.Default, first: batch, second: emptyBytes, count: from }, result => {
+        if (!result.ok) return done(result)
+        const view = new DataView(result.value.buffer, result.value.byteOffset, result.value.length)
+        for (let at = 8; at < view.byteLength; at += hiddenSizeBytes)
+          sizes.push({
+            index: view.getFloat64(at, true),
+            bytes: view.getFloat64(at + 8, true),
+            rows: view.getFloat64(at + 16, true),
+          })
+        const resumeAt = view.getFloat64(0, true)
+        if (resumeAt > 0) next(resumeAt)
+        else done(ok(sizes))
+      })
+    }
+    next(0)
   }
 
   middleKeyLater({ cf, start, end }: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {

@@ -5,7 +5,7 @@ import type { Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { afterKey } from '../../src/common/keys/key-range.js'
 import { Cf } from '../../src/engine/api.js'
-import type { Engine, FamilyRange, RangeSize, ScanOptions, ScanPage } from '../../src/engine/api.js'
+import type { Engine, FamilyRange, HiddenSize, RangeSize, ScanOptions, ScanPage } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
@@ -26,6 +26,8 @@ const rows = Array.from({ length: rowCount }, (_, row) => row)
   .finish()
 const estimated = (engine: Engine, ranges: readonly FamilyRange[]) =>
   awaited<readonly RangeSize[]>(done => engine.estimateLater(ranges, done))
+const hiddenBy = (engine: Engine, batch: BatchWriter) =>
+  awaited<readonly HiddenSize[]>(done => engine.estimateHiddenLater(batch.finish(), done))
 const middleOf = (engine: Engine, range: FamilyRange) =>
   awaited<Uint8Array | undefined>(done => engine.middleKeyLater(range, done))
 
@@ -70,6 +72,22 @@ for (const [name, open] of Object.entries({ RocksEngine: coldRocks, MemEngine: i
     t.strictSame([text(middle), none], [text(engine.middleKey(Cf.Default, emptyBytes, emptyBytes)), undefined])
   })
 
+  await t.test(`${name} estimates what deletes hide like their ranges`, async t => {
+    const engine = await open(t)
+    const keys = Array.from({ length: 1_000 }, (_, row) => keyOf(row))
+    const batch = keys.reduce((batch, one) => batch.del(Cf.Default, one), new BatchWriter())
+    const { countOnLoop } = tableReads()
+    const sizes = await hiddenBy(engine, batch.deleteRange(Cf.Default, keyOf(5_000), emptyBytes))
+    t.equal(tableReads().countOnLoop, countOnLoop)
+    const range = [Cf.Default, keyOf(5_000), emptyBytes] as const
+    t.strictSame(sizes, [
+      ...keys
+        .map((one, index) => ({ index, bytes: engine.approximateBytes(Cf.Default, one, afterKey(one)), rows: 0 }))
+        .filter(({ bytes }) => bytes > 0),
+      { index: keys.length, bytes: engine.approximateBytes(...range), rows: engine.approximateRows(...range) },
+    ])
+  })
+
   await t.test(`${name} reports as persisted only what it has flushed`, async t => {
     const engine = await open(t)
     const put = (value: string, ...keys: string[]) =>
@@ -86,6 +104,28 @@ for (const [name, open] of Object.entries({ RocksEngine: coldRocks, MemEngine: i
     t.strictSame(values.map(text), [undefined, 'flushed'])
   })
 }
+
+await t.test('puts find the large values of new files, and read nothing for keys that have none', async t => {
+  const engine = await coldRocks(t)
+  const putsOf = (some: readonly number[], value: Uint8Array): BatchWriter =>
+    some.reduce((batch, row) => batch.put(Cf.Default, keyOf(row), value), new BatchWriter())
+  const all = Array.from({ length: rowCount }, (_, row) => row)
+  const { count } = tableReads()
+  t.strictSame(await hiddenBy(engine, putsOf(all, emptyBytes)), [])
+  t.equal(tableReads().count, count)
+  // The second file has more large values than it lists.
+  for (const large of [[7, 9_000, 15_000], all.slice(10_000, 10_300)]) {
+    await submitted(engine, putsOf(large, noise.subarray(0, 40 << 10)).finish())
+    await flushed(engine)
+    const sizes = await hiddenBy(engine, putsOf(all, emptyBytes))
+    const found = sizes.filter(({ bytes }) => bytes >= 40 << 10).map(({ index }) => index)
+    t.strictSame(
+      large.filter(row => !found.includes(row)),
+      [],
+    )
+    if (large.length === 3) t.equal(sizes.length, 3)
+  }
+})
 
 await t.test('estimates take one place in the read queue, even in a full one, and all end with the engine', async t => {
   const engine = await coldRocks(t)

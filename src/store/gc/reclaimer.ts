@@ -1,14 +1,12 @@
-import { copyBytes } from '../../common/encoding/bytes.js'
-import { afterKey } from '../../common/keys/key-range.js'
 import type { Region } from '../../common/cluster/region.js'
 import { readU32 } from '../../common/encoding/u32.js'
 import { BatchOp, batchRecordHeaderBytes, Cf } from '../../engine/api.js'
+import type { HiddenSize } from '../../engine/api.js'
 import { entryHeaderBytes } from '../apply/entry.js'
 import type { Peer } from '../peer/peer.js'
 import { dataFamilies, estimateSize } from '../split/region-size.js'
 import type { SizePorts } from '../split/region-size.js'
-import { Sample } from './sample.js'
-import type { Drained, SampleLimits, Stream } from './sample.js'
+import { denseWrites, Sample, weightOf } from './sample.js'
 
 /** A region is compacted when a quarter of its bytes or rows is dead, and that amounts to 1/32 of the split size. */
 const deadShare = 4
@@ -19,16 +17,11 @@ const splitShare = 32
  */
 const busyDeadShare = 2
 const busySplitShare = 4
-/** The store has one sample for each kind of write, so that no kind displaces another. Each holds about 8,000 short keys. */
-const sampleLimits: SampleLimits = { bytesMax: 2 << 20, streamItemsMax: 256 }
-/** A region's sample is sparse if the store's limit has left it fewer keys than this. */
-const denseItemsMin = 64
-/** The average of sparse samples covers about the last 256 regions. */
-const averageDecay = 1 - 1 / 256
-/** The heap that a sampled write takes apart from its keys. */
-const spanOverheadBytes = 256
-/** The limit on size estimates per run, because each may read index blocks. The remaining regions wait for the next run. */
-const measurementsPerRun = 1_024
+/**
+ * A region's writes are sampled ever more thinly, until a run restarts its count. A run restarts as many regions as have this many densely
+ * sampled writes. That limits the store's size estimates, each of which may read index blocks.
+ */
+const restartedWritesPerRun = 1_024
 const regionsPerRun = 256
 /** A put counts as freeing space if it is small and its key's older value is large. Sizes are known only in blocks of 16 KiB. */
 const smallValueBytesMax = 16 << 10
@@ -37,16 +30,6 @@ const largeValueBytesMin = 64 << 10
 interface ReclaimerPorts extends SizePorts {
   readonly config: { readonly regionSplitBytes: number }
 }
-
-interface Span {
-  readonly cf: Cf
-  readonly start: Uint8Array
-  /** The end of the deleted range; undefined if only the key `start` was written. */
-  readonly end?: Uint8Array
-}
-
-const spanBytes = ({ start, end }: Span): number =>
-  spanOverheadBytes + start.length + (end === undefined ? 0 : spanOverheadBytes + end.length)
 
 /** What has been deleted or overwritten in a region since it was last compacted. */
 class Dead {
@@ -57,34 +40,10 @@ class Dead {
   largeBytes = 0
   /** Something was deleted since the last run. */
   isGoingOn = false
-  /** The region's streams in the store's samples: the writes whose dead bytes are not measured yet. */
-  readonly puts: Stream<Span>
-  readonly deletes: Stream<Span>
-  readonly ranges: Stream<Span>
-
-  constructor(puts: Sample<Span>, deletes: Sample<Span>, ranges: Sample<Span>) {
-    this.puts = puts.newStream()
-    this.deletes = deletes.newStream()
-    this.ranges = ranges.newStream()
-  }
-}
-
-/** The bytes of large values that one write has freed recently, on average over the regions whose samples were sparse. */
-class SparseAverage {
-  #bytes = 0
-  #writes = 0
-
-  /** Adds a region's writes, and the bytes that its sample shows. @returns the bytes that so many writes free on average */
-  add(writes: number, bytes: number): number {
-    this.#bytes = averageDecay * this.#bytes + bytes
-    this.#writes = averageDecay * this.#writes + writes
-    return (writes * this.#bytes) / this.#writes
-  }
-}
-
-/** A region's sampled writes of one kind. */
-interface Sampled extends Drained<Span> {
-  readonly kind: 'puts' | 'deletes' | 'ranges'
+  /** The writes of each kind since the region's count was restarted. */
+  puts = 0
+  deletes = 0
+  ranges = 0
 }
 
 /**
@@ -94,21 +53,31 @@ interface Sampled extends Drained<Span> {
  */
 export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()
+  /** The regions to check: those with deletes, and those in which puts have freed space. */
   readonly #due = new Set<Peer>()
-  readonly #puts = new Sample(sampleLimits, spanBytes)
-  readonly #deletes = new Sample(sampleLimits, spanBytes)
-  readonly #ranges = new Sample(sampleLimits, spanBytes)
-  readonly #averages = { puts: new SparseAverage(), deletes: new SparseAverage(), ranges: new SparseAverage() }
+  /** The regions whose count of writes is not 0, oldest first. */
+  readonly #counting = new Set<Dead>()
+  /** One for each kind of write, so that no kind displaces another. */
+  readonly #puts: Sample<Peer>
+  readonly #deletes: Sample<Peer>
+  readonly #ranges: Sample<Peer>
   readonly #ports: ReclaimerPorts
   #isRunning = false
 
   constructor(ports: ReclaimerPorts) {
     this.#ports = ports
+    const count = this.#count.bind(this)
+    this.#puts = new Sample(ports, BatchOp.Put, (peer, size, weight) => {
+      if (size.bytes >= largeValueBytesMin) count(peer, size, weight)
+    })
+    this.#deletes = new Sample(ports, BatchOp.Delete, count)
+    this.#ranges = new Sample(ports, BatchOp.DeleteRange, count)
   }
 
   // Hot path: measure changes with bench put.
   onApplied(peer: Peer, data: Uint8Array): void {
     let dead: Dead | undefined
+    let hasDeletes = false
     for (let at = entryHeaderBytes; at < data.length; ) {
       const op = data[at]
       const cf = data[at + 1] as Cf
@@ -119,88 +88,68 @@ export class Reclaimer {
       const isPut = op !== BatchOp.Delete && op !== BatchOp.DeleteRange
       if (cf === Cf.Lock || (isPut && (cf !== Cf.Default || at - valueAt > smallValueBytesMax))) continue
       dead ??= this.#deadOf(peer)
-      if (!isPut) dead.isGoingOn = true
+      const weight = weightOf(isPut ? ++dead.puts : op === BatchOp.Delete ? ++dead.deletes : ++dead.ranges)
+      if (!isPut) dead.isGoingOn = hasDeletes = true
       if (op === BatchOp.Delete) dead.tombstones++
-      const sample = isPut ? this.#puts : op === BatchOp.Delete ? this.#deletes : this.#ranges
-      const stream = isPut ? dead.puts : op === BatchOp.Delete ? dead.deletes : dead.ranges
-      if (!sample.takesNext(stream)) continue
-      const start = copyBytes(data.subarray(keyAt, valueAt))
-      sample.add(
-        stream,
-        op === BatchOp.DeleteRange ? { cf, start, end: copyBytes(data.subarray(valueAt, at)) } : { cf, start },
-      )
+      if (weight === 0) continue
+      const key = data.subarray(keyAt, valueAt)
+      if (op === BatchOp.DeleteRange) this.#ranges.add(peer, weight, cf, key, data.subarray(valueAt, at))
+      else (isPut ? this.#puts : this.#deletes).add(peer, weight, cf, key)
     }
+    if (hasDeletes) this.#due.add(peer)
   }
 
   #deadOf(peer: Peer): Dead {
     let dead = this.#dead.get(peer)
-    if (dead === undefined) this.#dead.set(peer, (dead = new Dead(this.#puts, this.#deletes, this.#ranges)))
-    this.#due.add(peer)
+    if (dead === undefined) this.#dead.set(peer, (dead = new Dead()))
+    if (dead.puts + dead.deletes + dead.ranges === 0) this.#counting.add(dead)
     return dead
+  }
+
+  /** Adds what a sampled write hides. The engine's files still hold the dead rows, so its size estimates include them. */
+  #count(peer: Peer, { bytes, rows }: HiddenSize, weight: number): void {
+    const dead = this.#dead.get(peer)!
+    dead.bytes += weight * bytes
+    if (bytes >= largeValueBytesMin) dead.largeBytes += weight * bytes
+    dead.rangeRows += weight * rows
+    this.#due.add(peer)
   }
 
   #compact({ startKey, endKey }: Region): boolean {
     return dataFamilies.every(cf => this.#ports.engine.compact(cf, startKey, endKey))
   }
 
-  /** Checks the regions with new deletes, one after another. It does nothing while the previous run is still waiting for the engine. */
+  /** Checks the regions that are due, one after another. It does nothing while the previous run is still waiting for the engine. */
   run(): void {
     if (this.#isRunning) return
     this.#isRunning = true
-    this.#next([...this.#due].slice(0, regionsPerRun).values(), measurementsPerRun)
+    this.#restartCounts()
+    const check = (): void => this.#next([...this.#due].slice(0, regionsPerRun).values())
+    this.#puts.flush(() => this.#deletes.flush(() => this.#ranges.flush(check)))
   }
 
-  #next(peers: IterableIterator<Peer>, measurementsLeft: number): void {
-    for (let next = peers.next(); next.done !== true && measurementsLeft > 0; next = peers.next()) {
-      const peer = next.value
-      this.#due.delete(peer)
-      const dead = this.#dead.get(peer)!
-      const samples = this.#takeSamples(dead)
-      if (peer.isRemoved || peer.region === undefined) continue
-      const left = samples.reduce((rest, { items }) => rest - items.length, measurementsLeft)
-      return this.#measure(dead, samples, () => {
-        this.#settle(peer, dead, isSettled => {
-          if (!isSettled) this.#due.add(peer)
-          this.#next(peers, left)
-        })
-      })
+  #restartCounts(): void {
+    let writesLeft = restartedWritesPerRun
+    for (const dead of this.#counting) {
+      if (writesLeft <= 0) return
+      for (const writes of [dead.puts, dead.deletes, dead.ranges]) writesLeft -= Math.min(writes, denseWrites)
+      dead.puts = dead.deletes = dead.ranges = 0
+      this.#counting.delete(dead)
     }
-    this.#isRunning = false
   }
 
-  #takeSamples(dead: Dead): Sampled[] {
-    return [
-      { kind: 'deletes', ...this.#deletes.drain(dead.deletes) },
-      { kind: 'puts', ...this.#puts.drain(dead.puts) },
-      { kind: 'ranges', ...this.#ranges.drain(dead.ranges) },
-    ]
-  }
-
-  /** Estimates the dead bytes from the sampled writes. The engine's files still hold the dead rows, so its size estimates include them. */
-  #measure(dead: Dead, samples: readonly Sampled[], done: () => void): void {
-    const spans = samples.flatMap(({ items }) => items)
-    const ranges = spans.map(({ cf, start, end }) => ({ cf, start, end: end ?? afterKey(start) }))
-    this.#ports.engine.estimateLater(ranges, result => {
-      // Only a closed engine fails.
-      if (!result.ok) return
-      let at = 0
-      for (const sample of samples) this.#count(dead, sample, result.value.slice(at, (at += sample.items.length)))
-      this.#ports.guarded(done)
+  #next(peers: IterableIterator<Peer>): void {
+    const next = peers.next()
+    if (next.done === true) {
+      this.#isRunning = false
+      return
+    }
+    const peer = next.value
+    this.#due.delete(peer)
+    this.#settle(peer, this.#dead.get(peer)!, isSettled => {
+      if (!isSettled) this.#due.add(peer)
+      this.#next(peers)
     })
-  }
-
-  #count(dead: Dead, { kind, weight, length }: Sampled, sizes: readonly { bytes: number; rows: number }[]): void {
-    let largeBytes = 0
-    for (const { bytes, rows } of sizes) {
-      if (bytes >= largeValueBytesMin) largeBytes += weight * bytes
-      else if (kind !== 'puts') dead.bytes += weight * bytes
-      if (kind === 'ranges') dead.rangeRows += weight * rows
-    }
-    // A sparse sample often misses a region's large values, but the samples of many regions together show them.
-    if (sizes.length < Math.min(length, denseItemsMin))
-      largeBytes = Math.max(largeBytes, this.#averages[kind].add(length, largeBytes))
-    dead.bytes += largeBytes
-    dead.largeBytes += largeBytes
   }
 
   /** Compacts the region if enough of it is dead. @param done  false if the next run should check it again */

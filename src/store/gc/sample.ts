@@ -1,104 +1,104 @@
-import { assert } from '../../common/assert.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { goldenRatio } from '../../common/golden-ratio.js'
+import type { BatchOp, Cf, HiddenSize, UpkeepReader } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
 
-export interface SampleLimits {
-  /** For all streams together. */
-  readonly bytesMax: number
-  readonly streamItemsMax: number
-}
-
-/** A full sample is thinned to this share of its limit, so that thinning is rare. */
-const thinnedShare = 3 / 4
-
-/** One of the streams of a `Sample`, which alone reads and writes these fields. */
-export interface Stream<T> {
-  items: { readonly item: T; readonly rank: number }[]
-  /** The items of the stream since it was last drained, kept or not. */
-  length: number
-  /** The rank of the stream's latest item, in [0, 1). */
-  rank: number
-  /** The share of the stream that is kept: the items with a lower rank. */
-  share: number
-}
-
-export interface Drained<T> {
-  readonly items: readonly T[]
-  /** The number of the stream's items that each sampled one stands for. */
-  readonly weight: number
-  /** The items of the stream, kept or not. */
-  readonly length: number
-}
+/** The first so many writes of a stream are all sampled. */
+export const denseWrites = 256
 
 /**
- * A deterministic, evenly spread sample of any number of streams of unknown length, within one limit. It holds every item until a limit
- * is exceeded. Each stream has its own sampling rate, and those with the most items are thinned first, so a busy stream does not
- * displace the others. With more streams than items, some streams keep nothing, and the items of the others weigh more.
+ * Samples a stream of unknown length, deterministically. The nth write has a chance of 256 in n, so no write has a lower chance than in
+ * an even sample of 256, and none has to be kept until the length is known.
+ * @param nth  counts from 1
+ * @returns the number of writes that this one stands for; 0 if it is not sampled
  */
-export class Sample<T> {
-  readonly #limits: SampleLimits
-  readonly #bytesOf: (item: T) => number
-  /** The streams whose length is not 0. */
-  readonly #streams = new Set<Stream<T>>()
-  #bytes = 0
-  #firstRank = 0
+export function weightOf(nth: number): number {
+  if (nth <= denseWrites) return 1
+  const position = nth * goldenRatio
+  return (position - Math.floor(position)) * nth < denseWrites ? nth / denseWrites : 0
+}
 
-  constructor(limits: SampleLimits, bytesOf: (item: T) => number) {
-    this.#limits = limits
-    this.#bytesOf = bytesOf
+/** A part goes to the engine when it has reached one of these limits. */
+const partWritesMax = 512
+const partBytesMax = 64 << 10
+/** The limit on the parts that wait for the engine. It amounts to about 40,000 short keys. */
+const waitingBytesMax = 2 << 20
+/** The heap that a write's owner and weight take. */
+const writeOverheadBytes = 16
+
+export interface SamplePorts {
+  readonly engine: Pick<UpkeepReader, 'estimateHiddenLater'>
+  guarded(run: () => void): void
+}
+
+interface Part<Owner> {
+  readonly batch: Uint8Array
+  readonly owners: readonly Owner[]
+  readonly weights: readonly number[]
+  readonly onMeasured: (() => void)[]
+}
+
+const bytesOf = ({ batch, owners }: Part<unknown>): number => batch.length + writeOverheadBytes * owners.length
+
+/**
+ * The sampled writes of one kind, on their way to the engine, which estimates the older rows that each one hides. They are measured as
+ * they arrive, so the memory does not depend on the number of regions. If the engine falls too far behind, writes are left out.
+ */
+export class Sample<Owner> {
+  readonly #ports: SamplePorts
+  readonly #op: BatchOp
+  readonly #onHidden: (owner: Owner, size: HiddenSize, weight: number) => void
+  readonly #writer = new BatchWriter()
+  #owners: Owner[] = []
+  #weights: number[] = []
+  /** The engine has the first. */
+  readonly #waiting: Part<Owner>[] = []
+  #waitingBytes = 0
+
+  /** @param onHidden  runs for each write that hides something */
+  constructor(ports: SamplePorts, op: BatchOp, onHidden: (owner: Owner, size: HiddenSize, weight: number) => void) {
+    this.#ports = ports
+    this.#op = op
+    this.#onHidden = onHidden
   }
 
-  /** A stream needs no closing, but the sample holds it until it is drained. */
-  newStream(): Stream<T> {
-    const rank = this.#firstRank
-    // Streams start at different ranks. Otherwise thinning would empty all the short ones, or none.
-    this.#firstRank = (rank + Math.SQRT2) % 1
-    return { items: [], length: 0, rank, share: 1 }
+  /** Copies the keys. @param end  of a deleted range */
+  add(owner: Owner, weight: number, cf: Cf, key: Uint8Array, end: Uint8Array = emptyBytes): void {
+    if (this.#waitingBytes >= waitingBytesMax) return
+    this.#writer.add(this.#op, cf, key, end)
+    this.#owners.push(owner)
+    this.#weights.push(weight)
+    if (this.#writer.count === partWritesMax || this.#writer.bytes >= partBytesMax) this.#endPart()
   }
 
-  /** Call it once for each item of the stream. @returns true: pass that item to `add` */
-  takesNext(stream: Stream<T>): boolean {
-    if (stream.length++ === 0) this.#streams.add(stream)
-    stream.rank += goldenRatio
-    if (stream.rank >= 1) stream.rank -= 1
-    return stream.rank < stream.share
+  /** `done` runs when all writes so far are measured, possibly at once. */
+  flush(done: () => void): void {
+    if (this.#writer.count > 0) this.#endPart()
+    const last = this.#waiting.at(-1)
+    if (last === undefined) done()
+    else last.onMeasured.push(done)
   }
 
-  add(stream: Stream<T>, item: T): void {
-    stream.items.push({ item, rank: stream.rank })
-    this.#bytes += this.#bytesOf(item)
-    if (stream.items.length > this.#limits.streamItemsMax) this.#halve(stream)
-    if (this.#bytes > this.#limits.bytesMax) this.#thin()
+  #endPart(): void {
+    const part: Part<Owner> = { batch: this.#writer.finish(), owners: this.#owners, weights: this.#weights, onMeasured: [] }
+    this.#owners = []
+    this.#weights = []
+    this.#waitingBytes += bytesOf(part)
+    if (this.#waiting.push(part) === 1) this.#measure(part)
   }
 
-  /** Removes and returns a stream's items. */
-  drain(stream: Stream<T>): Drained<T> {
-    const drained = { items: stream.items.map(({ item }) => item), weight: 1 / stream.share, length: stream.length }
-    stream.share = 1
-    stream.length = 0
-    this.#streams.delete(stream)
-    stream.items.length = 0
-    for (const item of drained.items) this.#bytes -= this.#bytesOf(item)
-    return drained
-  }
-
-  /** It goes by the expected number of a stream's items. The actual number depends on their ranks, and would bias the weights. */
-  #thin(): void {
-    const bytesAim = thinnedShare * this.#limits.bytesMax
-    let most = 0
-    for (const { length, share } of this.#streams) most = Math.max(most, length * share)
-    for (; ; most /= 2) {
-      assert(most > 0, 'the bytes of a sample belong to its streams')
-      for (const stream of this.#streams) {
-        if (stream.length * stream.share > most / 2) this.#halve(stream)
-        if (this.#bytes <= bytesAim) return
-      }
-    }
-  }
-
-  #halve(stream: Stream<T>): void {
-    stream.share /= 2
-    if (stream.items.length === 0) return
-    for (const { item, rank } of stream.items) if (rank >= stream.share) this.#bytes -= this.#bytesOf(item)
-    stream.items = stream.items.filter(({ rank }) => rank < stream.share)
+  #measure(part: Part<Owner>): void {
+    this.#ports.engine.estimateHiddenLater(part.batch, result => {
+      // Only a closed engine fails.
+      if (!result.ok) return
+      this.#ports.guarded(() => {
+        for (const size of result.value) this.#onHidden(part.owners[size.index]!, size, part.weights[size.index]!)
+        this.#waitingBytes -= bytesOf(part)
+        this.#waiting.shift()
+        const [next] = this.#waiting
+        if (next !== undefined) this.#measure(next)
+        for (const done of part.onMeasured) done()
+      })
+    })
   }
 }

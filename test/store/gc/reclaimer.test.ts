@@ -6,13 +6,14 @@ import type { Test } from 'tap'
 import { emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { ok } from '../../../src/common/result.js'
 import { Cf } from '../../../src/engine/api.js'
-import type { Engine, FamilyRange } from '../../../src/engine/api.js'
-import { BatchWriter } from '../../../src/engine/batch-writer.js'
+import type { Engine } from '../../../src/engine/api.js'
+import { BatchWriter, readBatch } from '../../../src/engine/batch-writer.js'
+import type { BatchRecord } from '../../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { entryHeaderBytes } from '../../../src/store/apply/entry.js'
 import type { Peer } from '../../../src/store/peer/peer.js'
 import { Reclaimer } from '../../../src/store/gc/reclaimer.js'
-import { Sample } from '../../../src/store/gc/sample.js'
+import { weightOf } from '../../../src/store/gc/sample.js'
 import { waitFor } from '../../../src/verify/waiting.js'
 import { flushed, key, submitted, temporaryFolder } from '../../engine/helpers.js'
 
@@ -97,6 +98,9 @@ const freeing: Record<string, () => BatchWriter[]> = {
     pause(),
   ],
   'the large values are overwritten with small ones': () => [shrink(large), pause()],
+  'the large values are overwritten after more small rows than are sampled': () => [
+    shrink([...small.slice(0, 1_000), ...large]),
+  ],
   'each large value is deleted by a range of its own': () => [
     large.reduce((batch, row) => batch.deleteRange(Cf.Default, keyOf(row), keyOf(row + 1)), new BatchWriter()),
     pause(),
@@ -158,83 +162,94 @@ for (const [name, write] of Object.entries({ 'small puts': putSmall, deletes: de
   })
 }
 
-t.test('the keys that wait for an estimate are limited for the store, in number and in bytes', async t => {
-  for (const load of [
-    { regions: 2_000, keys: 256 },
-    { regions: 13_000, keys: 4 },
-    { regions: 50, keys: 256, keyBytes: 4_000 },
-  ]) {
-    const estimated = { keys: 0, bytes: 0 }
-    const estimateLater: Engine['estimateLater'] = (ranges, done) => {
-      for (const { start } of ranges.filter(({ end }) => end.length > 0)) {
-        estimated.keys++
-        estimated.bytes += start.length
-      }
-      queueMicrotask(() => done(ok(ranges.map(() => ({ bytes: 0, rows: 0, rawBytes: 0 })))))
-    }
-    const engine = { estimateLater } as Engine
-    const reclaimer = new Reclaimer({ engine, config: { regionSplitBytes: 8 << 20 }, guarded: run => run() })
-    applyElsewhere(reclaimer, load, putSmall)
-    applyElsewhere(reclaimer, load, del)
-    for (let run = 0; run < 2_000; run++) {
-      reclaimer.run()
-      await setImmediate()
-    }
-    t.ok(estimated.keys > 500 && estimated.keys <= 16_384 && estimated.bytes <= 4 << 20, JSON.stringify(estimated))
-  }
-})
-
-t.test('regions with only a few sampled keys are compacted if such regions delete large values', async t => {
-  /** Each of 2,000 regions has 6 MiB, and deletes 256 rows. `largeRows` of them have 128 KiB. */
-  const compactedWith = async (largeRows: number): Promise<number> => {
-    let compacted = 0
-    const bytesOf = ({ cf, start, end }: FamilyRange): number => {
-      if (end.length === 0) return cf === Cf.Default ? 6 << 20 : 0
-      return (Number(fromUtf8(start).slice(1)) * 37) % 256 < largeRows ? 128 << 10 : 0
-    }
-    const engine: Pick<Engine, 'estimateLater' | 'compact'> = {
-      estimateLater: (ranges, done) =>
-        queueMicrotask(() => done(ok(ranges.map(range => ({ bytes: bytesOf(range), rows: 1e5, rawBytes: 0 }))))),
-      compact: cf => {
-        if (cf === Cf.Default) compacted++
-        return true
-      },
-    }
-    const config = { regionSplitBytes: 8 << 20 }
-    const reclaimer = new Reclaimer({ engine: engine as Engine, config, guarded: run => run() })
-    applyElsewhere(reclaimer, { regions: 2_000, keys: 256 }, del)
-    for (let run = 0; run < 30; run++) {
-      reclaimer.run()
-      await setImmediate()
-    }
-    return compacted
-  }
-  const [ofMany, ofFew] = [await compactedWith(26), await compactedWith(1)]
-  t.ok(ofMany >= 1_980, `${ofMany} regions of which half is dead`)
-  t.ok(ofFew <= 50, `${ofFew} regions of which a fiftieth is dead`)
-  t.equal(await compactedWith(0), 0)
-})
-
-t.test('deleted ranges are noticed despite deletes in 13,000 regions', async t => {
-  let compacted = 0
-  const engine: Pick<Engine, 'estimateLater' | 'compact'> = {
+/** An engine in which each region of `applyElsewhere` has 6 MiB, and each write hides `bytesOf` of them. */
+function fakeEngine(bytesOf: (record: BatchRecord) => number) {
+  const seen = { keys: 0, keyBytes: 0, compactions: 0 }
+  const engine: Pick<Engine, 'estimateLater' | 'estimateHiddenLater' | 'compact'> = {
     estimateLater: (ranges, done) => {
-      // Only a whole region and its deleted range have rows.
-      const sizes = ranges.map(({ cf, start }) => (cf === Cf.Default && fromUtf8(start) === 'x' ? 6 << 20 : 0))
-      queueMicrotask(() => done(ok(sizes.map(bytes => ({ bytes, rows: bytes / 64, rawBytes: 0 })))))
+      const sizes = ranges.map(({ cf }) => ({ bytes: cf === Cf.Default ? 6 << 20 : 0, rows: 1e5, rawBytes: 0 }))
+      queueMicrotask(() => done(ok(sizes)))
+    },
+    estimateHiddenLater: (batch, done) => {
+      const sizes = [...readBatch(batch)].map((record, index) => {
+        seen.keys++
+        seen.keyBytes += record.key.length
+        return { index, bytes: bytesOf(record), rows: 0 }
+      })
+      queueMicrotask(() => done(ok(sizes.filter(({ bytes }) => bytes > 0))))
     },
     compact: cf => {
-      if (cf === Cf.Default) compacted++
+      if (cf === Cf.Default) seen.compactions++
       return true
     },
   }
-  const config = { regionSplitBytes: 8 << 20 }
-  const reclaimer = new Reclaimer({ engine: engine as Engine, config, guarded: run => run() })
-  applyElsewhere(reclaimer, { regions: 20, keys: 1 }, batch => batch.deleteRange(Cf.Default, key('x'), key('y')))
+  const reclaimer = reclaimerOf(engine as Engine)
+  const run = async (times: number): Promise<void> => {
+    for (let at = 0; at < times; at++) {
+      reclaimer.run()
+      await setImmediate()
+    }
+  }
+  return { reclaimer, seen, run }
+}
+
+t.test('the keys that wait for a stalled engine take at most 2 MiB of each kind, and a part', async t => {
+  for (const load of [
+    { regions: 2_000, keys: 256 },
+    { regions: 13_000, keys: 16 },
+    { regions: 50, keys: 256, keyBytes: 4_000 },
+  ]) {
+    const { reclaimer, seen, run } = fakeEngine(() => 0)
+    applyElsewhere(reclaimer, load, putSmall)
+    applyElsewhere(reclaimer, load, del)
+    await run(1)
+    // A key has a record header, an owner and a weight.
+    const bytes = seen.keyBytes + 28 * seen.keys
+    t.ok(bytes >= 4 << 20 && bytes <= (4 << 20) + (160 << 10), JSON.stringify(seen))
+  }
+})
+
+t.test('under steady writes to many regions, a run allows about 1,024 further estimates', async t => {
+  const { reclaimer, seen, run } = fakeEngine(() => 0)
+  const region = { startKey: key('x'), endKey: emptyBytes }
+  const peers = Array.from({ length: 40 }, () => ({ isRemoved: false, region }) as Peer)
+  const entry = entryOf(shrink(rows.slice(0, 256)).finish())
+  const keysIn = async (runs: number): Promise<number> => {
+    const before = seen.keys
+    for (let at = 0; at < runs; at++) {
+      for (const peer of peers) reclaimer.onApplied(peer, entry)
+      await run(1)
+    }
+    return (seen.keys - before) / runs
+  }
+  await keysIn(20)
+  // A region's count restarts in every tenth run, and its 2,560 writes give 256 × (1 + ln 10) samples.
+  const keys = await keysIn(10)
+  t.ok(Math.abs(keys / (1_024 * (1 + Math.log(10))) - 1) < 0.05, `${keys} keys in a run`)
+})
+
+t.test('each of 2,000 regions is compacted if it deletes many large values, and none for a few', async t => {
+  /** Each region deletes 256 rows. `largeRows` of them have 128 KiB. */
+  const compactedWith = async (largeRows: number): Promise<number> => {
+    const isLargeKey = (row: Uint8Array): boolean => (Number(fromUtf8(row).slice(1)) * 37) % 256 < largeRows
+    const { reclaimer, seen, run } = fakeEngine(({ key }) => (isLargeKey(key) ? 128 << 10 : 0))
+    for (let at = 0; at < 20; at++) {
+      applyElsewhere(reclaimer, { regions: 100, keys: 256 }, del)
+      await setImmediate()
+    }
+    await run(30)
+    return seen.compactions
+  }
+  t.equal(await compactedWith(26), 2_000, 'half is dead')
+  t.equal(await compactedWith(1), 0, 'a fiftieth is dead')
+})
+
+t.test('deleted ranges are noticed despite deletes in 13,000 regions', async t => {
+  const { reclaimer, seen, run } = fakeEngine(({ value }) => (value.length > 0 ? 6 << 20 : 0))
   applyElsewhere(reclaimer, { regions: 13_000, keys: 16 }, del)
-  reclaimer.run()
-  await setImmediate()
-  t.equal(compacted, 20)
+  applyElsewhere(reclaimer, { regions: 20, keys: 1 }, batch => batch.deleteRange(Cf.Default, key('x'), key('y')))
+  await run(Math.ceil(13_020 / 256))
+  t.equal(seen.compactions, 20)
 })
 
 t.test('many small rows are enough, although they are few bytes', async t => {
@@ -249,37 +264,13 @@ t.test('a few rows are not worth a compaction, nor is a hot key', async t => {
   )
 })
 
-t.test('a sample is bounded, and estimates a periodic stream', t => {
-  for (const period of [2, 3, 8, 10]) {
-    const sample = new Sample<number>({ bytesMax: Infinity, streamItemsMax: 256 }, () => 1)
-    const stream = sample.newStream()
-    for (let at = 0; at < 100_000; at++) if (sample.takesNext(stream)) sample.add(stream, at)
-    const { items, weight } = sample.drain(stream)
-    const [size, multiples] = [items.length, weight * items.filter(item => item % period === 0).length]
-    t.ok(
-      size <= 256 && Math.abs((multiples * period) / 100_000 - 1) < 0.25,
-      `period ${period}: ${multiples} from ${size} items`,
-    )
-  }
-  t.end()
-})
-
-t.test('a sample of more streams than it has space for estimates their total, again and again', t => {
-  const sample = new Sample<number>({ bytesMax: 1_000, streamItemsMax: 256 }, () => 1)
-  const streams = Array.from({ length: 5_000 }, () => sample.newStream())
-  for (const length of [1, 3, 100, 1]) {
-    for (let at = 0; at < length; at++)
-      for (const stream of streams) if (sample.takesNext(stream)) sample.add(stream, at)
-    let [size, total] = [0, 0]
-    for (const stream of streams) {
-      const { items, weight } = sample.drain(stream)
-      size += items.length
-      total += weight * items.length
-    }
-    t.ok(
-      size >= 700 && size <= 1_000 && Math.abs(total / streams.length / length - 1) < 0.25,
-      `streams of ${length}: ${total} from ${size} items`,
-    )
+t.test('a sample is small, and estimates a periodic stream', t => {
+  const weights = Array.from({ length: 100_000 }, (_, at) => weightOf(at + 1))
+  const size = weights.filter(weight => weight > 0).length
+  t.ok(size < 2_000, `${size} writes`)
+  for (const period of [1, 2, 3, 8, 10]) {
+    const multiples = weights.reduce((sum, weight, at) => (at % period === 0 ? sum + weight : sum), 0)
+    t.ok(Math.abs((multiples * period) / 100_000 - 1) < 0.25, `period ${period}: ${multiples}`)
   }
   t.end()
 })
