@@ -6,7 +6,7 @@
 namespace karst {
 namespace {
 
-const char* const kLargeValuesProperty = "karst.large-values";
+const char* const kLargeValuesProperty = "karst.large";
 constexpr size_t kSmallValueBytesMax = 16 << 10;
 /** The properties of all files stay in memory. A file with more large values gets no list. */
 constexpr size_t kLargeValuesListedMax = 256;

@@ -1,4 +1,4 @@
-// The table property `karst.large-values` (LAYOUT.md): which keys of a file have a large value, without reading the file.
+// The table property `karst.large` (LAYOUT.md): which keys of a file have a large value, without reading the file.
 #pragma once
 #include <rocksdb/table_properties.h>
 

@@ -26,6 +26,8 @@ const regionsPerRun = 256
 /** A put counts as freeing space if it is small and its key's older value is large. Sizes are known only in blocks of 16 KiB. */
 const smallValueBytesMax = 16 << 10
 const largeValueBytesMin = 64 << 10
+/** Only many smaller rows are worth a compaction, so it is enough to look up one delete in this many for them. */
+const smallWeightMin = 8
 
 interface ReclaimerPorts extends SizePorts {
   readonly config: { readonly regionSplitBytes: number }
@@ -57,9 +59,10 @@ export class Reclaimer {
   readonly #due = new Set<Peer>()
   /** The regions whose count of writes is not 0, oldest first. */
   readonly #counting = new Set<Dead>()
-  /** One for each kind of write, so that no kind displaces another. */
-  readonly #puts: Sample<Peer>
-  readonly #deletes: Sample<Peer>
+  /** Puts and deletes, as candidates for hiding a large value. The engine rules most of them out from memory. */
+  readonly #large: Sample<Peer>
+  /** Deletes, for the bytes of all other rows. */
+  readonly #small: Sample<Peer>
   readonly #ranges: Sample<Peer>
   readonly #ports: ReclaimerPorts
   #isRunning = false
@@ -67,10 +70,12 @@ export class Reclaimer {
   constructor(ports: ReclaimerPorts) {
     this.#ports = ports
     const count = this.#count.bind(this)
-    this.#puts = new Sample(ports, BatchOp.Put, (peer, size, weight) => {
+    this.#large = new Sample(ports, BatchOp.Put, (peer, size, weight) => {
       if (size.bytes >= largeValueBytesMin) count(peer, size, weight)
     })
-    this.#deletes = new Sample(ports, BatchOp.Delete, count)
+    this.#small = new Sample(ports, BatchOp.Delete, (peer, size, weight) => {
+      if (size.bytes < largeValueBytesMin) count(peer, size, weight)
+    })
     this.#ranges = new Sample(ports, BatchOp.DeleteRange, count)
   }
 
@@ -88,13 +93,16 @@ export class Reclaimer {
       const isPut = op !== BatchOp.Delete && op !== BatchOp.DeleteRange
       if (cf === Cf.Lock || (isPut && (cf !== Cf.Default || at - valueAt > smallValueBytesMax))) continue
       dead ??= this.#deadOf(peer)
-      const weight = weightOf(isPut ? ++dead.puts : op === BatchOp.Delete ? ++dead.deletes : ++dead.ranges)
       if (!isPut) dead.isGoingOn = hasDeletes = true
-      if (op === BatchOp.Delete) dead.tombstones++
+      const weight = weightOf(isPut ? ++dead.puts : op === BatchOp.Delete ? ++dead.deletes : ++dead.ranges)
+      if (op === BatchOp.Delete) {
+        const smallWeight = weightOf(dead.deletes, smallWeightMin, ++dead.tombstones)
+        if (smallWeight > 0) this.#small.add(peer, smallWeight, cf, data.subarray(keyAt, valueAt))
+      }
       if (weight === 0) continue
       const key = data.subarray(keyAt, valueAt)
       if (op === BatchOp.DeleteRange) this.#ranges.add(peer, weight, cf, key, data.subarray(valueAt, at))
-      else (isPut ? this.#puts : this.#deletes).add(peer, weight, cf, key)
+      else if (cf === Cf.Default) this.#large.add(peer, weight, cf, key)
     }
     if (hasDeletes) this.#due.add(peer)
   }
@@ -125,7 +133,7 @@ export class Reclaimer {
     this.#isRunning = true
     this.#restartCounts()
     const check = (): void => this.#next([...this.#due].slice(0, regionsPerRun).values())
-    this.#puts.flush(() => this.#deletes.flush(() => this.#ranges.flush(check)))
+    this.#large.flush(() => this.#small.flush(() => this.#ranges.flush(check)))
   }
 
   #restartCounts(): void {

@@ -10,12 +10,14 @@ export const denseWrites = 256
  * Samples a stream of unknown length, deterministically. The nth write has a chance of 256 in n, so no write has a lower chance than in
  * an even sample of 256, and none has to be kept until the length is known.
  * @param nth  counts from 1
+ * @param weightMin  the chance is at most one in this many
+ * @param serial  decides the chance. With `weightMin`, it must not restart with `nth`, or short streams would all sample the same writes.
  * @returns the number of writes that this one stands for; 0 if it is not sampled
  */
-export function weightOf(nth: number): number {
-  if (nth <= denseWrites) return 1
-  const position = nth * goldenRatio
-  return (position - Math.floor(position)) * nth < denseWrites ? nth / denseWrites : 0
+export function weightOf(nth: number, weightMin = 1, serial = nth): number {
+  const weight = Math.max(weightMin, nth / denseWrites)
+  const position = serial * goldenRatio
+  return (position - Math.floor(position)) * weight < 1 ? weight : 0
 }
 
 /** A part goes to the engine when it has reached one of these limits. */

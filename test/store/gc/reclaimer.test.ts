@@ -193,11 +193,11 @@ function fakeEngine(bytesOf: (record: BatchRecord) => number) {
   return { reclaimer, seen, run }
 }
 
-t.test('the keys that wait for a stalled engine take at most 2 MiB of each kind, and a part', async t => {
+t.test('the keys that wait for a stalled engine take 2 MiB for each kind of lookup', async t => {
   for (const load of [
-    { regions: 2_000, keys: 256 },
-    { regions: 13_000, keys: 16 },
-    { regions: 50, keys: 256, keyBytes: 4_000 },
+    { regions: 2_500, keys: 256 },
+    { regions: 13_000, keys: 64 },
+    { regions: 100, keys: 256, keyBytes: 4_000 },
   ]) {
     const { reclaimer, seen, run } = fakeEngine(() => 0)
     applyElsewhere(reclaimer, load, putSmall)
@@ -209,7 +209,7 @@ t.test('the keys that wait for a stalled engine take at most 2 MiB of each kind,
   }
 })
 
-t.test('under steady writes to many regions, a run allows about 1,024 further estimates', async t => {
+t.test('under steady writes to many regions, the estimates of a run are limited for the store', async t => {
   const { reclaimer, seen, run } = fakeEngine(() => 0)
   const region = { startKey: key('x'), endKey: emptyBytes }
   const peers = Array.from({ length: 40 }, () => ({ isRemoved: false, region }) as Peer)
@@ -242,6 +242,20 @@ t.test('each of 2,000 regions is compacted if it deletes many large values, and 
   }
   t.equal(await compactedWith(26), 2_000, 'half is dead')
   t.equal(await compactedWith(1), 0, 'a fiftieth is dead')
+})
+
+t.test('deleted values that are not large add up, even if each run sees only one', async t => {
+  const compactsAfter = async (deletes: number): Promise<boolean> => {
+    const { reclaimer, seen, run } = fakeEngine(() => 8 << 10)
+    const peer = { isRemoved: false, region: { startKey: key('x'), endKey: emptyBytes } } as Peer
+    for (const row of rows.slice(0, deletes)) {
+      reclaimer.onApplied(peer, entryOf(remove([row]).finish()))
+      await run(2)
+    }
+    return seen.compactions > 0
+  }
+  // 192 of them are a quarter of the region.
+  t.strictSame([await compactsAfter(170), await compactsAfter(215)], [false, true])
 })
 
 t.test('deleted ranges are noticed despite deletes in 13,000 regions', async t => {
