@@ -13,9 +13,17 @@ import { typeOf } from './record-bytes.js'
 
 /** A transaction with this many locks in one region is large, and its further locks are not tracked individually. */
 export const largeLocks = knob('mvcc.lock-index.large-locks', { usual: 1_024, least: 1 })
+/** Once a store's indexes track this many locks together, a transaction is large from `scarceLargeLocksMin` locks in a region on. */
+export const storeLocks = knob('mvcc.lock-index.store-locks', { usual: 131_072, least: 0 })
+const scarceLargeLocksMin = 64
 const recordHeaderBytes = 12
 /** The slab is small, because an abandoned transaction keeps its sample lock, and so the whole slab, alive for a long time. */
 const slab = new ByteSlab(4 << 10)
+
+/** The number of locks that a store's indexes may still track. It can fall below 0. */
+export interface LockBudget {
+  left: number
+}
 
 /** A transaction that has prewritten keys in this region and is not known to have finished. */
 export interface OpenTxn {
@@ -56,8 +64,20 @@ export class LockIndex {
   #goneRanges: { readonly start: string; readonly end: string }[] = []
 
   #issuedTs = tsZero
+  #budget: LockBudget
 
-  constructor(readonly largeLocksMin = largeLocks.usual) {}
+  constructor(
+    readonly largeLocksMin = largeLocks.usual,
+    budget: LockBudget = { left: storeLocks.usual },
+  ) {
+    this.#budget = budget
+  }
+
+  /** Returns the index's locks to the store's budget. Later changes, as by a scan that is still running, do not count there. */
+  leaveBudget(): void {
+    this.#budget.left += this.size
+    this.#budget = { left: 0 }
+  }
 
   /** Whether the initial scan of existing locks has finished. */
   get isComplete(): boolean {
@@ -136,7 +156,7 @@ export class LockIndex {
 
   /** Removes a transaction after a scan found none of its locks in the engine, and none was applied during the scan. */
   isOver(txn: OpenTxn): void {
-    for (const [name, holder] of this.#byKey) if (holder === txn) this.#byKey.delete(name)
+    for (const [name, holder] of this.#byKey) if (holder === txn) this.#untrack(name)
     this.#remove(txn)
   }
 
@@ -164,13 +184,20 @@ export class LockIndex {
     txn.more++
     if (txn.isLarge) return
     this.#byKey.set(name, txn)
-    txn.isLarge = ++txn.locks >= this.largeLocksMin
+    this.#budget.left--
+    txn.locks++
+    txn.isLarge = txn.locks >= this.largeLocksMin || (this.#budget.left <= 0 && txn.locks >= scarceLargeLocksMin)
+  }
+
+  #untrack(name: string): void {
+    this.#byKey.delete(name)
+    this.#budget.left++
   }
 
   #forget(name: string): void {
     const txn = this.#byKey.get(name)
     if (txn === undefined) return
-    this.#byKey.delete(name)
+    this.#untrack(name)
     if (--txn.locks === 0 && !txn.isLarge) this.#remove(txn)
   }
 

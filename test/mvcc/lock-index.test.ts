@@ -95,3 +95,26 @@ t.test("the index keeps a bounded number of a large transaction's keys, and lear
   t.same([index.oldest, index.size], [undefined, 0])
   t.end()
 })
+
+t.test("a store's indexes share a budget, beyond which they keep 64 keys of a transaction", t => {
+  const budget = { left: 1_500 }
+  const indexes = Array.from({ length: 4 }, () => new LockIndex(largeLocks.usual, budget))
+  for (const index of indexes) {
+    index.complete()
+    for (let at = 0; at < 1_000; at++) index.apply(lock(`k${at}`, one))
+  }
+  t.same(
+    indexes.map(({ size }) => size),
+    [1_000, 500, 64, 64],
+  )
+  const [whole, cut, small, left] = indexes as [LockIndex, LockIndex, LockIndex, LockIndex]
+  small.apply(lock('other', two))
+  small.apply(unlock('other'))
+  t.equal(small.open.length, 1, 'a small transaction still ends with its last lock')
+  for (let at = 0; at < 1_000; at++) whole.apply(unlock(`k${at}`))
+  for (const index of [cut, small]) index.isOver(index.large[0]!)
+  left.leaveBudget()
+  left.apply(lock('late', two))
+  t.equal(budget.left, 1_500)
+  t.end()
+})

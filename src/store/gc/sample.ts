@@ -82,7 +82,12 @@ export class Sample<Owner> {
   }
 
   #endPart(): void {
-    const part: Part<Owner> = { batch: this.#writer.finish(), owners: this.#owners, weights: this.#weights, onMeasured: [] }
+    const part: Part<Owner> = {
+      batch: this.#writer.finish(),
+      owners: this.#owners,
+      weights: this.#weights,
+      onMeasured: [],
+    }
     this.#owners = []
     this.#weights = []
     this.#waitingBytes += bytesOf(part)

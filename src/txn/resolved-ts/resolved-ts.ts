@@ -12,8 +12,8 @@ import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { Row } from '../../engine/api.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
-import { largeLocks, LockIndex } from '../../mvcc/lock-index.js'
-import type { OpenTxn } from '../../mvcc/lock-index.js'
+import { largeLocks, LockIndex, storeLocks } from '../../mvcc/lock-index.js'
+import type { LockBudget, OpenTxn } from '../../mvcc/lock-index.js'
 import { lockScanKnobs, scanLocks } from '../../mvcc/lock-scan.js'
 import type { RecordSource } from '../../mvcc/source.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
@@ -37,6 +37,7 @@ const knobs = {
   /** The locks that such a scan reads in one event-loop iteration. */
   initialRows: knob('txn.resolved-ts.scan-rows', { usual: 1_024, least: 1 }),
   largeLocksMin: largeLocks,
+  storeLocks,
   ...lockScanKnobs,
 }
 const pageBytes = 1 << 20
@@ -60,6 +61,7 @@ export class ResolvedTs implements RegionObserver {
   readonly #store: RegionStore
   readonly #concurrency: ConcurrencyManager
   readonly #led = new Map<RegionId, LedRegion>()
+  readonly #lockBudget: LockBudget
   /** The regions that changed since the last round or are held back by a lock. All others advance with PD's time. */
   readonly moving = new Set<LedRegion>()
   readonly #unread: LedRegion[] = []
@@ -70,6 +72,7 @@ export class ResolvedTs implements RegionObserver {
   constructor(env: Env, store: RegionStore, concurrency: ConcurrencyManager) {
     this.#env = env
     this.#limits = knobValues(knobs, env.knobs)
+    this.#lockBudget = { left: this.#limits.storeLocks }
     this.#store = store
     this.#concurrency = concurrency
   }
@@ -85,11 +88,12 @@ export class ResolvedTs implements RegionObserver {
   }
 
   onLeading(region: Region, term: Term, applied: LogIndex): void {
+    this.#led.get(region.regionId)?.locks.leaveBudget()
     const led: LedRegion = {
       region,
       term,
       index: applied,
-      locks: new LockIndex(this.#limits.largeLocksMin),
+      locks: new LockIndex(this.#limits.largeLocksMin, this.#lockBudget),
       locklessAt: undefined,
     }
     this.#led.set(region.regionId, led)
@@ -101,6 +105,7 @@ export class ResolvedTs implements RegionObserver {
   onFollowing(regionId: RegionId): void {
     const led = this.#led.get(regionId)
     if (led === undefined) return
+    led.locks.leaveBudget()
     this.#led.delete(regionId)
     this.moving.delete(led)
   }

@@ -128,38 +128,41 @@ for (const [name, crowd] of Object.entries(crowds)) {
 }
 
 for (const [name, write] of Object.entries({ 'small puts': putSmall, deletes: del })) {
-  void t.test(`of 13,000 regions with ${name}, those that lose their large values are compacted, and no other`, async t => {
-    const engine = openEngine(t)
-    const regions = Array.from({ length: 13_000 }, (_, at) => `r${String(at).padStart(5, '0')}`)
-    // Each of these has 3 values of 100 KiB among 1,000 small ones. The second kind keeps them.
-    const [losing, keeping] = [0, 1].map(rest => regions.filter((_, at) => at % 200 === rest)) as [string[], string[]]
-    const mixed = new Set([...losing, ...keeping])
-    const rowOf = (region: string, row: number): Uint8Array => key(`${region}-${String(row).padStart(3, '0')}`)
-    const stored = new BatchWriter()
-    for (const region of mixed)
-      for (let row = 0; row < 1_000; row++)
-        stored.put(Cf.Default, rowOf(region, row), row % 20 === 7 && row < 60 ? randomBytes(100 << 10) : key('v'))
-    await submitted(engine, stored.finish())
-    await flushed(engine)
-    const compactions = t.capture(engine, 'compact', () => true)
-    const reclaimer = reclaimerOf(engine)
-    for (const [at, region] of regions.entries()) {
-      const batch = new BatchWriter()
-      const from = keeping.includes(region) ? 100 : 0
-      for (let row = 0; row < (mixed.has(region) ? 64 : 16); row++) write(batch, rowOf(region, from + row))
-      const peer = { isRemoved: false, region: { startKey: key(region), endKey: key(`${region}.`) } } as Peer
-      reclaimer.onApplied(peer, entryOf(batch.finish()))
-      if (at % 500 === 0) await estimates(engine)
-    }
-    // A run checks 256 regions, and a region with deletes needs two checks.
-    for (let run = 0; run < 110; run++) {
-      reclaimer.run()
-      await estimates(engine)
-    }
-    const compacted = new Set(compactions().map(({ args }) => fromUtf8(args[1])))
-    t.equal(losing.filter(region => compacted.delete(region)).length, losing.length)
-    t.equal(compacted.size, 0, 'regions without a dead large value')
-  })
+  void t.test(
+    `of 13,000 regions with ${name}, those that lose their large values are compacted, and no other`,
+    async t => {
+      const engine = openEngine(t)
+      const regions = Array.from({ length: 13_000 }, (_, at) => `r${String(at).padStart(5, '0')}`)
+      // Each of these has 3 values of 100 KiB among 1,000 small ones. The second kind keeps them.
+      const [losing, keeping] = [0, 1].map(rest => regions.filter((_, at) => at % 200 === rest)) as [string[], string[]]
+      const mixed = new Set([...losing, ...keeping])
+      const rowOf = (region: string, row: number): Uint8Array => key(`${region}-${String(row).padStart(3, '0')}`)
+      const stored = new BatchWriter()
+      for (const region of mixed)
+        for (let row = 0; row < 1_000; row++)
+          stored.put(Cf.Default, rowOf(region, row), row % 20 === 7 && row < 60 ? randomBytes(100 << 10) : key('v'))
+      await submitted(engine, stored.finish())
+      await flushed(engine)
+      const compactions = t.capture(engine, 'compact', () => true)
+      const reclaimer = reclaimerOf(engine)
+      for (const [at, region] of regions.entries()) {
+        const batch = new BatchWriter()
+        const from = keeping.includes(region) ? 100 : 0
+        for (let row = 0; row < (mixed.has(region) ? 64 : 16); row++) write(batch, rowOf(region, from + row))
+        const peer = { isRemoved: false, region: { startKey: key(region), endKey: key(`${region}.`) } } as Peer
+        reclaimer.onApplied(peer, entryOf(batch.finish()))
+        if (at % 500 === 0) await estimates(engine)
+      }
+      // A run checks 256 regions, and a region with deletes needs two checks.
+      for (let run = 0; run < 110; run++) {
+        reclaimer.run()
+        await estimates(engine)
+      }
+      const compacted = new Set(compactions().map(({ args }) => fromUtf8(args[1])))
+      t.equal(losing.filter(region => compacted.delete(region)).length, losing.length)
+      t.equal(compacted.size, 0, 'regions without a dead large value')
+    },
+  )
 }
 
 /** An engine in which each region of `applyElsewhere` has 6 MiB, and each write hides `bytesOf` of them. */
