@@ -156,7 +156,7 @@ export class LockIndex {
 
   /** Removes a transaction after a scan found none of its locks in the engine, and none was applied during the scan. */
   isOver(txn: OpenTxn): void {
-    for (const [name, holder] of this.#byKey) if (holder === txn) this.#untrack(name)
+    if (txn.locks > 0) for (const [name, holder] of this.#byKey) if (holder === txn) this.#untrack(name)
     this.#remove(txn)
   }
 

@@ -46,6 +46,12 @@ const timeoutMs = 10_000
 
 type RegionAt = Pick<LedRegion, 'region' | 'index'>
 
+/** A large transaction that may have finished, and its count of lock writes when the scan began. */
+interface Candidate {
+  readonly txn: OpenTxn
+  readonly more: number
+}
+
 interface LockRows {
   readonly rows: readonly Row[]
   readonly resume: Uint8Array | undefined
@@ -278,31 +284,42 @@ export class ResolvedTs implements RegionObserver {
 
   /** Scans for the locks of large transactions, to find those that have finished. Call it periodically. */
   checkLarge(): void {
-    for (const led of this.moving)
-      for (const txn of led.locks.large) if (!this.#checking.has(txn)) this.#scanLocks(led, txn, led.region.startKey)
+    for (const led of this.moving) {
+      // A transaction with a tracked lock has not finished.
+      const txns = led.locks.large.filter(txn => txn.locks === 0 && !this.#checking.has(txn))
+      if (txns.length === 0) continue
+      const candidates = txns.map(txn => ({ txn, more: txn.more }))
+      this.#scanLocks(led, candidates, led.region.startKey)
+    }
   }
 
-  #scanLocks(led: LedRegion, txn: OpenTxn, start: Uint8Array, more = txn.more): void {
+  /** One scan serves all of a region's candidates: beyond the store's budget, there may be hundreds. */
+  #scanLocks(led: LedRegion, candidates: readonly Candidate[], start: Uint8Array): void {
     const scan = {
       start,
       end: led.region.endKey,
       maxTs: tsMax,
-      startTs: [txn.startTs],
+      startTs: candidates.map(({ txn }) => txn.startTs),
       forUpdateTsMax: undefined,
-      locksMax: 1,
+      locksMax: this.#limits.pageRows,
     }
     this.#see(
       led,
       source => scanLocks(source, scan, this.#limits),
       found => {
-        this.#checking.delete(txn)
-        if (!found.ok || found.value.locks.length > 0 || txn.more !== more || !this.isLed(led)) return
-        const { resume } = found.value
-        if (resume === undefined) return led.locks.isOver(txn)
+        for (const { txn } of candidates) this.#checking.delete(txn)
+        if (!found.ok || !this.isLed(led)) return
+        const { locks, resume } = found.value
+        const holders = new Set(locks.map(({ lock }) => lock.startTs))
+        const left = candidates.filter(({ txn, more }) => txn.more === more && !holders.has(txn.startTs))
+        if (resume === undefined || left.length === 0) {
+          for (const { txn } of left) led.locks.isOver(txn)
+          return
+        }
         // One page per iteration, because a cached page ends during its call, and other transactions may hold millions of locks.
-        this.#checking.add(txn)
+        for (const { txn } of left) this.#checking.add(txn)
         this.#env.defer(() => {
-          this.#scanLocks(led, txn, resume, more)
+          this.#scanLocks(led, left, resume)
         })
       },
     )
