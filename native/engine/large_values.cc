@@ -44,15 +44,18 @@ class LargeValuesFactory : public rocksdb::TablePropertiesCollectorFactory {
 
 std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewLargeValuesFactory() { return std::make_shared<LargeValuesFactory>(); }
 
-bool MayHaveLargeValue(const FileTree& tree, const std::string& key) {
+LargeValue FindLargeValue(const FileTree& tree, const std::string& key) {
   const uint32_t hash = Crc32c(key.data(), key.size());
-  bool mayHave = false;
+  bool isListed = false;
+  bool lacksList = false;
   tree.ForEachOverlapping(0, key, key, [&](const TableFile& file) {
     const std::string* hashes = file.Property(kLargeValuesProperty);
-    mayHave = mayHave || hashes == nullptr;
-    for (size_t at = 0; !mayHave && at + sizeof hash <= hashes->size(); at += sizeof hash) mayHave = Load<uint32_t>(hashes->data() + at) == hash;
+    lacksList = lacksList || hashes == nullptr;
+    if (hashes == nullptr) return;
+    for (size_t at = 0; !isListed && at + sizeof hash <= hashes->size(); at += sizeof hash) isListed = Load<uint32_t>(hashes->data() + at) == hash;
   });
-  return mayHave;
+  if (isListed) return LargeValue::kListed;
+  return lacksList ? LargeValue::kUnknown : LargeValue::kAbsent;
 }
 
 }  // namespace karst

@@ -12,7 +12,9 @@ namespace karst {
 /** Writes the property into each new file of CF default. */
 std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewLargeValuesFactory();
 
-/** False if it is certain that none of the files has a value of more than 16 KiB for the key. */
-bool MayHaveLargeValue(const FileTree& tree, const std::string& key);
+enum class LargeValue { kAbsent, kListed, kUnknown };
+
+/** Whether a file has a value of more than 16 KiB for the key. It is unknown if no file lists the key, and one that spans it has no list. */
+LargeValue FindLargeValue(const FileTree& tree, const std::string& key);
 
 }  // namespace karst

@@ -26,6 +26,9 @@ constexpr uint64_t kExactRowsMax = 8192;
 constexpr int kBisectSteps = 48;
 /** Each may read index blocks, and the store's other upkeep waits meanwhile. */
 constexpr size_t kHiddenLookupsMax = 64;
+/** A lookup that finds this many bytes adds to the allowance, so that the search goes on where large values are frequent. */
+constexpr uint64_t kRewardedBytesMin = 64 << 10;
+constexpr double kRewardLookups = 64;
 
 /** Replaces an unbounded end by one behind every key that anybody writes: to find the last key would read the disk. */
 std::string Bounded(std::string end) { return end.empty() ? std::string(64, '\xff') : std::move(end); }
@@ -344,9 +347,13 @@ Failure EstimateRanges(Engine& engine, const std::string& request, size_t keyCou
   return {};
 }
 
-Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, std::string* answer) {
-  const std::shared_ptr<const FileTree> values = engine.files().CurrentIfCheaper(kFamilyDefault, kHiddenLookupsMax);
-  std::vector<double> numbers{0};
+Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, const std::string& allowance, std::string* answer) {
+  if (allowance.size() != sizeof(double)) return Failure::Of(Code::invalid, "not an allowance");
+  const double allowed = Load<double>(allowance.data());
+  double spent = 0;
+  const std::shared_ptr<const FileTree> current = engine.files().CurrentIfCheaper(kFamilyDefault, kHiddenLookupsMax);
+  const std::shared_ptr<const FileTree> values = current != nullptr ? current : engine.files().Recent(kFamilyDefault);
+  std::vector<double> numbers{0, 0};
   Reader reader;
   reader.engine = &engine;
   std::string key;
@@ -362,7 +369,11 @@ Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, s
     reader.family = engine.Family(cf);
     if (reader.family == nullptr) return Failure::Of(Code::invalid, "unknown column family");
     key.assign(batch, keyAt, valueAt - keyAt);
-    if (op == kPut && cf == kFamilyDefault && values != nullptr && !MayHaveLargeValue(*values, key)) continue;
+    const LargeValue large = op == kPut && cf == kFamilyDefault ? FindLargeValue(*values, key) : LargeValue::kListed;
+    // An outdated listing rules nothing out.
+    if (large == LargeValue::kAbsent && current != nullptr) continue;
+    const bool isGuess = large != LargeValue::kListed;
+    if (isGuess && spent >= allowed) continue;
     if (lookups++ == kHiddenLookupsMax) {
       numbers[0] = static_cast<double>(index);
       break;
@@ -370,8 +381,10 @@ Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, s
     const std::string end = op == kDeleteRange ? Bounded(batch.substr(valueAt, at - valueAt)) : key + '\0';
     const uint64_t bytes = ApproximateBytes(reader, key, end);
     const uint64_t rows = op == kDeleteRange ? ApproximateRows(reader, key, end) : 0;
+    if (isGuess) spent += bytes >= kRewardedBytesMin ? -kRewardLookups : 1;
     if (bytes + rows > 0) numbers.insert(numbers.end(), {static_cast<double>(index), static_cast<double>(bytes), static_cast<double>(rows)});
   }
+  numbers[1] = -spent;
   answer->assign(reinterpret_cast<const char*>(numbers.data()), numbers.size() * sizeof(double));
   return {};
 }

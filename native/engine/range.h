@@ -13,9 +13,11 @@ Failure EstimateRanges(Engine& engine, const std::string& request, size_t keyCou
 
 /**
  * Estimates the older rows that the records of a packed batch hide, from record number `first` on. It stops after a bounded amount of work.
- * @param answer  f64: the number of the record at which to resume, or 0 at the end; then the number, bytes and rows of each that hides any
+ * @param allowance  f64: the lookups that it may spend on puts whose keys the files neither list nor rule out
+ * @param answer  f64: the number of the record at which to resume, or 0 at the end; the change of the allowance; then the number, bytes and
+ *                rows of each record that hides any
  */
-Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, std::string* answer);
+Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, const std::string& allowance, std::string* answer);
 
 /** Reads up to 2 MiB of rows. @param middle  stays empty if the range has fewer than two keys */
 Failure FindMiddle(Engine& engine, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family, const std::string& start,

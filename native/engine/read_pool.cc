@@ -133,7 +133,7 @@ void ReadPool::Run(ColdRead& read) {
     } else if (read.kind == ColdRead::kSizes) {
       read.failure = EstimateRanges(*engine_, read.first, read.count, &read.answer);
     } else if (read.kind == ColdRead::kHidden) {
-      read.failure = EstimateHidden(*engine_, read.first, read.count, &read.answer);
+      read.failure = EstimateHidden(*engine_, read.first, read.count, read.second, &read.answer);
     } else if (read.kind == ColdRead::kMiddle) {
       read.failure = FindMiddle(*engine_, options, family, read.first, read.second, &read.answer);
     } else if (read.kind == ColdRead::kRecords) {

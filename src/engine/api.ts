@@ -217,6 +217,14 @@ export interface HiddenSize {
 }
 
 /**
+ * The lookups that the engine may still spend on keys whose files do not list their large values. The engine takes one for each that
+ * finds no large value, and adds several for each that does.
+ */
+export interface LookupAllowance {
+  left: number
+}
+
+/**
  * Reads for a store's upkeep. They run on a read thread, one at a time, so they leave the other threads to clients. They go ahead of the
  * clients' reads, and a full queue does not refuse them: callers limit what they have pending. Each sees a state between the call and
  * `done`, which runs in a later turn. The keys must not change until then.
@@ -226,9 +234,10 @@ export interface UpkeepReader {
   estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void
   /**
    * Like `estimateLater`, for the keys and ranges that a packed batch writes. It omits the records whose estimate is 0. It may also omit
-   * a put whose key has no value above 16 KiB in the files, and then usually reads nothing for it.
+   * a put whose key has no value above 16 KiB in the files, and then usually reads nothing for it. Once the allowance is spent, it omits
+   * every put whose key no file lists.
    */
-  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void
+  estimateHiddenLater(batch: Uint8Array, allowance: LookupAllowance, done: ReadDone<readonly HiddenSize[]>): void
   /** Some key that splits the range's data in about two halves; undefined when it has too little data. */
   middleKeyLater(range: FamilyRange, done: ReadDone<Uint8Array | undefined>): void
   /** The values that would survive a crash. It is meant for a few hundred small rows. */

@@ -15,6 +15,7 @@ import type {
   FamilyRange,
   HiddenSize,
   Hot,
+  LookupAllowance,
   PendingRead,
   RangeSize,
   ReadDone,
@@ -369,7 +370,7 @@ export class MemEngine implements Engine {
     })
     this.#respondLater(sizes, done)
   }
-  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void {
+  estimateHiddenLater(batch: Uint8Array, _allowance: LookupAllowance, done: ReadDone<readonly HiddenSize[]>): void {
     const sizes = [...readBatch(batch)].map(({ op, cf, key, value }, index) =>
       op === BatchOp.DeleteRange
         ? { index, bytes: this.approximateBytes(cf, key, value), rows: this.approximateRows(cf, key, value) }

@@ -17,6 +17,7 @@ import type {
   FamilyRange,
   HiddenSize,
   Hot,
+  LookupAllowance,
   PendingRead,
   RangeSize,
   ReadDone,
@@ -282,8 +283,8 @@ export class RocksEngine implements Engine {
   estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void {
     this.#upkeep.estimateLater(ranges, done)
   }
-  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void {
-    this.#upkeep.estimateHiddenLater(batch, done)
+  estimateHiddenLater(batch: Uint8Array, allowance: LookupAllowance, done: ReadDone<readonly HiddenSize[]>): void {
+    this.#upkeep.estimateHiddenLater(batch, allowance, done)
   }
   middleKeyLater(range: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {
     this.#upkeep.middleKeyLater(range, done)

@@ -2,7 +2,7 @@ import { emptyBytes } from '../common/encoding/bytes.js'
 import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { Cf } from './api.js'
-import type { FamilyRange, HiddenSize, RangeSize, ReadDone, UpkeepReader } from './api.js'
+import type { FamilyRange, HiddenSize, LookupAllowance, RangeSize, ReadDone, UpkeepReader } from './api.js'
 import { decodeValues } from './pages.js'
 import type { RocksReads, UpkeepRead } from './rocks-reads.js'
 
@@ -44,13 +44,15 @@ export class RocksUpkeep implements UpkeepReader {
     next()
   }
 
-  estimateHiddenLater(batch: Uint8Array, done: ReadDone<readonly HiddenSize[]>): void {
+  estimateHiddenLater(batch: Uint8Array, allowance: LookupAllowance, done: ReadDone<readonly HiddenSize[]>): void {
     const sizes: HiddenSize[] = []
     const next = (from: number): void => {
-      this.#add({ kind: Kind.Hidden, cf: Cf.Default, first: batch, second: emptyBytes, count: from }, result => {
+      const second = new Uint8Array(Float64Array.of(allowance.left).buffer)
+      this.#add({ kind: Kind.Hidden, cf: Cf.Default, first: batch, second, count: from }, result => {
         if (!result.ok) return done(result)
         const view = new DataView(result.value.buffer, result.value.byteOffset, result.value.length)
-        for (let at = 8; at < view.byteLength; at += hiddenSizeBytes)
+        allowance.left += view.getFloat64(8, true)
+        for (let at = 16; at < view.byteLength; at += hiddenSizeBytes)
           sizes.push({
             index: view.getFloat64(at, true),
             bytes: view.getFloat64(at + 8, true),

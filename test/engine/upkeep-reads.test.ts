@@ -26,8 +26,8 @@ const rows = Array.from({ length: rowCount }, (_, row) => row)
   .finish()
 const estimated = (engine: Engine, ranges: readonly FamilyRange[]) =>
   awaited<readonly RangeSize[]>(done => engine.estimateLater(ranges, done))
-const hiddenBy = (engine: Engine, batch: BatchWriter) =>
-  awaited<readonly HiddenSize[]>(done => engine.estimateHiddenLater(batch.finish(), done))
+const hiddenBy = (engine: Engine, batch: BatchWriter, allowance = { left: Infinity }) =>
+  awaited<readonly HiddenSize[]>(done => engine.estimateHiddenLater(batch.finish(), allowance, done))
 const middleOf = (engine: Engine, range: FamilyRange) =>
   awaited<Uint8Array | undefined>(done => engine.middleKeyLater(range, done))
 
@@ -125,6 +125,27 @@ await t.test('puts find the large values of new files, and read nothing for keys
     )
     if (large.length === 3) t.equal(sizes.length, 3)
   }
+})
+
+await t.test('keys that no file lists get lookups while the allowance lasts, or they find large values', async t => {
+  const engine = await coldRocks(t)
+  const putsOf = (keys: readonly Uint8Array[], value: Uint8Array = emptyBytes): BatchWriter =>
+    keys.reduce((batch, one) => batch.put(Cf.Default, one, value), new BatchWriter())
+  const keys = Array.from({ length: 600 }, (_, row) => keyOf(row))
+  const [unlisted, small] = [keys.filter((_, row) => row % 2 === 0), keys.filter((_, row) => row % 2 === 1)]
+  const listed = keyOf(101)
+  for (const large of [unlisted, [listed]]) {
+    await submitted(engine, putsOf(large, noise.subarray(0, 80 << 10)).finish())
+    await flushed(engine)
+  }
+  const foundOf = async (some: readonly Uint8Array[], left: number): Promise<[found: number, left: number]> => {
+    const allowance = { left }
+    const sizes = await hiddenBy(engine, putsOf(some), allowance)
+    return [sizes.filter(({ bytes }) => bytes >= 80 << 10).length, allowance.left]
+  }
+  t.strictSame(await foundOf(keys, 0), [1, 0], 'a listed key needs no allowance')
+  t.strictSame(await foundOf([...small.slice(100, 200), ...unlisted], 100), [0, 0])
+  t.equal((await foundOf(keys, 1))[0], unlisted.length + 1)
 })
 
 await t.test('estimates take one place in the read queue, even in a full one, and all end with the engine', async t => {

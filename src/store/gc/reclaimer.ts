@@ -59,8 +59,12 @@ export class Reclaimer {
   readonly #due = new Set<Peer>()
   /** The regions whose count of writes is not 0, oldest first. */
   readonly #counting = new Set<Dead>()
-  /** Puts and deletes, as candidates for hiding a large value. The engine rules most of them out from memory. */
-  readonly #large: Sample<Peer>
+  /**
+   * Puts and deletes, as candidates for hiding a large value. The engine rules most of them out from memory. They are separate, so that
+   * puts do not use up the lookups of deletes.
+   */
+  readonly #puts: Sample<Peer>
+  readonly #deletes: Sample<Peer>
   /** Deletes, for the bytes of all other rows. */
   readonly #small: Sample<Peer>
   readonly #ranges: Sample<Peer>
@@ -70,9 +74,11 @@ export class Reclaimer {
   constructor(ports: ReclaimerPorts) {
     this.#ports = ports
     const count = this.#count.bind(this)
-    this.#large = new Sample(ports, BatchOp.Put, (peer, size, weight) => {
+    const countLarge = (peer: Peer, size: HiddenSize, weight: number): void => {
       if (size.bytes >= largeValueBytesMin) count(peer, size, weight)
-    })
+    }
+    this.#puts = new Sample(ports, BatchOp.Put, countLarge)
+    this.#deletes = new Sample(ports, BatchOp.Put, countLarge)
     this.#small = new Sample(ports, BatchOp.Delete, (peer, size, weight) => {
       if (size.bytes < largeValueBytesMin) count(peer, size, weight)
     })
@@ -102,7 +108,7 @@ export class Reclaimer {
       if (weight === 0) continue
       const key = data.subarray(keyAt, valueAt)
       if (op === BatchOp.DeleteRange) this.#ranges.add(peer, weight, cf, key, data.subarray(valueAt, at))
-      else if (cf === Cf.Default) this.#large.add(peer, weight, cf, key)
+      else if (cf === Cf.Default) (isPut ? this.#puts : this.#deletes).add(peer, weight, cf, key)
     }
     if (hasDeletes) this.#due.add(peer)
   }
@@ -133,7 +139,7 @@ export class Reclaimer {
     this.#isRunning = true
     this.#restartCounts()
     const check = (): void => this.#next([...this.#due].slice(0, regionsPerRun).values())
-    this.#large.flush(() => this.#small.flush(() => this.#ranges.flush(check)))
+    this.#puts.flush(() => this.#deletes.flush(() => this.#small.flush(() => this.#ranges.flush(check))))
   }
 
   #restartCounts(): void {

@@ -1,6 +1,6 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { goldenRatio } from '../../common/golden-ratio.js'
-import type { BatchOp, Cf, HiddenSize, UpkeepReader } from '../../engine/api.js'
+import type { BatchOp, Cf, HiddenSize, LookupAllowance, UpkeepReader } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 
 /** The first so many writes of a stream are all sampled. */
@@ -27,6 +27,8 @@ const partBytesMax = 64 << 10
 const waitingBytesMax = 2 << 20
 /** The heap that a write's owner and weight take. */
 const writeOverheadBytes = 16
+/** The allowance between two flushes. Without it, one file that has no list of its large values would cost a read for each put. */
+const lookupsPerFlush = 1_024
 
 export interface SamplePorts {
   readonly engine: Pick<UpkeepReader, 'estimateHiddenLater'>
@@ -56,6 +58,7 @@ export class Sample<Owner> {
   /** The engine has the first. */
   readonly #waiting: Part<Owner>[] = []
   #waitingBytes = 0
+  readonly #allowance: LookupAllowance = { left: lookupsPerFlush }
 
   /** @param onHidden  runs for each write that hides something */
   constructor(ports: SamplePorts, op: BatchOp, onHidden: (owner: Owner, size: HiddenSize, weight: number) => void) {
@@ -73,8 +76,9 @@ export class Sample<Owner> {
     if (this.#writer.count === partWritesMax || this.#writer.bytes >= partBytesMax) this.#endPart()
   }
 
-  /** `done` runs when all writes so far are measured, possibly at once. */
+  /** `done` runs when all writes so far are measured, possibly at once. It renews the allowance of lookups. */
   flush(done: () => void): void {
+    this.#allowance.left = lookupsPerFlush
     if (this.#writer.count > 0) this.#endPart()
     const last = this.#waiting.at(-1)
     if (last === undefined) done()
@@ -95,7 +99,7 @@ export class Sample<Owner> {
   }
 
   #measure(part: Part<Owner>): void {
-    this.#ports.engine.estimateHiddenLater(part.batch, result => {
+    this.#ports.engine.estimateHiddenLater(part.batch, this.#allowance, result => {
       // Only a closed engine fails.
       if (!result.ok) return
       this.#ports.guarded(() => {

@@ -9,7 +9,7 @@ import { Cf } from '../../../src/engine/api.js'
 import type { Engine } from '../../../src/engine/api.js'
 import { BatchWriter, readBatch } from '../../../src/engine/batch-writer.js'
 import type { BatchRecord } from '../../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
+import { openRocksEngine, tableReads } from '../../../src/engine/rocks-engine.js'
 import { entryHeaderBytes } from '../../../src/store/apply/entry.js'
 import type { Peer } from '../../../src/store/peer/peer.js'
 import { Reclaimer } from '../../../src/store/gc/reclaimer.js'
@@ -44,9 +44,9 @@ function applyElsewhere(
 const putSmall = (batch: BatchWriter, at: Uint8Array): void => void batch.put(Cf.Default, at, key('v'))
 const del = (batch: BatchWriter, at: Uint8Array): void => void batch.del(Cf.Default, at)
 
-function openEngine(t: Test): Engine {
+function openEngine(t: Test, options: { readonly blockCacheBytes?: number } = {}): Engine {
   const folder = temporaryFolder()
-  const engine = openRocksEngine({ path: folder.path })
+  const engine = openRocksEngine({ path: folder.path, ...options })
   t.teardown(async () => {
     await engine.close()
     folder.remove()
@@ -137,12 +137,15 @@ for (const [name, write] of Object.entries({ 'small puts': putSmall, deletes: de
       const [losing, keeping] = [0, 1].map(rest => regions.filter((_, at) => at % 200 === rest)) as [string[], string[]]
       const mixed = new Set([...losing, ...keeping])
       const rowOf = (region: string, row: number): Uint8Array => key(`${region}-${String(row).padStart(3, '0')}`)
-      const stored = new BatchWriter()
-      for (const region of mixed)
-        for (let row = 0; row < 1_000; row++)
-          stored.put(Cf.Default, rowOf(region, row), row % 20 === 7 && row < 60 ? randomBytes(100 << 10) : key('v'))
-      await submitted(engine, stored.finish())
-      await flushed(engine)
+      // A file for each kind, so that both have few enough large values to list them.
+      for (const kind of [losing, keeping]) {
+        const stored = new BatchWriter()
+        for (const region of kind)
+          for (let row = 0; row < 1_000; row++)
+            stored.put(Cf.Default, rowOf(region, row), row % 20 === 7 && row < 60 ? randomBytes(100 << 10) : key('v'))
+        await submitted(engine, stored.finish())
+        await flushed(engine)
+      }
       const compactions = t.capture(engine, 'compact', () => true)
       const reclaimer = reclaimerOf(engine)
       for (const [at, region] of regions.entries()) {
@@ -165,6 +168,47 @@ for (const [name, write] of Object.entries({ 'small puts': putSmall, deletes: de
   )
 }
 
+t.test('small puts read little of a file that does not list its large values, and hide no deletes there', async t => {
+  // The rows are a hundred times the cache. Their keys are long, so the index does not fit either.
+  const engine = openEngine(t, { blockCacheBytes: 128 << 10 })
+  const rowOf = (row: number): Uint8Array => key(`r${String(row).padStart(5, '0')}`.padEnd(1_000))
+  const stored = new BatchWriter()
+  for (let row = 0; row < 12_000; row++) stored.put(Cf.Default, rowOf(row), key('v'))
+  for (let at = 0; at < 300; at++) stored.put(Cf.Default, key(`s${at}`), randomBytes(20 << 10))
+  const largeKeys = Array.from({ length: 40 }, (_, at) => key(`t${at}`))
+  for (const one of largeKeys) stored.put(Cf.Default, one, randomBytes(128 << 10))
+  await submitted(engine, stored.finish())
+  await flushed(engine)
+  const compactions = t.capture(engine, 'compact', () => true)
+  const reclaimer = reclaimerOf(engine)
+  const apply = async (region: string, keys: readonly Uint8Array[], write: typeof del): Promise<void> => {
+    const batch = new BatchWriter()
+    for (const one of keys) write(batch, one)
+    const peer = { isRemoved: false, region: { startKey: key(region), endKey: key(`${region}~`) } } as Peer
+    reclaimer.onApplied(peer, entryOf(batch.finish()))
+    await estimates(engine)
+  }
+  const run = async (): Promise<number> => {
+    reclaimer.run()
+    await estimates(engine)
+    return compactions().length
+  }
+  const putEverywhere = async (): Promise<void> => {
+    for (let region = 0; region < 60; region++) {
+      const scattered = Array.from({ length: 200 }, (_, at) => rowOf(((region * 200 + at) * 7_919) % 12_000))
+      await apply('r', scattered, putSmall)
+    }
+  }
+  const before = tableReads().count
+  await putEverywhere()
+  const reads = tableReads().count - before
+  t.ok(reads < 3_000, `${reads} reads for 12,000 puts`)
+  await apply('t', largeKeys, del)
+  t.ok((await run()) > 0, 'the deletes of the same run')
+  await apply('t', largeKeys, putSmall)
+  t.ok((await run()) > 0, 'the puts of the next run')
+})
+
 /** An engine in which each region of `applyElsewhere` has 6 MiB, and each write hides `bytesOf` of them. */
 function fakeEngine(bytesOf: (record: BatchRecord) => number) {
   const seen = { keys: 0, keyBytes: 0, compactions: 0 }
@@ -173,7 +217,7 @@ function fakeEngine(bytesOf: (record: BatchRecord) => number) {
       const sizes = ranges.map(({ cf }) => ({ bytes: cf === Cf.Default ? 6 << 20 : 0, rows: 1e5, rawBytes: 0 }))
       queueMicrotask(() => done(ok(sizes)))
     },
-    estimateHiddenLater: (batch, done) => {
+    estimateHiddenLater: (batch, _allowance, done) => {
       const sizes = [...readBatch(batch)].map((record, index) => {
         seen.keys++
         seen.keyBytes += record.key.length
@@ -208,7 +252,7 @@ t.test('the keys that wait for a stalled engine take 2 MiB for each kind of look
     await run(1)
     // A key has a record header, an owner and a weight.
     const bytes = seen.keyBytes + 28 * seen.keys
-    t.ok(bytes >= 4 << 20 && bytes <= (4 << 20) + (160 << 10), JSON.stringify(seen))
+    t.ok(bytes >= 6 << 20 && bytes <= (6 << 20) + (240 << 10), JSON.stringify(seen))
   }
 })
 
