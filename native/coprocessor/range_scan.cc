@@ -19,7 +19,7 @@ bool IsSameKey(const Slice& left, const Slice& right) {
   return (size < 18 || (isSameWord(9) && isSameWord(18))) && left == right;
 }
 
-bool IsShortPut(const Slice& record, WriteRecord* write) {
+[[gnu::always_inline]] inline bool IsShortPut(const Slice& record, WriteRecord* write) {
   return write->Parse(record) && write->type() == WriteRecord::kPut && write->hasShortValue() && write->gcFence() == nullptr;
 }
 
@@ -105,7 +105,7 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
 void RangeScan::ReadPlainRows(const Slice& to) {
   if (!writes_->valid()) return;
   const size_t rowsBefore = out_.rows();
-  writes_->Walk([&](rocksdb::Iterator& it) {
+  writes_->Walk([&](auto& it) {
     const bool endsBeforeIterator = to != Slice(high_);
     uint32_t moves = 0;
     for (uint64_t olderVersions = 0; out_.rows() < rowsMax_ && steps_ < request_.keysMax && it.Valid(); it.Next(), moves++) {
@@ -125,7 +125,7 @@ void RangeScan::ReadPlainRows(const Slice& to) {
 }
 
 /** @param key  is followed by the version's timestamp */
-inline bool RangeScan::ReadPlainRow(const Slice& key, const Slice& record) {
+[[gnu::always_inline]] inline bool RangeScan::ReadPlainRow(const Slice& key, const Slice& record) {
   // The following rows lie behind this one in its block.
   __builtin_prefetch(record.data() + kPrefetchBytes);
   __builtin_prefetch(record.data() + kPrefetchBytes + 64);

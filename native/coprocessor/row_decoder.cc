@@ -87,7 +87,8 @@ bool RowDecoder::Parse(const Slice& list, Span blocks) {
   return rest.empty();
 }
 
-bool RowDecoder::Decode(const Slice& engineKey, const Slice& value, ColumnWriter& out) {
+// The compiler would leave a call for each column. The rare paths are marked `noinline`.
+[[gnu::flatten]] bool RowDecoder::Decode(const Slice& engineKey, const Slice& value, ColumnWriter& out) {
   if (!DecodeKey(engineKey)) return Fail("the key does not belong to the request's key layout");
   if (mode_ == Mode::kTable) return DecodeTableRow(value, out);
   if (mode_ == Mode::kIndex) return DecodeIndexEntry(value, out);
@@ -136,7 +137,7 @@ inline bool RowDecoder::DecodeTableRow(const Slice& value, ColumnWriter& out) {
 }
 
 /** Row format 1: pairs of a column id and a value. A row without columns is a single NULL. */
-bool RowDecoder::SplitDatumRow(Slice value) {
+[[gnu::noinline]] bool RowDecoder::SplitDatumRow(Slice value) {
   rowDatums_.clear();
   if (value.size() == 1 && value[0] == 0) return true;
   while (!value.empty()) {
@@ -165,7 +166,7 @@ inline bool RowDecoder::PutStored(Column& column, const CompactRow* row, ColumnW
   return out.PutDatum(column.cell, rowDatums_[column.hint].second) || Fail(column, "does not have the requested type");
 }
 
-bool RowDecoder::PutAbsent(const Column& column, ColumnWriter& out) {
+[[gnu::noinline]] bool RowDecoder::PutAbsent(const Column& column, ColumnWriter& out) {
   Datum datum;
   if (column.source == Source::kCommonHandle) {
     Slice handle = After(key_, kTablePrefixBytes);
@@ -246,12 +247,12 @@ inline bool RowDecoder::PutIndexed(Column& column, const Datum& datum, const Com
   return true;
 }
 
-bool RowDecoder::Fail(const char* problem) {
+[[gnu::noinline]] bool RowDecoder::Fail(const char* problem) {
   problem_ = problem;
   return false;
 }
 
-bool RowDecoder::Fail(const Column& column, const char* problem) {
+[[gnu::noinline]] bool RowDecoder::Fail(const Column& column, const char* problem) {
   problem_ = "column " + std::to_string(column.id) + " " + problem;
   return false;
 }

@@ -21,7 +21,21 @@ struct Summary {
   uint32_t processedBytes;
   uint32_t rangesDone;
   uint32_t locks;
+  uint32_t directMoves;
+  /** The batches until the scan reads directly (mvcc/direct_rows.h); 0 if the next one does. */
+  uint32_t untilDirect;
 };
+
+/** A direct batch that was blocked early has read its first blocks twice. So this many batches follow without another attempt. */
+constexpr uint32_t kBatchesAfterBlocked = 7;
+
+/** A scan's first batch, and any after a short one, share their blocks with gets by reading through RocksDB. */
+uint32_t UntilDirect(uint32_t before, const BatchResult& batch, const ReadRequest& request, uint32_t directMoves) {
+  const bool isLong = batch.rangeEnds.empty() && batch.steps >= request.keysMax / 4;
+  if (!isLong) return std::max(before, 1U);
+  if (before > 0) return before - 1;
+  return directMoves < batch.rows / 4 ? kBatchesAfterBlocked : 0;
+}
 
 Slice SliceOf(Span span) { return span.size == 0 ? Slice() : Slice(reinterpret_cast<const char*>(span.data), span.size); }
 uint32_t Saturated(uint64_t value) { return static_cast<uint32_t>(std::min<uint64_t>(value, UINT32_MAX)); }
@@ -116,6 +130,9 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
   StopCounting();
   RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data), reader.snapshot.get());
   if (request.Has(ReadRequest::kOnce)) source.ScanOnce();
+  const Slice previous = SliceOf(args.Bytes(5));
+  const uint32_t untilDirect = previous.empty() || request.Has(ReadRequest::kReverse) ? 1 : Load<Summary>(previous.data()).untilDirect;
+  if (untilDirect == 0) source.ScanDirectly();
   BatchReader batches(source, request, ranges, decoder, heap, static_cast<size_t>(rowsMax));
   const bool mayCache = ranges.size() <= reader.engine->knobs().cachedRangesMax;
   const std::shared_ptr<ColumnCache> cache = mayCache ? Caches::All().Find(args.Int(10)) : nullptr;
@@ -124,7 +141,8 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
   int32_t unused = 0;
   if (Failure failure = source.Outcome(&unused); !failure.ok()) return Throw(env, failure);
   const Summary summary{batch.status, Saturated(batch.rows), Saturated(batch.heapBytes), batch.hasMetNewer, batch.steps,
-                        batch.totalVersions, Saturated(batch.processedBytes), position.rangesDone(), position.locks};
+                        batch.totalVersions, Saturated(batch.processedBytes), position.rangesDone(), position.locks,
+                        source.directMoves(), UntilDirect(untilDirect, batch, request, source.directMoves())};
   return BytesOf(env, Packed(summary, {position.key(), position.nextLock, batch.stopKey, batch.stopReason, batch.rangeEnds}));
 }
 
@@ -157,7 +175,7 @@ napi_value DecodeColumns(napi_env env, napi_callback_info info) {
   return BytesOf(env, Packed(summary, {Slice(), Slice(), engineKey, decoder.problem(), Slice()}));
 }
 
-/** countVersions(engine, snapshot, start, end): steps through CF write and decodes nothing. The benchmark uses it as the bound of a scan. */
+/** countVersions(engine, snapshot, start, end): steps through CF write and decodes nothing. The benchmark compares scans with it. */
 napi_value CountVersions(napi_env env, napi_callback_info info) {
   Args<4> args(env, info);
   Reader reader;
@@ -170,7 +188,7 @@ napi_value CountVersions(napi_env env, napi_callback_info info) {
   Rows versions(source, kFamilyWrite, start, end);
   double count = 0;
   for (versions.Seek(start); versions.valid();) {
-    versions.Walk([&count](rocksdb::Iterator& it) {
+    versions.Walk([&count](auto& it) {
       uint32_t moves = 0;
       for (; moves < kBatchRows && it.Valid(); it.Next(), moves++) count += it.value().empty() ? 0 : 1;
       return moves;

@@ -13,6 +13,10 @@
 #include "../engine/write_tracker.h"
 #include "write_journal.h"
 
+namespace rocksdb {
+class Cache;
+}  // namespace rocksdb
+
 namespace karst {
 
 /** What a read sees: its timestamp, and its snapshot's sequence number and `EngineSnapshot::finishedWrites`. */
@@ -137,6 +141,9 @@ class ScanMemory final : public WriteListener {
   uint64_t steps() const { return steps_.load(std::memory_order_relaxed); }
   void CountSteps(uint64_t steps) { steps_.fetch_add(steps, std::memory_order_relaxed); }
 
+  /** RocksDB's block cache, once a direct scan has looked it up. */
+  std::atomic<rocksdb::Cache*>& blockCache() { return blockCache_; }
+
  private:
   const Versions& versions_;
   const uint64_t pauseSteps_;
@@ -144,6 +151,7 @@ class ScanMemory final : public WriteListener {
   EmptyRanges locks_;
   EmptyRanges raw_;
   std::atomic<uint64_t> steps_{0};
+  std::atomic<rocksdb::Cache*> blockCache_{nullptr};
 };
 
 }  // namespace karst

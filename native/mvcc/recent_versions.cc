@@ -18,6 +18,9 @@ constexpr uint64_t kListedSecondsMax = 300;
 constexpr size_t kListedBytesMax = size_t{32} << 10;
 /** Follows the user key in a memtable entry: the sequence number and the type. */
 constexpr size_t kTagBytes = 8;
+constexpr uint8_t kPutType = 1;
+/** They take about 256 KiB, which no budget counts. */
+constexpr size_t kListedDeletionsMax = 4096;
 
 /** A malformed key counts as the newest version, so that its reader reports it. */
 uint64_t CommitTsOf(const Slice& key) {
@@ -150,9 +153,32 @@ void InsertionLog::Add(const char* entry) {
   }
   const uint32_t count = block->count.load(std::memory_order_relaxed);
   block->entries[count] = entry;
-  const uint64_t newestTs = std::max(block->newestTs.load(std::memory_order_relaxed), CommitTsOf(UserKeyOf(entry)));
+  const Slice key = UserKeyOf(entry);
+  const uint64_t newestTs = std::max(block->newestTs.load(std::memory_order_relaxed), CommitTsOf(key));
   block->newestTs.store(newestTs, std::memory_order_relaxed);
   block->count.store(count + 1, std::memory_order_release);
+  const auto tag = Load<uint64_t>(key.data() + key.size());
+  if (static_cast<uint8_t>(tag) != kPutType) AddDeletion(key.ToStringView());
+  lastSequence_.store(tag >> 8U, std::memory_order_relaxed);
+  entries_.store(entries_.load(std::memory_order_relaxed) + 1, std::memory_order_release);
+}
+
+void InsertionLog::AddDeletion(std::string_view key) {
+  const std::lock_guard<std::mutex> lock(deletionsMutex_);
+  if (deletions_.size() < kListedDeletionsMax) deletions_.insert(key);
+  else hasManyDeletions_ = true;
+}
+
+InsertionLog::Totals InsertionLog::totals() const {
+  const uint64_t entries = entries_.load(std::memory_order_acquire);
+  return {entries, lastSequence_.load(std::memory_order_relaxed)};
+}
+
+void InsertionLog::EndAtDeletion(const std::string& start, std::string* end) const {
+  const std::lock_guard<std::mutex> lock(deletionsMutex_);
+  const auto next = deletions_.lower_bound(start);
+  if (hasManyDeletions_) *end = std::min(start, *end);
+  else if (next != deletions_.end() && *next < *end) *end = *next;
 }
 
 bool InsertionLog::Search(VersionSearch* search) const {
@@ -183,6 +209,17 @@ void InsertionLogs::Unregister(const InsertionLog* log) {
 bool InsertionLogs::Search(VersionSearch* search) const {
   const std::lock_guard<std::mutex> lock(mutex_);
   return std::all_of(logs_.begin(), logs_.end(), [search](const InsertionLog* log) { return log->Search(search); });
+}
+
+std::optional<InsertionLog::Totals> InsertionLogs::OfOnlyMemtable() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return logs_.size() == 1 ? std::optional(logs_.front()->totals()) : std::nullopt;
+}
+
+std::string InsertionLogs::FirstDeletion(const std::string& start, std::string end) const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  for (const InsertionLog* log : logs_) log->EndAtDeletion(start, &end);
+  return end;
 }
 
 std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewRecentVersionsFactory(size_t listedMax) { return std::make_shared<RecentVersionsFactory>(listedMax); }

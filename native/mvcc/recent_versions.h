@@ -8,7 +8,10 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace karst {
@@ -38,10 +41,27 @@ class InsertionLog {
   /** @returns false if too many entries are newer. Iterating over the search's range is cheaper then. */
   bool Search(VersionSearch* search) const;
 
+  struct Totals {
+    uint64_t entries;
+    /** None of those entries has a higher sequence number. */
+    uint64_t lastSequence;
+  };
+  Totals totals() const;
+  /** Lowers `end` so that the memtable has no point tombstone in [start, end). */
+  void EndAtDeletion(const std::string& start, std::string* end) const;
+
  private:
   struct Block;
+  void AddDeletion(std::string_view key);
+
   std::function<char*(size_t)> allocate_;
   std::atomic<Block*> newest_{nullptr};
+  std::atomic<uint64_t> entries_{0};
+  std::atomic<uint64_t> lastSequence_{0};
+  mutable std::mutex deletionsMutex_;
+  /** The keys of the point tombstones, until there are too many. */
+  std::set<std::string_view> deletions_;
+  bool hasManyDeletions_ = false;
 };
 
 /** The logs of all memtables of CF write that exist. Any thread may call it. */
@@ -51,6 +71,10 @@ class InsertionLogs {
   void Unregister(const InsertionLog* log);
   /** @returns false if the memtables must be iterated instead */
   bool Search(VersionSearch* search) const;
+  /** Nothing while there are several memtables. */
+  std::optional<InsertionLog::Totals> OfOnlyMemtable() const;
+  /** A key of [start, end] before which no memtable has a point tombstone of that range. */
+  std::string FirstDeletion(const std::string& start, std::string end) const;
 
  private:
   mutable std::mutex mutex_;

@@ -65,12 +65,17 @@ Failure RecordSource::Outcome(int32_t* answer) const {
 
 Rows::Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high, uint64_t pauseSteps)
     : source_(source), isBounded_(true), pauseSteps_(pauseSteps), low_(low), high_(high), lowSlice_(low_), highSlice_(high_) {
-  rocksdb::ReadOptions options = source.options_;
-  if (source.isOnce_) options.fill_cache = false;
+  if (source.isDirect_ && family == kFamilyWrite && !low_.empty() && !high_.empty()) direct_ = DirectRows::Open(source.engine_, BoundedOptions());
+  if (direct_ == nullptr) it_ = NewCheckedIterator(source.engine_.db(), BoundedOptions(), source.engine_.families()[family]);
+}
+
+rocksdb::ReadOptions Rows::BoundedOptions() const {
+  rocksdb::ReadOptions options = source_.options_;
+  if (source_.isOnce_) options.fill_cache = false;
   options.max_skippable_internal_keys = pauseSteps_ > 0 ? pauseSteps_ : kHiddenStep;
   if (!low_.empty()) options.iterate_lower_bound = &lowSlice_;
   if (!high_.empty()) options.iterate_upper_bound = &highSlice_;
-  it_ = NewCheckedIterator(source.engine_.db(), options, source.engine_.families()[family]);
+  return options;
 }
 
 Rows::Rows(RecordSource& source) : source_(source), isBounded_(false) {
@@ -81,7 +86,8 @@ Rows::Rows(RecordSource& source) : source_(source), isBounded_(false) {
 
 void Rows::Seek(const rocksdb::Slice& at) {
   if (!source_.Spend(kSeekSteps)) return;
-  it_->Seek(at);
+  if (direct_) direct_->Seek(at);
+  else it_->Seek(at);
   Settle(true);
 }
 
@@ -98,7 +104,8 @@ void Rows::SeekBelow(const rocksdb::Slice& end) {
 
 void Rows::Next() {
   if (!source_.Spend(1)) return;
-  it_->Next();
+  if (direct_) direct_->Next();
+  else it_->Next();
   Settle(true);
 }
 
@@ -108,7 +115,7 @@ void Rows::Previous() {
   Settle(false);
 }
 
-void Rows::Walk(const std::function<uint32_t(rocksdb::Iterator&)>& walk) {
+void Rows::WalkIterator(const std::function<uint32_t(rocksdb::Iterator&)>& walk) {
   uint32_t steps = 0;
   CheckTogether(*it_, [&](rocksdb::Iterator& it) { steps = walk(it); });
   if (source_.Spend(steps)) Settle(true);
@@ -123,6 +130,18 @@ void Rows::GoOn() {
   Settle(isUpwards_);
 }
 
+/** RocksDB's iterator reads the rest of the range. */
+void Rows::LeaveDirect() {
+  it_ = NewCheckedIterator(source_.engine_.db(), BoundedOptions(), source_.engine_.families()[kFamilyWrite]);
+  it_->Seek(direct_->key());
+  EndDirect();
+}
+
+void Rows::EndDirect() {
+  if (direct_) source_.directMoves_ += direct_->moves();
+  direct_.reset();
+}
+
 /**
  * An iterator stops after some thousand deleted rows, and is sent on from there. It never stops at the row that it came from:
  * RocksDB leaves a key after eight of its overwritten values.
@@ -130,6 +149,10 @@ void Rows::GoOn() {
 void Rows::Settle(bool isUpwards) {
   isUpwards_ = isUpwards;
   stoppedAt_.clear();
+  if (direct_) {
+    if (!direct_->isBlocked()) return;
+    LeaveDirect();
+  }
   while (!it_->Valid()) {
     const rocksdb::Status status = it_->status();
     if (status.ok()) return;

@@ -11,6 +11,7 @@
 
 #include "../engine/engine.h"
 #include "../engine/reads.h"
+#include "direct_rows.h"
 
 namespace karst {
 
@@ -33,6 +34,10 @@ class RecordSource {
 
   /** Scans then add no data blocks to the block cache. Lookups of single rows still do, because the next row is often in the same block. */
   void ScanOnce() { isOnce_ = true; }
+  /** Ranges of CF write are then read through DirectRows where possible. Only for a long forward scan at a snapshot, off the JS thread. */
+  void ScanDirectly() { isDirect_ = true; }
+  /** The rows that such scans have passed without RocksDB's iterator. It counts when they are destroyed. */
+  uint32_t directMoves() const { return directMoves_; }
 
   /** @returns false: there is no such row, or the read is over */
   bool Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value);
@@ -62,6 +67,8 @@ class RecordSource {
   const bool isHot_;
   const EngineSnapshot* const snapshot_;
   bool isOnce_ = false;
+  bool isDirect_ = false;
+  uint32_t directMoves_ = 0;
   uint64_t steps_ = 0;
   rocksdb::Status status_;
   /** The message of FailRecord, if that ended the read. */
@@ -78,6 +85,7 @@ class Rows {
   /** Of CF write, one key's versions at a time: files and memtables that do not have the key are not looked into. */
   explicit Rows(RecordSource& source);
   Rows(const Rows&) = delete;
+  ~Rows() { EndDirect(); }
 
   /** To the first row at or above. */
   void Seek(const rocksdb::Slice& at);
@@ -85,16 +93,20 @@ class Rows {
   void SeekBelow(const rocksdb::Slice& end);
   void Next();
   void Previous();
-  /** Many `Next` calls on the bare iterator, which must be valid. `walk` returns their number. */
-  void Walk(const std::function<uint32_t(rocksdb::Iterator&)>& walk);
+  /** Many `Next` calls on the bare iterator, which must be valid. `walk` takes a rocksdb::Iterator or DirectRows, and returns their number. */
+  template <typename Steps>
+  void Walk(Steps walk) {
+    if (direct_ == nullptr) WalkIterator(std::ref(walk));
+    else if (source_.Spend(walk(*direct_))) Settle(true);
+  }
   /** From where it stopped. */
   void GoOn();
   /** A new walk begins. */
   void ForgetHidden() { hidden_ = 0; }
 
-  bool valid() const { return it_->Valid() && !source_.isOver(); }
-  rocksdb::Slice key() const { return it_->key(); }
-  rocksdb::Slice value() const { return it_->value(); }
+  bool valid() const { return (direct_ ? direct_->Valid() : it_->Valid()) && !source_.isOver(); }
+  rocksdb::Slice key() const { return direct_ ? direct_->key() : it_->key(); }
+  rocksdb::Slice value() const { return direct_ ? direct_->value() : it_->value(); }
   /** So many deleted rows lay in the way that it stopped among them, at this key; empty otherwise. */
   const std::string& stoppedAt() const { return stoppedAt_; }
 
@@ -107,7 +119,12 @@ class Rows {
   const std::string& high() const { return high_; }
 
  private:
+  rocksdb::ReadOptions BoundedOptions() const;
+  void WalkIterator(const std::function<uint32_t(rocksdb::Iterator&)>& walk);
   void Settle(bool isUpwards);
+  void LeaveDirect();
+  void EndDirect();
+
   RecordSource& source_;
   const bool isBounded_;
   const uint64_t pauseSteps_ = 0;
@@ -115,6 +132,8 @@ class Rows {
   const std::string high_;
   rocksdb::Slice lowSlice_;
   rocksdb::Slice highSlice_;
+  /** Exactly one of the two exists. */
+  std::unique_ptr<DirectRows> direct_;
   std::unique_ptr<rocksdb::Iterator> it_;
   bool isUpwards_ = true;
   std::string stoppedAt_;

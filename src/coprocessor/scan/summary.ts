@@ -30,6 +30,10 @@ export class BatchSummary {
   get rangesDone(): number {
     return readU32(this.bytes, 28)
   }
+  /** The versions that the scan has passed without RocksDB's iterator. */
+  get directMoves(): number {
+    return readU32(this.bytes, 36)
+  }
   get position(): Uint8Array {
     return this.#part(0)
   }
@@ -44,7 +48,7 @@ export class BatchSummary {
   }
 
   #part(index: number): Uint8Array {
-    let at = 36
+    let at = 44
     for (let skipped = 0; skipped < index; skipped++) at += 4 + readU32(this.bytes, at)
     return this.bytes.subarray(at + 4, at + 4 + readU32(this.bytes, at))
   }

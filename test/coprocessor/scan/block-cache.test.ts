@@ -47,8 +47,9 @@ const scans: Record<string, (bed: ScanBed, at: ReadAt) => Promise<number>> = {
 for (const [name, scan] of Object.entries(scans)) {
   void t.test(name, async t => {
     const bed = await coldTable(t)
-    const middle = { cf: Cf.Write, start: keyOf(rowCount / 2), end: emptyBytes, rowsMax: 1, bytesMax: 1 }
-    const isCached = (): boolean => bed.engine.tryScan(middle) !== 'cold'
+    // A push-down scan reads its first 1,024 rows through RocksDB's iterator. direct.test.ts covers the others.
+    const row = { cf: Cf.Write, start: keyOf(rowCount / 8), end: emptyBytes, rowsMax: 1, bytesMax: 1 }
+    const isCached = (): boolean => bed.engine.tryScan(row) !== 'cold'
     t.notOk(isCached())
     t.equal(await scan(bed, { ...latest, isOnce: true }), rowCount)
     t.equal(isCached(), !rocksdbIsAtLeast(8, 7), 'before RocksDB 8.7, the check for unread blocks needs the cache')

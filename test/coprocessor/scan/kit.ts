@@ -11,11 +11,13 @@ import { normalizeRanges, packRanges } from '../../../src/coprocessor/scan/range
 import { readPage } from '../../../src/coprocessor/scan/row-pages.js'
 import { ScanSource } from '../../../src/coprocessor/scan/row-source.js'
 import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
+import type { BatchSummary } from '../../../src/coprocessor/scan/summary.js'
 import { Context, selectSession } from '../../../src/coprocessor/types/context.js'
 import type { Session } from '../../../src/coprocessor/types/context.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
+import type { RocksEngine, RocksEngineOptions } from '../../../src/engine/rocks-engine.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import { unknownChange } from '../../../src/mvcc/last-change.js'
 import type { ReadAt } from '../../../src/mvcc/read.js'
@@ -31,6 +33,8 @@ export const latest: ReadAt = {
   needCommitTs: false,
 }
 
+export type Snapshot = ReturnType<RocksEngine['snapshot']>
+
 export interface ScanOptions {
   readonly ranges: readonly KeyRange[]
   readonly reader?: 'snapshot' | 'pages'
@@ -44,12 +48,18 @@ export interface ScanOptions {
   readonly meanwhile?: () => void
   /** From `ColumnCache.open`. */
   readonly cache?: number
+  /** Default: a new one. */
+  readonly snapshot?: Snapshot | undefined
+  /** `ScanLimits.batchSteps`. */
+  readonly stepsMax?: number
 }
 
 export interface Scanned {
   readonly rows: unknown[][]
   readonly thrown: unknown
   readonly source: ScanSource
+  /** The sum of `BatchSummary.directMoves`. */
+  readonly directMoves: number
 }
 
 const host = {
@@ -59,10 +69,24 @@ const host = {
   randomBytes: (count: number) => new Uint8Array(count),
 }
 
+class CountingReader extends SnapshotReader {
+  directMoves = 0
+
+  override read(...args: Parameters<SnapshotReader['read']>): BatchSummary {
+    const summary = super.read(...args)
+    this.directMoves += summary.directMoves
+    return summary
+  }
+}
+
 export class ScanBed {
   readonly #folder = temporaryFolder()
-  readonly engine = openRocksEngine({ path: this.#folder.path })
+  readonly engine: RocksEngine
   readonly #memory = new BatchMemoryPool()
+
+  constructor(options: Omit<RocksEngineOptions, 'path'> = {}) {
+    this.engine = openRocksEngine({ ...options, path: this.#folder.path })
+  }
 
   /** Commits logical keys at timestamp 2, replacing what an earlier call has put there. */
   put(pairs: readonly (readonly [Uint8Array, Uint8Array])[], codec = KeyCodec.unprefixed): void {
@@ -82,14 +106,15 @@ export class ScanBed {
 
   async scan(scan: Scan, options: ScanOptions): Promise<Scanned> {
     const { at = latest, codec = KeyCodec.unprefixed, rowsMax = 1_024, session = selectSession } = options
-    const [snapshot, ranges, descending] = [this.engine.snapshot(), packRanges(options.ranges), isDescending(scan)]
+    const snapshot = options.snapshot ?? this.engine.snapshot()
+    const [ranges, descending] = [packRanges(options.ranges), isDescending(scan)]
     options.meanwhile?.()
     const reader =
       options.reader === 'pages'
         ? new PageReader(ranges, descending, request =>
             Promise.resolve(readPage(snapshot, at, options.ranges, request)),
           )
-        : new SnapshotReader({
+        : new CountingReader({
             engine: this.engine.handle,
             snapshot: snapshot.id,
             at,
@@ -97,7 +122,9 @@ export class ScanBed {
             descending,
             cancelled: new Uint8Array(1),
             cache: options.cache,
+            stepsMax: options.stepsMax,
           })
+    const directMoves = (): number => (reader instanceof CountingReader ? reader.directMoves : 0)
     const source = new ScanSource(scan, new Context(session, host), codec.layout, reader, this.#memory)
     const rows: unknown[][] = []
     try {
@@ -110,12 +137,12 @@ export class ScanBed {
         if (count > 0) left--
         await source.reader.pending
       }
-      return { rows, thrown: undefined, source }
+      return { rows, thrown: undefined, source, directMoves: directMoves() }
     } catch (thrown) {
-      return { rows, thrown, source }
+      return { rows, thrown, source, directMoves: directMoves() }
     } finally {
       source.close()
-      snapshot.release()
+      if (options.snapshot === undefined) snapshot.release()
     }
   }
 
