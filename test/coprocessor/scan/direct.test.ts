@@ -252,7 +252,7 @@ void t.test('an earlier snapshot does not see an ingested file', async t => {
   const bed = await loaded(t)
   const before = bed.engine.snapshot()
   await ingested(bed.engine, [batchOf(everyFifth.map(row => putOf(row, 'ingested', 4n)))])
-  t.ok(bed.engine.stats().tableBytes.ingested > 0)
+  t.ok(bed.engine.stats().tableBytes!.ingested > 0)
   await check(t, bed, 'before', before)
   t.ok((await check(t, bed, 'after')) > 0.9)
   before.release()
