@@ -22,23 +22,24 @@ export interface Load {
   readonly signal: AbortSignal
 }
 
-/** The rows or the index entries of some sales, in key order. */
-function entriesOf({ keyspace, layout }: Load, order: KeyOrder, sales: readonly Sale[]): Row[] {
-  // The notes are ASCII, so each value is its own cell.
-  const cellOf =
-    (sale: Sale) =>
-    ({ name }: Column) =>
-      sale[name as keyof Sale]
-  if (order !== layout.rows)
-    return sales
-      .map(sale => order.keyOf(cellOf(sale)))
-      .sort()
-      .map(key => ({ key: wireKeyOf(keyspace, key), value: present }))
-  return sales.map(sale => {
-    const [row, cell] = [new StoredRow(), cellOf(sale)]
-    for (const column of layout.columns) row.set(column, cell(column))
-    return { key: wireKeyOf(keyspace, order.keyOf(cell)), value: row.encode() }
-  })
+// The notes are ASCII, so each value is its own cell.
+const cellOf =
+  (sale: Sale) =>
+  ({ name }: Column) =>
+    sale[name as keyof Sale]
+
+/** The rows or the index entries at some positions of their key order. Parts that overlap would take much longer to ingest. */
+function partsOf({ keyspace, layout, rows }: Load, order: KeyOrder): (first: number, end: number) => Row[] {
+  if (order !== layout.rows) {
+    const keys = Array.from({ length: rows }, (_, id) => order.keyOf(cellOf(saleOf(id)))).sort()
+    return (first, end) => keys.slice(first, end).map(key => ({ key: wireKeyOf(keyspace, key), value: present }))
+  }
+  return (first, end) =>
+    Array.from({ length: end - first }, (_, at) => {
+      const [row, cell] = [new StoredRow(), cellOf(saleOf(first + at))]
+      for (const column of layout.columns) row.set(column, cell(column))
+      return { key: wireKeyOf(keyspace, order.keyOf(cell)), value: row.encode() }
+    })
 }
 
 export async function loadSales(load: Load): Promise<void> {
@@ -50,10 +51,11 @@ export async function loadSales(load: Load): Promise<void> {
     const tasks = new Tasks({ concurrency: 2, bytesPerSecond: 0, signal }, firsts.length * orders.length)
     const commitTs = await link.pd.tso(1)
     for (const order of orders) {
+      const partOf = partsOf(load, order)
       await tasks.run(firsts, async first => {
-        const sales = Array.from({ length: Math.min(rowsPerPart, rows - first) }, (_, row) => saleOf(first + row))
-        await ingestFile({ link, tasks, commitTs }, 'put', PackedRows.of(entriesOf(load, order, sales)))
-        bar.end(sales.length)
+        const part = partOf(first, Math.min(first + rowsPerPart, rows))
+        await ingestFile({ link, tasks, commitTs }, 'put', PackedRows.of(part))
+        bar.end(part.length)
         bar.begin(`writing ${fixed(rows)} rows`, 0)
       })
     }
