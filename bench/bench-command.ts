@@ -33,6 +33,7 @@ const allOptions = (): Option[] => [
   option('--records <n>', 'number of keys to preload', parse.records, 100_000),
   option('--rows <n>', 'rows in the table', parse.records, 1_000_000),
   option('--mib <n>', 'size of the data', parse.mib, 2_048),
+  option('--cache-mib <n>', 'memory for the caches of each store', parse.cacheMib),
   option('--value-bytes <n>', 'value size', parse.valueBytes, 256),
   option('--batch-keys <n>', 'keys in a batch', parse.batchKeys, 100),
   option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100),
@@ -64,7 +65,7 @@ const allOptions = (): Option[] => [
   option('--svg <file>', 'draw the ratios to this file'),
   option('--scale-out <file>', 'also draw the curve in this --json file of scale-out'),
   option('--vs <system>', 'compare with another system, setting or checkout', parse.vs),
-  option('--profile', "also report the transport's share in a CPU profile of the stores' event loops"),
+  option('--profile', "also profile the event loops of karst's stores, and keep the profiles in --dir"),
   option('--with-tls', 'also run the client-go rows with mutual TLS'),
   option('--with-node <path>', 'also run the client-go rows with the servers on this Node.js binary', parse.node),
   option('--set <key=value>', 'a setting of the stores; repeatable', (text, before: string[] = []) => [

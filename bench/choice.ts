@@ -33,7 +33,9 @@ export const takes = (scenario: Scenario, flag: string): boolean => scenario.tak
 
 /** A scenario that does not take one of these refuses it. It ignores the other options that it does not take. */
 const special =
-  'keep open-loop parallel profile with-tls with-node warm-up-ops svg simulate stores nodes charges'.split(' ')
+  'keep open-loop parallel profile cache-mib with-tls with-node warm-up-ops svg simulate stores nodes charges'.split(
+    ' ',
+  )
 
 /** @returns why the command line is wrong */
 export function refusalOf(

@@ -13,7 +13,15 @@ import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/row
 import { fullParts, shapeMibMin, shapeRows, sizesMin, usualRegions } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
 import { targets } from './targets/rows.js'
-import { allTikvRows, clientGoRows, defaultTikvRows, sqlRows, statementRows } from './tikv/rows.js'
+import {
+  allTikvRows,
+  clientGoRows,
+  defaultTikvRows,
+  largeDefaults,
+  largeMibMax,
+  sqlRows,
+  statementRows,
+} from './tikv/rows.js'
 import { families, workloads } from './workloads/workloads.js'
 
 export interface Part {
@@ -52,10 +60,15 @@ const loop = 'in-flight seconds rounds warm-up records value-bytes seed'
 const existing = 'pd api keyspace ca-path cert-path key-path'
 const moving = { takes: 'in-flight seconds records value-bytes theta seed', defaults: { inFlight: [16] } }
 const judged = 'It exits with 1 if a measure is invalid or misses its required value.'
-const goDefaults = { warmUp: 4, rounds: 5, records: 50_000, regions: 16 }
+const goDefaults = { mib: largeDefaults.mib, warmUp: 4, rounds: 5, records: 50_000, regions: 16 }
+const trial = `${loop} warm-up-ops regions mib cache-mib profile`
+const largeHelp = `The -large rows have --mib of data, and ${largeDefaults.cacheMib} MiB of caches unless you give --cache-mib.`
 
 const atLeast = (name: string, flag: string, value: number, min: number): string | false =>
   value < min && `${name} needs --${flag} ${min} or more, not ${value}`
+
+const checkMib = (mib: number): string | false =>
+  mib > largeMibMax && `the -large rows take at most --mib ${largeMibMax}, not ${mib}`
 
 function checkRecords(names: readonly string[], records: number): string | false {
   const row = statementRows.find(({ name }) => names.length === 0 || names.includes(name))
@@ -92,16 +105,17 @@ export const plainWorkloads: Scenario = {
 export const besideTikv: Scenario = {
   name: '--vs tikv',
   about: 'karst and TiKV in turn, through client-go and TiDB',
-  help: 'Each row has its own defaults for --in-flight and --seconds. It exits with 1 if an operation fails.',
+  help: `Each row has its own defaults for --in-flight and --seconds. ${largeHelp} It exits with 1 if an operation fails.`,
   parts: allTikvRows.map(row => ({ ...row, isOptional: !defaultTikvRows.includes(row) })),
   isOrderKept: true,
-  takes: `${loop} warm-up-ops regions warehouses tikv-dir svg scale-out`,
+  takes: `${trial} scan-rows warehouses tikv-dir svg scale-out`,
   refuses: ['pd', 'rate'],
   defaults: goDefaults,
-  check: ({ vs, tikvDir = '', client, records }, names) => [
+  check: ({ vs, tikvDir = '', client, records, mib }, names) => [
     (vs !== 'tikv' || tikvDir === '') && '--vs tikv and --tikv-dir need each other',
     client.some(name => name !== 'Go') && '--vs tikv uses client-go; remove --client',
     checkRecords(names, records),
+    checkMib(mib),
     missingForTikv(tikvDir).length > 0 &&
       `${tikvDir} has no executable ${missingForTikv(tikvDir).join(' or ')}; check --tikv-dir`,
   ],
@@ -111,22 +125,26 @@ export const besideTikv: Scenario = {
 const clients: readonly Scenario[] = [
   {
     name: 'client-go',
-    about: 'the client-go rows of --vs tikv, on karst alone',
-    parts: clientGoRows,
-    takes: `${loop} warm-up-ops regions`,
-    refuses: ownClients,
+    about: 'the client-go rows of --vs tikv, on karst alone or against a checkout',
+    help: largeHelp,
+    parts: clientGoRows.map(row => ({ ...row, isOptional: row.size === 'large' })),
+    takes: `${trial} scan-rows vs`,
+    refuses: ['pd', 'rate', 'client'],
+    vs: checkout,
     defaults: goDefaults,
-    load: async () => (await import('./tikv/run.js')).runAlone,
+    check: ({ mib }) => [checkMib(mib)],
+    load: async () => (await import('./tikv/run.js')).runClientGo,
   },
   {
     name: 'sql',
     about: 'the CPU time of PD and the stores for SQL through TiDB, alone or against a checkout',
+    help: largeHelp,
     parts: sqlRows.map(row => ({ ...row, isOptional: !statementRows.includes(row) })),
-    takes: `${loop} warm-up-ops warehouses vs profile`,
+    takes: `${trial} warehouses vs`,
     refuses: ['pd', 'rate', 'client'],
     vs: checkout,
-    defaults: { warmUp: 6, rounds: 9, records: 50_000 },
-    check: ({ records }, names) => [checkRecords(names, records)],
+    defaults: { ...goDefaults, warmUp: 6, rounds: 9 },
+    check: ({ records, mib }, names) => [checkRecords(names, records), checkMib(mib)],
     load: async () => (await import('./tikv/run.js')).runSql,
   },
   {

@@ -77,8 +77,6 @@ async function load(sessions: readonly Connection[], slices: readonly Slice[], s
 export async function measureImport(cluster: NodeCluster): Promise<readonly [Moved, Moved]> {
   const { bench, pd } = cluster.admin
   const [{ rows }, folder] = [bench.options, newFolder(bench, 'csv')]
-  // IMPORT INTO must not look for the metadata service of a cloud.
-  process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
   const tidb = await startTidb(bench, { pd })
   const slices = writeFiles(folder, rows)
   await step('starting TiDB', () => tidb.ready())

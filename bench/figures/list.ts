@@ -4,7 +4,7 @@ import { fixed, type Table } from '../harness/section.js'
 import type { Outage } from '../scenarios/failover.js'
 import type { RegionCost } from '../scenarios/region-cost.js'
 import type { Idle } from '../scenarios/startup.js'
-import { defaultTikvRows, tikvRows } from '../tikv/rows.js'
+import { tikvRows } from '../tikv/rows.js'
 import { aloneTableOf, besideTableOf, type AloneOutcome, type Outcome } from '../tikv/table.js'
 
 export interface Figure {
@@ -24,6 +24,7 @@ export interface Figure {
 const workTitles: Readonly<Record<string, string>> = {
   put: 'raw puts',
   get: 'raw gets',
+  scan: 'raw scans',
   'txn-2': 'transactions on 2 adjacent keys',
   'txn-10': 'transactions on 10 keys',
 }
@@ -64,8 +65,9 @@ function manyRegions({ idle, outage, restartMs, idleAfterRestart }: RegionCost):
 
 const benchmarks = 'docs/evaluate/benchmarks.md'
 const rounds = ['--rounds', '9']
-const spreadRows = tikvRows.filter(row => row.regions !== undefined).map(row => row.name)
-const otherRows = defaultTikvRows.map(row => row.name)
+const spreadRows = tikvRows.filter(row => row.size === 'spread').map(row => row.name)
+const largeRows = tikvRows.filter(row => row.size === 'large').map(row => row.name)
+const readmeRows = ['put', 'get', 'txn-2', 'txn-10', 'point-select', 'write-only', 'read-write', 'tpcc']
 
 /** In the order in which they run. Those that need TiKV take longest, and come last. */
 export const figures: readonly Figure[] = [
@@ -86,9 +88,16 @@ export const figures: readonly Figure[] = [
     tableOf: besideTikv,
   },
   {
+    name: 'tikv-large',
+    page: benchmarks,
+    args: [...largeRows, '--vs', 'tikv', ...rounds],
+    needsTikv: true,
+    tableOf: besideTikv,
+  },
+  {
     name: 'tikv',
     page: benchmarks,
-    args: [...otherRows, '--vs', 'tikv', ...rounds],
+    args: [...readmeRows, '--vs', 'tikv', ...rounds],
     needsTikv: true,
     chart: 'docs/images/tikv.svg',
     tableOf: besideTikv,

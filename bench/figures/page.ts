@@ -21,6 +21,8 @@ export interface Result {
   readonly args: readonly string[]
   /** The name and version of the other system. */
   readonly peer?: string
+  /** Its changed settings, and other facts that belong beside the table. */
+  readonly remarks?: readonly string[]
   /** Where the run departed from its method. */
   readonly caveats?: readonly string[]
 }
@@ -38,7 +40,7 @@ export function blockOf(figure: Figure, result: Result): string {
     `Measured with karst ${version} on Node ${node} and RocksDB ${rocksdb}${peer}.\n` +
       `The machine has ${cores} cores (${cpu}) and ${memoryGib} GiB of memory.`,
     markdownTable({ heads, rows }),
-    (result.caveats ?? []).map(text => `- ${text}.`).join('\n'),
+    [...(result.remarks ?? []), ...(result.caveats ?? [])].map(text => `- ${text}.`).join('\n'),
   ]
     .filter(part => part !== '')
     .join('\n\n')

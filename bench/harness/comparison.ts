@@ -17,8 +17,10 @@ export interface Plan {
   readonly warmUpSeconds: number
   /** What each system completes before a workload's first cell. Default: nothing. */
   readonly warmUpCount?: (work: Workload) => WarmUpCount
-  /** Not counted. */
+  /** Before each run of a round, and not counted. */
   readonly beforeRun?: (system: System) => Promise<void>
+  /** How many rounds a system runs before the next one has its turn. Default 1. */
+  readonly roundsPerTurn?: number
   /** Which clients; their names begin so. Empty: all. */
   readonly clients: readonly string[]
 }
@@ -82,8 +84,12 @@ export class Comparison {
       for (let left = this.plan.warmUpSeconds; left > 0; left -= warmUpSliceSecondsMax) {
         for (const turn of turns) await this.#one(cell, turn, 0, Math.min(left, warmUpSliceSecondsMax))
       }
-      for (let round = 1; round <= this.plan.rounds; round++) {
-        for (const turn of inOrderOf(round - 1, turns)) await this.#one(cell, turn, round, this.plan.seconds)
+      const { rounds, roundsPerTurn = 1, seconds } = this.plan
+      for (let done = 0; done < rounds; done += roundsPerTurn) {
+        for (const turn of inOrderOf(done / roundsPerTurn, turns)) {
+          for (let round = done + 1; round <= Math.min(done + roundsPerTurn, rounds); round++)
+            await this.#one(cell, turn, round, seconds)
+        }
       }
     }
   }
@@ -96,7 +102,7 @@ export class Comparison {
     const { operations: wanted, isDefault } = this.plan.warmUpCount?.(work) ?? { operations: 0, isDefault: true }
     const cells = this.plan.cells.filter(one => one.work === work)
     const cell = cells.reduce((highest, one) => (one.inFlight > highest.inFlight ? one : highest))
-    const turns = turnsOf(this.plan, cell)
+    const turns = turnsOf(this.plan, cell).filter(({ system }) => system.isPrecompiled !== true)
     const done = new Map(turns.map(({ system }) => [system, 0]))
     const clientsMax = Math.max(...[...done.keys()].map(one => turns.filter(({ system }) => system === one).length))
     const least = (): number => Math.min(...done.values())
@@ -142,7 +148,8 @@ export class Comparison {
     this.#progress.begin(`${label}  ${round === 0 ? 'warm-up' : `round ${round}/${this.plan.rounds}`}`, plannedSeconds)
     const settings = { ...this.settings, seconds, stamp: stampOf(++this.#runs), seed: this.settings.seed + this.#runs }
     try {
-      await this.plan.beforeRun?.(system)
+      if (round > 0) await this.plan.beforeRun?.(system)
+      const usage = system.watch?.()
       await system.prepare?.(cell, settings)
       await driver.prepare?.(cell, settings)
       const pids = system.serverPids()
@@ -159,7 +166,6 @@ export class Comparison {
       if (wrong !== undefined) throw new BenchError(wrong)
       if (round > 0 && !signal.aborted) {
         const { client, sharing } = driver
-        const memory = system.serverMib && { serverMib: system.serverMib() }
         this.measurements.push({
           ...figures,
           system: system.name,
@@ -169,7 +175,7 @@ export class Comparison {
           work: cell.work.name,
           round,
           ...costs,
-          ...memory,
+          ...usage?.(),
         })
       }
       return figures.operations

@@ -17,8 +17,10 @@ export interface BenchOptions {
   readonly records: number
   /** Of the coprocessor's table, or of the table that `bulk` imports. */
   readonly rows: number
-  /** The size of the rows that `bulk` backs up and restores, or of the larger store of `shape`. */
+  /** The size of the rows that `bulk` backs up and restores, of the larger store of `shape`, or of the data of the `-large` rows. */
   readonly mib: number
+  /** The memory for all caches of a store. */
+  readonly cacheMib?: number
   readonly valueBytes: number
   readonly batchKeys: number
   readonly scanRows: number
@@ -65,7 +67,7 @@ export interface BenchOptions {
   readonly withTls?: true
   /** Likewise with the servers on this Node.js binary. */
   readonly withNode?: string
-  /** For `sql`: also profile the stores' event loops. */
+  /** Also profile the stores' event loops. */
   readonly profile?: true
   readonly json?: string
   readonly markdown?: true
@@ -135,6 +137,7 @@ export const parse = {
   members: whole(1, 7),
   parallel: whole(1, 4),
   mib: whole(1, 1 << 20),
+  cacheMib: whole(2, 1 << 20),
   records: whole(1, optionLimits.recordsMax),
   valueBytes: bytes(stampBytes, Math.min(optionLimits.valueBytesMax, limits.entryBytesMax)),
   batchKeys: whole(2, optionLimits.batchKeysMax),

@@ -36,7 +36,7 @@ export const ratioIn = (pairs: readonly Pair[], figure: (one: Measurement) => nu
 /** The medians of both sides, and the median of the rounds' ratios. */
 export function comparedIn(
   pairs: readonly Pair[],
-  name: 'perSecond' | 'p99' | 'serverCpuUs' | 'loopCpuUs' | 'serverMib',
+  name: 'perSecond' | 'p99' | 'serverCpuUs' | 'loopCpuUs' | 'serverMib' | 'peakMib',
 ) {
   const of = (side: 0 | 1): number => median(pairs.map(pair => pair[side][name] ?? NaN))
   return { karst: of(0), other: of(1), ratio: ratioIn(pairs, one => one[name]) }

@@ -1,9 +1,9 @@
 import { median, type LoadFigures } from './figures.js'
 import { fixed, rangeOf, tableOf, type Table } from './section.js'
-import type { Sharing } from './subject.js'
+import type { Sharing, Usage } from './subject.js'
 
 /** One run: a workload at one concurrency, driven one way, in one round. */
-export interface Measurement extends LoadFigures {
+export interface Measurement extends LoadFigures, Partial<Usage> {
   readonly system: string
   readonly client: string
   readonly sharing: Sharing
@@ -15,8 +15,6 @@ export interface Measurement extends LoadFigures {
   readonly serverCpuUs: number
   /** The part of it on the servers' main threads, which in karst run the event loops. */
   readonly loopCpuUs?: number
-  /** Their resident memory after the run, if the system reports it. */
-  readonly serverMib?: number
 }
 
 type FigureName = 'perSecond' | 'p50' | 'p99' | 'p999' | 'serverCpuUs' | 'clientCpuUs'

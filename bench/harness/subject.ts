@@ -32,6 +32,18 @@ export interface Driver {
   run(cell: Cell, settings: RunSettings): Promise<LoadFigures>
 }
 
+/** The memory and disk of a system's servers, for one run. Each figure is a sum over them. */
+export interface Usage {
+  /** Resident memory after the run, and at most during it. */
+  readonly serverMib: number
+  readonly peakMib: number
+  /** All files of the stores. */
+  readonly diskMib: number
+  /** Their table files alone, and the share of those in the page cache. */
+  readonly tableMib?: number
+  readonly cachedShare?: number
+}
+
 /** A running store, ours or the peer. */
 export interface System {
   /** `karst`, `etcd`, or `before`: another version of karst. */
@@ -39,8 +51,10 @@ export interface System {
   readonly drivers: readonly Driver[]
   /** Empty: they run elsewhere. */
   serverPids(): readonly number[]
-  /** The servers' resident memory, which is recorded after each run. */
-  serverMib?(): number
+  /** Its servers compile no code while they run, so it takes no part in a warm-up by count. */
+  readonly isPrecompiled?: boolean
+  /** Called before each run. @returns what to call after it */
+  watch?(): () => Usage
   /** Writes all records once. */
   preload?(settings: RunSettings, onProgress: (done: number) => void): Promise<void>
   /** Before a cell is run, and not counted: what it needs beyond that. */

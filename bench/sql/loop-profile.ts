@@ -1,4 +1,4 @@
-/** `karst bench sql --profile`: the share of the transport in a CPU profile of the stores' event loops. */
+/** `--profile`: the share of the transport in a CPU profile of the stores' event loops. */
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import type { Profiler } from 'node:inspector'
 import { join } from 'node:path'
@@ -16,13 +16,15 @@ export const profilingEnvironment = (folder: string): Record<string, string> => 
   KARST_BENCH_PROFILES: folder,
 })
 
+export const profilePathOf = (folder: string, pid: number): string => join(folder, `${pid}.cpuprofile`)
+
 /** Profiles servers that have `profilingEnvironment(folder)`, while `load` runs. */
 export async function profileDuring(
   pids: readonly number[],
   folder: string,
   load: () => Promise<unknown>,
 ): Promise<LoopSamples> {
-  const paths = pids.map(pid => join(folder, `${pid}.cpuprofile`))
+  const paths = pids.map(pid => profilePathOf(folder, pid))
   const toggle = async (suffix: string): Promise<void> => {
     for (const pid of pids) process.kill(pid, 'SIGWINCH')
     await until("the stores' profilers", () => Promise.resolve(paths.every(path => existsSync(path + suffix))))

@@ -143,4 +143,16 @@ export const statements: readonly Statement[] = [
   },
 ]
 
-export const findStatement = (name: string): Statement | undefined => statements.find(one => one.name === name)
+/** For the table of large-table.ts, before anything writes to it: `k` has each value from 1 to `records` once. */
+export const sumStatement: Statement = {
+  name: 'sum',
+  about: 'select sum(k) from t, without its index',
+  title: 'SUM over the table',
+  data: 'sysbench',
+  inFlight: 1,
+  run: (session, { records }) =>
+    expectRows(1, session, 'select sum(k) s from sbtest1 use index () having s = ?', (records * (records + 1)) / 2),
+}
+
+export const findStatement = (name: string): Statement | undefined =>
+  [...statements, sumStatement].find(one => one.name === name)

@@ -15,6 +15,9 @@ export const goProgramPath = (name: string): string => builtPath(`go-${name}`)
 const buildSecondsMax = 1_200
 /** Drawn here, so that all clients run the same workloads. */
 const operationsDrawn = 50_000
+/** With more records than this, the client must not run out of operations: it would repeat their keys, and find them in a cache. */
+const fewRecordsMax = 1_000_000
+const operationsPerSecondMax = 60_000
 
 /** Builds a program of the module: minutes from an empty cache, a second afterwards. @returns its path */
 export async function buildGoProgram(name: 'load' | 'geo' | 'feed' | 'overload', signal: AbortSignal): Promise<string> {
@@ -35,6 +38,8 @@ export async function buildGoLoader(signal: AbortSignal): Promise<void> {
 export interface GoOperation {
   readonly does: string
   readonly keys: readonly string[]
+  /** Of a scan. */
+  readonly rows?: number
   readonly commit?: CommitOptions
 }
 
@@ -96,8 +101,11 @@ export const goRunsTxns = ({ work, rate }: Cell): boolean =>
   isTxn(work) && work.name !== 'txn-row' && work.name !== 'derive-3' && rate === 0
 
 export function drawOperations({ work }: Cell, settings: RunSettings): GoOperation[] {
-  return Array.from({ length: operationsDrawn }, work.make(settings)).map(one => {
+  const { records, seconds } = settings
+  const length = records > fewRecordsMax ? Math.min(fewRecordsMax, operationsPerSecondMax * seconds) : operationsDrawn
+  return Array.from({ length }, work.make(settings)).map(one => {
     if (one.kind === 'txn') return one
+    if (one.kind === 'scan') return { does: 'scan', keys: [one.key], rows: one.rows }
     if (one.kind === 'put' || one.kind === 'get')
       return { does: one.kind === 'put' ? 'write' : 'read', keys: [one.key] }
     throw new BenchError(`the Go client has no operation ${one.kind}`)

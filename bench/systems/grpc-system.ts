@@ -9,6 +9,8 @@ type Mode = 'raw' | 'txn'
 
 const batchKeys = 100
 const loadLanes = 8
+/** One run of the loader gets the keys of this many records. */
+const loadRecordsMax = 500_000
 const loadSecondsMax = 3_600
 /** The region's number takes two base-36 digits of a key, or three if there are more regions than this. */
 const fewRegionsMax = 36 ** 2
@@ -25,6 +27,9 @@ export function prefixOf(mode: Mode, region: number, regions: number): string {
   return start + region.toString(36).padStart(8 - start.length, '0')
 }
 
+/** The prefix, and the record's number. */
+export const keyBytes = 20
+
 /** A cluster that is loaded and measured through client-go alone, so it may be TiKV. */
 export class GrpcSystem implements System {
   readonly drivers: readonly Driver[] = [
@@ -32,9 +37,9 @@ export class GrpcSystem implements System {
       client: '1 process, Go',
       sharing: 'go',
       skips: cell =>
-        goRunsTxns(cell) || (['put', 'get'].includes(cell.work.name) && cell.rate === 0)
+        goRunsTxns(cell) || (['put', 'get', 'scan'].includes(cell.work.name) && cell.rate === 0)
           ? undefined
-          : 'Go runs only put, get and optimistic transactions in a closed loop',
+          : 'Go runs only put, get, scan and optimistic transactions in a closed loop',
       prepare: async (cell, settings) => {
         if (this.regions > fewRegionsMax) this.#started = await this.#startWithRoutes(cell, settings)
       },
@@ -140,25 +145,28 @@ export class GrpcSystem implements System {
     splitKeys: readonly string[],
   ): Promise<void> {
     const { records, signal } = settings
-    const operations = Array.from({ length: Math.ceil(records / batchKeys) }, (_, batch) => {
-      const first = batch * batchKeys
-      return {
-        does,
-        keys: Array.from({ length: Math.min(batchKeys, records - first) }, (_, at) =>
-          this.#key(mode, first + at, records),
-        ),
+    for (let start = 0; start < records; start += loadRecordsMax) {
+      const end = Math.min(start + loadRecordsMax, records)
+      const operations = Array.from({ length: Math.ceil((end - start) / batchKeys) }, (_, batch) => {
+        const first = start + batch * batchKeys
+        return {
+          does,
+          keys: Array.from({ length: Math.min(batchKeys, end - first) }, (_, at) =>
+            this.#key(mode, first + at, records),
+          ),
+        }
+      })
+      const plan = {
+        ...this.#plan(mode, settings),
+        seconds: loadSecondsMax,
+        isOnce: true,
+        inFlight: loadLanes,
+        operations,
+        splitKeys: start === 0 ? splitKeys : [],
       }
-    })
-    const plan = {
-      ...this.#plan(mode, settings),
-      seconds: loadSecondsMax,
-      isOnce: true,
-      inFlight: loadLanes,
-      operations,
-      splitKeys,
+      const { failed, firstError } = await runGo(plan, signal)
+      if (failed > 0)
+        throw new BenchError(`cannot ${does} the records at ${this.target.address}: ${firstError ?? 'no reason given'}`)
     }
-    const { failed, firstError } = await runGo(plan, signal)
-    if (failed > 0)
-      throw new BenchError(`cannot ${does} the records at ${this.target.address}: ${firstError ?? 'no reason given'}`)
   }
 }

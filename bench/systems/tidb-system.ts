@@ -17,6 +17,8 @@ export async function startTidb(
   config?: string,
 ): Promise<TidbProcess> {
   const [program, folder] = [await tidbProgram(), newFolder(bench, 'tidb')]
+  // IMPORT INTO must not look for the metadata service of a cloud.
+  process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
   const path = join(folder, 'tidb.toml')
   if (config !== undefined) writeFileSync(path, config)
   const tidb = await TidbProcess.spawn({

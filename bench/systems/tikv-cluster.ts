@@ -1,37 +1,43 @@
 import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { connect, type IncomingHttpHeaders } from 'node:http2'
+import { totalmem } from 'node:os'
 import { join } from 'node:path'
 import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { BenchError } from '../harness/figures.js'
 import { pause, startProcess, stopProcess, temporaryFolder } from '../harness/processes.js'
 import { callPd } from './pd-http.js'
+import { bytesField, frame, message, numberField } from './protobuf.js'
 
 export const storeCount = 3
 const startMsMax = 120_000
 const logLinesShown = 15
 
+/** The block cache of a store, unless a row has its own. karst gets as much for all its caches. */
+export const usualCacheMib = 1_024
+
 /**
- * TiKV's defaults assume a machine of its own, so its caches, open files and reserved space are lowered. Load-based splitting is off,
+ * TiKV's defaults assume a machine of its own, so its cache, open files and reserved space are lowered. Load-based splitting is off,
  * as on the karst side, so both systems keep the same regions. The capacity is fixed, because PD adds no replica to a disk that is 80% full.
  * Durability has its default: a majority syncs each write.
+ *
+ * TiKV would derive its memory limit from the size of the cache, and reject Raft messages near that limit. It gets the limit that goes
+ * with its default cache.
  */
-const storeConfig = `[storage]
-reserve-space = "0"
-reserve-raft-space = "0"
-[storage.block-cache]
-capacity = "1GB"
-[raftstore]
-capacity = "64GiB"
-[rocksdb]
-max-open-files = 4096
-[raftdb]
-max-open-files = 4096
-[split]
-qps-threshold = 100000000
-byte-threshold = 1000000000000
-region-cpu-overload-threshold-ratio = 0.0
-`
+export const tikvSettings = (cacheMib: number): string[] => [
+  `memory-usage-limit="${Math.floor((0.75 * Math.min(totalmem(), process.constrainedMemory() || Infinity)) / 2 ** 20)}MiB"`,
+  `storage.block-cache.capacity="${cacheMib}MiB"`,
+  'storage.reserve-space="0"',
+  'storage.reserve-raft-space="0"',
+  'raftstore.capacity="64GiB"',
+  'rocksdb.max-open-files=4096',
+  'raftdb.max-open-files=4096',
+  'split.qps-threshold=100000000',
+  'split.byte-threshold=1000000000000',
+  'split.region-cpu-overload-threshold-ratio=0.0',
+]
 
 /** The section that turns on mutual TLS. PD and TiKV name the CA differently. */
 function securityConfig(caKey: string, tls: CertificateFiles | undefined): string {
@@ -40,9 +46,32 @@ function securityConfig(caKey: string, tls: CertificateFiles | undefined): strin
   return `[security]\n${paths.map(([key, path]) => `${key} = ${JSON.stringify(path)}\n`).join('')}`
 }
 
+/** The call of `tikv-ctl compact`. Like `karst ctl compact`, it rewrites the last level only of the column family `write`. */
+async function compactFamily(address: string, family: string, signal: AbortSignal): Promise<void> {
+  const [kvDatabase, threads, isLastLevelForced] = [1, 1, Number(family === 'write')]
+  const session = connect(`http://${address}`).on('error', () => {
+    /* It also fails the stream. */
+  })
+  try {
+    const call = { ':method': 'POST', ':path': '/debugpb.Debug/Compact', 'content-type': 'application/grpc' }
+    const stream = session.request({ ...call, te: 'trailers' }, { signal })
+    let last: IncomingHttpHeaders = {}
+    for (const event of ['response', 'trailers']) stream.on(event, (headers: IncomingHttpHeaders) => (last = headers))
+    const fields = [numberField(1, kvDatabase), bytesField(2, Buffer.from(family)), numberField(5, threads)]
+    await once(stream.resume().end(frame(message(...fields, numberField(6, isLastLevelForced)))), 'close')
+    if (last['grpc-status'] !== '0')
+      throw new BenchError(
+        `TiKV at ${address} did not compact ${family}: ${String(last['grpc-message'] ?? 'no status')}`,
+      )
+  } finally {
+    session.destroy()
+  }
+}
+
 /** One `pd-server` and three `tikv-server` processes on loopback, with API V1. */
 export class TikvCluster {
   readonly #nodes: { readonly name: string; readonly child: ChildProcess }[] = []
+  readonly #stores: { readonly address: string; readonly folder: string }[] = []
   readonly #data: { remove(): void }
 
   private constructor(
@@ -61,6 +90,7 @@ export class TikvCluster {
     folder: string,
     signal: AbortSignal,
     tls?: CertificateFiles,
+    cacheMib = usualCacheMib,
   ): Promise<TikvCluster> {
     const [client, peer, ...addresses] = (await freePorts(2 + 2 * storeCount)).map(port => `127.0.0.1:${port}`)
     const cluster = new TikvCluster(programs, folder, [client!], tls)
@@ -80,7 +110,9 @@ export class TikvCluster {
           `--status-addr=${addresses[2 * at + 1]}`,
           `--pd-endpoints=${client}`,
         ]
-        cluster.#launch('tikv-server', `tikv-${at}`, flags, storeConfig + securityConfig('ca-path', tls))
+        const config = [...tikvSettings(cacheMib), securityConfig('ca-path', tls)].join('\n')
+        cluster.#launch('tikv-server', `tikv-${at}`, flags, config)
+        cluster.#stores.push({ address: addresses[2 * at]!, folder: join(folder, `tikv-${at}`) })
       }
       const areUp = (body: unknown): boolean =>
         (body as { stores?: { store: { state_name: string } }[] }).stores?.filter(
@@ -96,6 +128,16 @@ export class TikvCluster {
 
   get pids(): readonly number[] {
     return this.#nodes.flatMap(({ child }) => (hasExited(child) ? [] : (child.pid ?? [])))
+  }
+
+  get storeFolders(): readonly string[] {
+    return this.#stores.map(({ folder }) => folder)
+  }
+
+  /** Flushes the memtables, which frees the write-ahead log, and compacts all table files. The cluster must not have TLS. */
+  async compact(signal: AbortSignal): Promise<void> {
+    for (const family of ['default', 'write', 'lock', 'raft'])
+      await Promise.all(this.#stores.map(({ address }) => compactFamily(address, family, signal)))
   }
 
   /** Kills the processes, because their data is deleted anyway. */

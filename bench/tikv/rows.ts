@@ -1,4 +1,4 @@
-import { statements } from '../sql/statements.js'
+import { statements, sumStatement, type Statement } from '../sql/statements.js'
 import { findWorkload, isTxn, pairTxn, sqlWorkload, workloads, type Workload } from '../workloads/workloads.js'
 
 export interface TikvRow {
@@ -13,8 +13,11 @@ export interface TikvRow {
   readonly seconds: number
   /** The default of `--records`, if the row has its own. */
   readonly records?: number
-  /** The default of `--regions` for a row that is spread over many regions. Such a row has its own clusters. */
+  /** Those of `--regions` and `--scan-rows`. */
   readonly regions?: number
+  readonly scanRows?: number
+  /** It has many regions, or much more data than cache. Such a row takes long, and has its own clusters. */
+  readonly size?: 'spread' | 'large'
   /** The default of `--warm-up-ops` for a row of SQL. That of client-go follows from its workload. */
   readonly warmUpOperations?: number
   /** All connections of both systems use mutual TLS. */
@@ -30,7 +33,7 @@ function goRow(work: Workload): TikvRow {
     client: 'client-go',
     work,
     inFlight: [1, 64],
-    seconds: 3,
+    seconds: 2,
   }
 }
 
@@ -52,8 +55,24 @@ const spreadRow = (name: string, work: Workload): TikvRow => ({
   about: `client-go: ${work.about}, over 10,000 regions`,
   title: `client-go ${name}`,
   inFlight: [64],
+  seconds: 3,
+  size: 'spread',
   regions: 10_000,
   records: 100_000,
+})
+
+/** The data is over 100 times the caches. */
+export const largeDefaults = { mib: 870, cacheMib: 8 } as const
+/** More would exceed the limit of `--records`. */
+export const largeMibMax = 20_000
+
+/** Rows that read must be listed before those that write, which would leave data in the memtables. They run in that order. */
+const largeRow = (row: TikvRow): TikvRow => ({
+  ...row,
+  name: `${row.name}-large`,
+  about: `${row.about}, with much more data than cache`,
+  inFlight: row.inFlight.slice(-1),
+  size: 'large',
 })
 
 /** The rows of `karst bench client-go`. */
@@ -63,6 +82,9 @@ export const clientGoRows: readonly TikvRow[] = [
   spreadRow('put', findWorkload('put')!),
   spreadRow('get', findWorkload('get')!),
   spreadRow('txn-2', pairTxn),
+  largeRow(goRow(findWorkload('get')!)),
+  largeRow({ ...goRow(findWorkload('scan')!), scanRows: 20 }),
+  largeRow(goRow(findWorkload('put')!)),
 ]
 
 function sysbenchRow(name: string, warmUpOperations: number): TikvRow {
@@ -74,13 +96,12 @@ function sysbenchRow(name: string, warmUpOperations: number): TikvRow {
     client: 'sysbench',
     work: sqlWorkload(script),
     inFlight: [16],
-    seconds: 5,
+    seconds: 3,
     warmUpOperations,
   }
 }
 
-/** The default rows of `karst bench sql`. */
-export const statementRows: readonly TikvRow[] = statements.map(({ name, about, title, inFlight }) => ({
+const statementRow = ({ name, about, title, inFlight }: Statement): TikvRow => ({
   name,
   about: `TiDB: ${about}`,
   title,
@@ -91,7 +112,10 @@ export const statementRows: readonly TikvRow[] = statements.map(({ name, about, 
   records: 100_000,
   // The statements with one in flight read thousands of rows each.
   warmUpOperations: inFlight === 1 ? 100 : 30_000,
-}))
+})
+
+/** The default rows of `karst bench sql`. */
+export const statementRows: readonly TikvRow[] = statements.map(statementRow)
 
 /** The rows of `--vs tikv`. */
 export const tikvRows: readonly TikvRow[] = [
@@ -106,14 +130,16 @@ export const tikvRows: readonly TikvRow[] = [
     client: 'go-tpc',
     work: sqlWorkload('tpcc'),
     inFlight: [8],
-    seconds: 10,
+    seconds: 6,
     warmUpOperations: 800,
   },
   ...statementRows,
+  largeRow({ ...statementRow(sumStatement), warmUpOperations: 3 }),
+  largeRow(sysbenchRow('read-write', 3_000)),
 ]
 
-/** The spread rows take long and have their own clusters, so they run only when they are named. */
-export const defaultTikvRows = tikvRows.filter(row => row.regions === undefined)
+/** The others run only when they are named. */
+export const defaultTikvRows = tikvRows.filter(row => row.size === undefined)
 
 export const sqlRows = tikvRows.filter(row => row.client !== 'client-go')
 

@@ -6,17 +6,23 @@ import { percent, printSection } from '../harness/section.js'
 import { sqlOutcomesOf, sqlTableOf } from '../sql/table.js'
 import { run } from '../systems/native-load.js'
 import { readCurves, writeChart } from './chart-files.js'
-import { aloneOutcomeOf, aloneTableOf, besideTableOf, outcomeOf } from './table.js'
+import { aloneOutcomeOf, aloneTableOf, besideTableOf, checkoutOutcomeOf, checkoutTableOf, outcomeOf } from './table.js'
 import { Trial } from './trial.js'
 
 /** What has been measured is reported even if a later row fails or is interrupted. */
 function report<Outcome>(bench: Bench, trial: Trial<Outcome>, more: readonly string[], figures: object): void {
-  const { outcomes, measurements, problems, plan } = trial
+  const { outcomes, measurements, problems, plan, profiles } = trial
   const method = `Medians of ${bench.options.rounds} rounds. CPU and resident memory are the sums over PD and three stores.`
+  const remarks = [...trial.remarks]
+  const shares = profiles.map(
+    ({ row, inFlight, system, busy, transport, files }) =>
+      `${row} ×${inFlight}, ${system}: the transport has ${percent(transport / busy, 1)} of ${busy} samples of the stores' event loops. ` +
+      `The profiles are ${files}`,
+  )
   printSection(bench, {
     ...plan.tableOf(outcomes),
-    notes: [method, ...more, ...problems],
-    figures: { outcomes, measurements, ...figures },
+    notes: [method, ...more, ...remarks.map(text => `${text}.`), ...shares, ...problems],
+    figures: { outcomes, measurements, remarks, profiles, ...figures },
   })
   if (problems.length > 0) throw new BenchError('the run is incomplete or had failures; see the notes above')
 }
@@ -41,7 +47,7 @@ export async function runBesideTikv(bench: Bench, names: readonly string[]): Pro
   }
 }
 
-export async function runAlone(bench: Bench, names: readonly string[]): Promise<void> {
+async function runAlone(bench: Bench, names: readonly string[]): Promise<void> {
   const trial = await new Trial(bench, {
     systems: ['karst'],
     hasBaselines: false,
@@ -52,6 +58,20 @@ export async function runAlone(bench: Bench, names: readonly string[]): Promise<
   report(bench, trial, [], {})
 }
 
+async function runAgainstCheckout(bench: Bench, names: readonly string[]): Promise<void> {
+  const trial = await new Trial(bench, {
+    systems: ['karst', 'before'],
+    hasBaselines: false,
+    countsWarmUp: true,
+    outcomesOf: (row, measurements) => [checkoutOutcomeOf(row.title, measurements) ?? []].flat(),
+    tableOf: checkoutTableOf,
+  }).run(names)
+  report(bench, trial, [`A pair is this checkout / "before", which is ${bench.options.vs}.`], {})
+}
+
+export const runClientGo = (bench: Bench, names: readonly string[]): Promise<void> =>
+  bench.options.vs === undefined ? runAlone(bench, names) : runAgainstCheckout(bench, names)
+
 export async function runSql(bench: Bench, names: readonly string[]): Promise<void> {
   const { vs } = bench.options
   const trial = await new Trial(bench, {
@@ -61,18 +81,13 @@ export async function runSql(bench: Bench, names: readonly string[]): Promise<vo
     outcomesOf: (row, measurements) => sqlOutcomesOf(row.name, measurements),
     tableOf: sqlTableOf,
   }).run(names)
-  const { outcomes, profiles } = trial
   const notes = [
     `A pair is this checkout / what it runs against.${vs === undefined ? '' : ` "before" is ${vs}.`}`,
-    ...outcomes.flatMap(({ name, inFlight, against, serverMib: { ratio } }) =>
+    ...trial.outcomes.flatMap(({ name, inFlight, against, serverMib: { ratio } }) =>
       against === 'before' && ratio
         ? `${name} ×${inFlight}: memory is ${ratio.median.toFixed(2)} times that of before.`
         : [],
     ),
-    ...profiles.map(
-      ({ row, inFlight, system, busy, transport }) =>
-        `${row} ×${inFlight}, ${system}: the transport has ${percent(transport / busy, 1)} of ${busy} samples of the stores' event loops.`,
-    ),
   ]
-  report(bench, trial, notes, { profiles })
+  report(bench, trial, notes, {})
 }

@@ -1,8 +1,6 @@
 /** The two sides of `--vs tikv`. The same code loads and drives both, through TiKV's protocol alone. */
 import type { CertificateFiles } from '../../src/security/test-authority.js'
 import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
-import { sumOf } from '../harness/figures.js'
-import { residentMib } from '../harness/memory-watch.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { baselineClient, statementClient, statementDriver } from '../sql/driver.js'
 import { findStatement, loadQueue } from '../sql/statements.js'
@@ -23,6 +21,7 @@ export interface Cluster {
 export interface Side extends System {
   readonly cluster: Cluster
   readonly tpcc?: Tpcc
+  readonly sqlPort?: number
   /** Loads the data of a cell, unless an earlier cell has. */
   prepare(cell: Cell, settings: RunSettings): Promise<void>
 }
@@ -40,7 +39,6 @@ function sideOf(
     name,
     cluster,
     serverPids: () => cluster.pids,
-    serverMib: () => sumOf(cluster.pids.map(residentMib)),
     prepare: async (cell, settings) => {
       if (loaded.has(dataOf(cell))) return
       await load(cell, settings)
@@ -59,13 +57,24 @@ export function goSide(name: string, cluster: Cluster, regions: number, tls?: Ce
 
 const isTpcc = ({ work }: Cell): boolean => work.name === 'tpcc'
 
-/** sysbench, go-tpc and the statements on one TiDB server. */
-export function sqlSide(name: string, cluster: Cluster, tidb: TidbProcess, tpcc: Tpcc, hasBaselines: boolean): Side {
+/**
+ * sysbench, go-tpc and the statements on one TiDB server.
+ * @param loadTable  loads sysbench's table in place of sysbench
+ */
+export function sqlSide(
+  name: string,
+  cluster: Cluster,
+  tidb: TidbProcess,
+  tpcc: Tpcc,
+  hasBaselines: boolean,
+  loadTable?: () => Promise<void>,
+): Side {
   const dataOf = (cell: Cell): string => (isTpcc(cell) ? 'tpcc' : (findStatement(cell.work.name)?.data ?? 'sysbench'))
   const load: Side['prepare'] = async (cell, settings) => {
     const { port } = await tidb.ready()
     // An automatic ANALYZE would run during some rounds and not others.
     await querySql(port, 'set global tidb_enable_auto_analyze = off', settings.signal)
+    if (loadTable !== undefined) return await loadTable()
     if (dataOf(cell) === 'queue') return await loadQueue(sql => querySql(port, sql, settings.signal))
     await (isTpcc(cell) ? tpcc.load() : loadSysbench(port, settings))
     await querySql(port, `analyze table ${isTpcc(cell) ? tpccTables.join() : 'test.sbtest1'}`, settings.signal)
@@ -81,5 +90,5 @@ export function sqlSide(name: string, cluster: Cluster, tidb: TidbProcess, tpcc:
       run: (cell, { seconds }) => tpcc.run(cell.inFlight, seconds),
     },
   ]
-  return { ...sideOf(name, cluster, dataOf, load), drivers, tpcc }
+  return { ...sideOf(name, cluster, dataOf, load), drivers, tpcc, sqlPort: tidb.port }
 }

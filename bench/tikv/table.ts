@@ -1,7 +1,8 @@
 import { median } from '../harness/figures.js'
-import { comparedIn, pairsOf, ratioOf, ratioText, type Ratio } from '../harness/paired.js'
+import { comparedIn, pairsOf, ratioOf, ratioText, type Pair, type Ratio } from '../harness/paired.js'
 import type { Measurement } from '../harness/report.js'
-import { fixed, tableOf, type Table } from '../harness/section.js'
+import { fixed, percent, tableOf, type Cells, type Table } from '../harness/section.js'
+import type { Usage } from '../harness/subject.js'
 
 export const figureNames = ['perSecond', 'p99', 'serverCpuUs', 'serverMib'] as const
 export type FigureName = (typeof figureNames)[number]
@@ -13,17 +14,46 @@ export interface Compared {
   readonly ratio: Ratio
 }
 
+/** The medians of one system's rounds. */
+export type Disk = Pick<Usage, 'diskMib' | 'tableMib' | 'cachedShare'>
+
+function diskOf(runs: readonly Measurement[]): Disk {
+  const of = (name: keyof Disk): number => median(runs.map(one => one[name] ?? NaN))
+  const hasTables = runs[0]?.tableMib !== undefined
+  return { diskMib: of('diskMib'), ...(hasTables && { tableMib: of('tableMib'), cachedShare: of('cachedShare') }) }
+}
+
+const disksOf = (pairs: readonly Pair[]): Disk[] => ([0, 1] as const).map(side => diskOf(pairs.map(both => both[side])))
+
+function diskCells(disks: readonly Disk[]): Cells {
+  const each = (name: keyof Disk, text: (value: number) => string = fixed): string =>
+    disks.map(disk => text(disk[name] ?? NaN)).join(' / ')
+  return {
+    'Disk, MiB': each('diskMib'),
+    ...(disks[0]?.tableMib !== undefined && {
+      'Table files, MiB': each('tableMib'),
+      'In the page cache': each('cachedShare', percent),
+    }),
+  }
+}
+
+const pairsWith = (other: string, measurements: readonly Measurement[]): Pair[] =>
+  pairsOf(
+    measurements.filter(one => one.system === 'karst'),
+    measurements.filter(one => one.system === other),
+  )
+
 /** One workload at one concurrency. */
 export interface Outcome extends Readonly<Record<FigureName, Compared>> {
   readonly title: string
   readonly inFlight: number
   readonly rounds: number
+  readonly disks: readonly Disk[]
 }
 
 /** Only the rounds that both systems finished count. @returns undefined if there is none */
 export function outcomeOf(title: string, measurements: readonly Measurement[]): Outcome | undefined {
-  const runsOf = (system: string): Measurement[] => measurements.filter(one => one.system === system)
-  const pairs = pairsOf(runsOf('karst'), runsOf('tikv'))
+  const pairs = pairsWith('tikv', measurements)
   if (pairs[0] === undefined) return undefined
   const compare = (name: FigureName): Compared => {
     const { karst, other, ratio } = comparedIn(pairs, name)
@@ -37,6 +67,7 @@ export function outcomeOf(title: string, measurements: readonly Measurement[]): 
     p99: compare('p99'),
     serverCpuUs: compare('serverCpuUs'),
     serverMib: compare('serverMib'),
+    disks: disksOf(pairs),
   }
 }
 
@@ -46,7 +77,7 @@ const pair = ({ karst, tikv }: Compared, text: (value: number) => string = fixed
 /** A pair is karst / TiKV. The manual has the same table. */
 export const besideTableOf = (outcomes: readonly Outcome[]): Table =>
   tableOf(
-    outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib }) => ({
+    outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib, disks }) => ({
       Workload: title,
       'In flight': String(inFlight),
       'ops/s': pair(perSecond, rateText),
@@ -55,6 +86,54 @@ export const besideTableOf = (outcomes: readonly Outcome[]): Table =>
       'CPU µs/op': pair(serverCpuUs),
       'CPU ratio': ratioText(serverCpuUs.ratio),
       'Memory, MiB': pair(serverMib),
+      ...diskCells(disks),
+    })),
+  )
+
+type CheckoutFigure = 'perSecond' | 'p99' | 'serverCpuUs' | 'peakMib'
+
+/** One workload at one concurrency, against another checkout. */
+export interface CheckoutOutcome extends Readonly<Record<CheckoutFigure, ReturnType<typeof comparedIn>>> {
+  readonly title: string
+  readonly inFlight: number
+  readonly rounds: number
+  /** The highest peak of any round, for each side. */
+  readonly highestMib: readonly number[]
+  readonly disks: readonly Disk[]
+}
+
+/** As `outcomeOf`. */
+export function checkoutOutcomeOf(title: string, measurements: readonly Measurement[]): CheckoutOutcome | undefined {
+  const pairs = pairsWith('before', measurements)
+  if (pairs[0] === undefined) return undefined
+  return {
+    title,
+    inFlight: pairs[0][0].inFlight,
+    rounds: pairs.length,
+    perSecond: comparedIn(pairs, 'perSecond'),
+    p99: comparedIn(pairs, 'p99'),
+    serverCpuUs: comparedIn(pairs, 'serverCpuUs'),
+    peakMib: comparedIn(pairs, 'peakMib'),
+    highestMib: ([0, 1] as const).map(side => Math.max(...pairs.map(both => both[side].peakMib ?? NaN))),
+    disks: disksOf(pairs),
+  }
+}
+
+export const checkoutTableOf = (outcomes: readonly CheckoutOutcome[]): Table =>
+  tableOf(
+    outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, peakMib, highestMib, disks }) => ({
+      Workload: title,
+      'In flight': String(inFlight),
+      'ops/s': `${rateText(perSecond.karst)} / ${rateText(perSecond.other)}`,
+      Ratio: ratioText(perSecond.ratio),
+      'p99, ms': `${latencyText(p99.karst)} / ${latencyText(p99.other)}`,
+      'p99 ratio': ratioText(p99.ratio),
+      'CPU µs/op': `${fixed(serverCpuUs.karst)} / ${fixed(serverCpuUs.other)}`,
+      'CPU ratio': ratioText(serverCpuUs.ratio),
+      'Peak memory, MiB': `${fixed(peakMib.karst)} / ${fixed(peakMib.other)}`,
+      'Peak ratio': ratioText(peakMib.ratio),
+      'Highest peak, MiB': highestMib.map(mib => fixed(mib)).join(' / '),
+      ...diskCells(disks),
     })),
   )
 
@@ -63,6 +142,7 @@ export interface AloneOutcome extends Readonly<Record<Exclude<FigureName, 'perSe
   readonly title: string
   readonly inFlight: number
   readonly perSecond: Ratio
+  readonly disk: Disk
 }
 
 /** @param measurements  at least one */
@@ -76,21 +156,23 @@ export function aloneOutcomeOf(title: string, measurements: readonly Measurement
     p99: medianOf('p99'),
     serverCpuUs: medianOf('serverCpuUs'),
     serverMib: medianOf('serverMib'),
+    disk: diskOf(measurements),
   }
 }
 
 export const rateText = (perSecond: number): string => fixed(perSecond, perSecond < 100 ? 1 : 0)
 const latencyText = (ms: number): string => fixed(ms, ms < 10 ? 2 : 1)
 
-export const aloneTableOf = (outcomes: readonly AloneOutcome[]): Table => ({
-  heads: ['Workload', 'In flight', 'ops/s (95% interval)', 'p50, ms', 'p99, ms', 'CPU µs/op', 'Memory, MiB'],
-  rows: outcomes.map(({ title, inFlight, perSecond, p50, p99, serverCpuUs, serverMib }) => [
-    title,
-    String(inFlight),
-    `${rateText(perSecond.median)} (${rateText(perSecond.low)}–${rateText(perSecond.high)})`,
-    latencyText(p50),
-    latencyText(p99),
-    fixed(serverCpuUs, 0),
-    fixed(serverMib, 0),
-  ]),
-})
+export const aloneTableOf = (outcomes: readonly AloneOutcome[]): Table =>
+  tableOf(
+    outcomes.map(({ title, inFlight, perSecond, p50, p99, serverCpuUs, serverMib, disk }) => ({
+      Workload: title,
+      'In flight': String(inFlight),
+      'ops/s (95% interval)': `${rateText(perSecond.median)} (${rateText(perSecond.low)}–${rateText(perSecond.high)})`,
+      'p50, ms': latencyText(p50),
+      'p99, ms': latencyText(p99),
+      'CPU µs/op': serverCpuUs,
+      'Memory, MiB': serverMib,
+      ...(disk.tableMib !== undefined && diskCells([disk])),
+    })),
+  )

@@ -1,8 +1,8 @@
 /** Runs rows on clusters of karst and of a peer in turn: the procedure of `--vs tikv` and of `karst bench sql`. */
-import { resolve } from 'node:path'
-import type { CertificateFiles } from '../../src/security/test-authority.js'
+import { copyFileSync, mkdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { tidbProgram } from '../../src/supervisor/tidb-process.js'
-import { newFolder, scoped, settingsOf, wait, withDefaults, type Bench } from '../harness/bench.js'
+import { scoped, settingsOf, withDefaults, type Bench } from '../harness/bench.js'
 import { compare, warmUpCountOf } from '../harness/comparison.js'
 import { BenchError, succeeded } from '../harness/figures.js'
 import { untilQuiet } from '../harness/processes.js'
@@ -12,19 +12,20 @@ import { asTable, fixed, type Table } from '../harness/section.js'
 import type { Cell, RunSettings, System } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
 import { baselineClient, statementClient } from '../sql/driver.js'
-import { profileDuring, profilingEnvironment, type LoopSamples } from '../sql/loop-profile.js'
+import { importTable, tableBytesOf, tableRowBytes } from '../sql/large-table.js'
+import { profileDuring, profilePathOf, type LoopSamples } from '../sql/loop-profile.js'
 import { buildGoLoader } from '../systems/go-load.js'
-import { KarstCluster, newCertificate, unsplit } from '../systems/karst-cluster.js'
+import { keyBytes } from '../systems/grpc-system.js'
+import type { KarstCluster } from '../systems/karst-cluster.js'
 import { startTidb } from '../systems/tidb-system.js'
-import { TikvCluster } from '../systems/tikv-cluster.js'
+import { usualCacheMib } from '../systems/tikv-cluster.js'
 import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
 import { isTxn, warmUpOperationsOf } from '../workloads/workloads.js'
 import { spreadLeaders } from './leaders.js'
-import { findTikvRow, type TikvRow } from './rows.js'
-import { goSide, sqlSide, type Cluster, type Side } from './sides.js'
-
-/** `before` is the checkout in `--vs`. */
-type SystemName = 'karst' | 'tikv' | 'before'
+import { allTikvRows, findTikvRow, largeDefaults, type TikvRow } from './rows.js'
+import { startServers, type Servers, type SystemName } from './servers.js'
+import { goSide, sqlSide, type Side } from './sides.js'
+import { watchUsage } from './usage.js'
 
 export interface TrialPlan<Outcome> {
   readonly systems: readonly SystemName[]
@@ -47,63 +48,84 @@ const groupTitles = {
   tls: 'TLS',
   'raw-spread': 'raw spread',
   'txn-spread': 'transactional spread',
+  'raw-large': 'large raw',
   sql: 'SQL',
   statements: 'statement',
+  'sql-large': 'large SQL',
 } as const
 type Group = keyof typeof groupTitles
 
 /** Raw and transactional keys lie in different ranges, so one cluster for both spread loads would have twice the regions. */
 function groupOf(row: TikvRow): Group {
-  if (row.regions !== undefined) return isTxn(row.work) ? 'txn-spread' : 'raw-spread'
+  if (row.size === 'spread') return isTxn(row.work) ? 'txn-spread' : 'raw-spread'
+  if (row.size === 'large') return row.client === 'client-go' ? 'raw-large' : 'sql-large'
   return row.hasTls ? 'tls' : groups[row.client]
 }
 
-/** After a spread load, the heartbeats of thousands of awake regions would take CPU time from the other system's run. */
-const quiet = { coreShareMax: 0.15, msMax: 45_000 } as const
+/** The heartbeats of thousands of awake regions, or a compaction, would take CPU time from the other system's run. */
+const quiet = { coreShareMax: 0.15, msMax: 60_000 } as const
 
-/** Loading TPC-C takes minutes, in which the system that loaded first is idle and returns memory. The last one gets time for that too. */
-const afterTpccLoadMs = 45_000
+/**
+ * A region of TiKV hibernates 10 to 20 s after its last request, and wakes once more to truncate its log. A wait for that after every
+ * round would take longer than the rounds, and V8 would meanwhile discard karst's optimized code.
+ */
+const spreadRoundsPerTurn = 3
 
 /** Otherwise TiDB would answer a repeated scan from its own memory. */
-const noCoprocessorCache = '[tikv-client.copr-cache]\ncapacity-mb = 0.0\n'
+const noCoprocessorCache = 'tikv-client.copr-cache.capacity-mb=0.0'
 
 async function buildClients(rows: readonly TikvRow[], signal: AbortSignal): Promise<void> {
   const clients = new Set(rows.map(row => row.client))
   if ((clients.has('sysbench') || clients.has('mysql2')) && !hasCommand('sysbench'))
     throw new BenchError('the sysbench and statement rows need sysbench (Debian: sysbench)')
+  if (rows.some(row => row.size === 'large') && !hasCommand('fincore'))
+    throw new BenchError('the -large rows need fincore (Debian: util-linux-extra)')
   if (clients.has('client-go')) await buildGoLoader(signal)
   if (clients.has('go-tpc')) await buildGoTpc(signal)
   if (rows.some(row => row.client !== 'client-go')) await tidbProgram()
 }
 
-async function startSystem(
-  bench: Bench,
-  name: SystemName,
-  hasTls: boolean,
-): Promise<{ cluster: Cluster; tls: CertificateFiles | undefined }> {
-  const { tikvDir, vs, profile } = bench.options
-  if (name === 'tikv') {
-    const folder = newFolder(bench, name)
-    const tls = hasTls ? newCertificate(folder) : undefined
-    const cluster = await TikvCluster.start(resolve(tikvDir!), folder, bench.signal, tls)
-    bench.teardown(() => cluster.stop())
-    return { cluster, tls }
-  }
-  const plan = { name, hasTls, settings: [unsplit], checkout: name === 'before' ? vs : undefined }
-  const cluster = await KarstCluster.start(bench, { ...plan, ...(profile && { environment: profilingEnvironment }) })
-  return { cluster, tls: cluster.own!.tls }
+/** A side, and the servers behind it. */
+type Contender = Side & { readonly servers: Servers }
+
+/** Works on all systems at the same time. It waits for all even after a failure, so that none starts a process during the teardown. */
+async function onEach<T extends { readonly name: string }, Result>(
+  what: string,
+  all: readonly T[],
+  work: (one: T) => Promise<Result>,
+): Promise<Result[]> {
+  say(what)
+  const results = await Promise.allSettled(all.map(work))
+  return results.map((result, at) => {
+    if (result.status === 'fulfilled') return result.value
+    throw new BenchError(`${what}, ${all[at]!.name}: ${(result.reason as Error).message}`)
+  })
+}
+
+export interface Profile extends LoopSamples {
+  readonly row: string
+  readonly inFlight: number
+  readonly system: string
+  /** A pattern for their paths. */
+  readonly files: string
 }
 
 export class Trial<Outcome> {
   readonly outcomes: Outcome[] = []
   readonly measurements: Measurement[] = []
   readonly problems: string[] = []
-  readonly profiles: (LoopSamples & { readonly row: string; readonly inFlight: number; readonly system: string })[] = []
+  /** What belongs beside the table: the changed settings, the size of the data and the elections. */
+  readonly remarks = new Set<string>()
+  readonly profiles: Profile[] = []
 
   constructor(
     readonly bench: Bench,
     readonly plan: TrialPlan<Outcome>,
   ) {}
+
+  get #hasTikv(): boolean {
+    return this.plan.systems.includes('tikv')
+  }
 
   async run(names: readonly string[]): Promise<this> {
     const { signal } = this.bench
@@ -111,11 +133,13 @@ export class Trial<Outcome> {
     await buildClients(all, signal)
     this.bench.machine()
     for (const group of Object.keys(groupTitles) as Group[]) {
-      const rows = all.filter(row => groupOf(row) === group)
-      if (rows.length === 0 || signal.aborted) continue
-      await scoped(this.bench, async inner => {
-        const sides: Side[] = []
-        for (const name of this.plan.systems) sides.push(await this.#start(inner, name, rows[0]!))
+      const named = all.filter(row => groupOf(row) === group)
+      const [first] = named
+      if (first === undefined || signal.aborted) continue
+      const rows = first.size === 'large' ? allTikvRows.filter(row => named.includes(row)) : named
+      await scoped(this.#benchOf(first), async inner => {
+        const sides = await this.#start(inner, first)
+        if (first.size === 'large') await this.#loadLarge(inner, first, sides)
         for (const row of rows) await this.#compare(row, sides)
       }).catch((error: Error) => {
         if (!signal.aborted) this.problems.push(`not all ${groupTitles[group]} rows were measured: ${error.message}`)
@@ -124,34 +148,97 @@ export class Trial<Outcome> {
     return this
   }
 
-  /** With the row's own defaults. */
-  #benchOf({ inFlight, seconds, records, regions }: TikvRow): Bench {
-    return withDefaults(this.bench, { inFlight, seconds, ...(records && { records }), ...(regions && { regions }) })
+  /** With the row's own defaults. Beside TiKV, it has only its highest concurrency. */
+  #benchOf({ client, size, inFlight, seconds, records, regions, scanRows }: TikvRow): Bench {
+    const { mib, valueBytes } = this.bench.options
+    const recordBytes = client === 'client-go' ? keyBytes + valueBytes : tableRowBytes
+    return withDefaults(this.bench, {
+      inFlight: this.#hasTikv ? inFlight.slice(-1) : inFlight,
+      seconds,
+      ...(records && { records }),
+      ...(regions && { regions }),
+      ...(scanRows && { scanRows }),
+      ...(size === 'large' && { records: Math.ceil((mib * 2 ** 20) / recordBytes) }),
+    })
+  }
+
+  /** @returns undefined if karst keeps its defaults */
+  #cacheMibOf({ size }: TikvRow): number | undefined {
+    const usual = this.#hasTikv ? usualCacheMib : undefined
+    return this.bench.options.cacheMib ?? (size === 'large' ? largeDefaults.cacheMib : usual)
   }
 
   /** @param row  any row of the group */
-  async #start(bench: Bench, name: SystemName, row: TikvRow): Promise<Side> {
-    const { options, signal } = bench
-    const { cluster, tls } = await startSystem(bench, name, row.hasTls === true)
-    // Regions that split from the first one inherit its three replicas.
-    await spreadLeaders(cluster.pd[0]!, signal, tls)
-    if (row.client === 'client-go') return goSide(name, cluster, this.#benchOf(row).options.regions, tls)
-    const tidb = await startTidb(bench, { pd: cluster.pd }, row.client === 'mysql2' ? noCoprocessorCache : undefined)
-    return sqlSide(name, cluster, tidb, new Tpcc(tidb.port, options.warehouses, signal), this.plan.hasBaselines)
+  async #start(bench: Bench, row: TikvRow): Promise<Contender[]> {
+    const plan = {
+      hasTls: row.hasTls === true,
+      isSpread: row.size === 'spread',
+      cacheMib: this.#cacheMibOf(row),
+    }
+    const all: Servers[] = []
+    for (const name of this.plan.systems) all.push(await startServers(bench, name, plan))
+    for (const { name, settings } of all) this.#remarkOnSettings(name, row, settings)
+    return await onEach(`${row.name}: starting`, all, async servers => ({
+      ...(await this.#sideOf(bench, servers, row)),
+      servers,
+      isPrecompiled: servers.name === 'tikv',
+      watch: () => watchUsage(servers.cluster.pids, servers.storeFolders, row.size === 'large'),
+    }))
   }
 
-  async #profile(row: TikvRow, side: Side, cell: Cell, settings: RunSettings): Promise<void> {
-    const { storePids, processes } = side.cluster as KarstCluster
+  #remarkOnSettings(name: string, { size }: TikvRow, settings: readonly string[]): void {
+    const list = settings.map(setting => `\`${setting}\``).join(', ')
+    this.remarks.add(
+      `Changed settings of ${name === 'tikv' ? 'TiKV' : name}${size ? ` in the ${size} rows` : ''}: ${list}`,
+    )
+  }
+
+  async #sideOf(bench: Bench, { name, cluster, tls }: Servers, row: TikvRow): Promise<Side> {
+    const { options, signal } = bench
+    // Regions that split from the first one inherit its three replicas.
+    await spreadLeaders(cluster.pd[0]!, signal, tls)
+    if (row.client === 'client-go') return goSide(name, cluster, options.regions, tls)
+    const settings = row.client === 'mysql2' || row.size === 'large' ? [noCoprocessorCache] : []
+    this.#remarkOnSettings('TiDB', row, ['tidb_enable_auto_analyze=off', ...settings])
+    const tidb = await startTidb(bench, { pd: cluster.pd }, settings[0])
+    const tpcc = new Tpcc(tidb.port, options.warehouses, signal)
+    const loadTable = row.size === 'large' ? () => importTable(bench, tidb.port) : undefined
+    return sqlSide(name, cluster, tidb, tpcc, this.plan.hasBaselines, loadTable)
+  }
+
+  /** Leaves all data in table files of the last level. */
+  async #loadLarge(bench: Bench, row: TikvRow, sides: readonly Contender[]): Promise<void> {
+    const { records, valueBytes } = bench.options
+    await onEach(`${row.name}: loading and compacting`, sides, async side => {
+      await side.prepare({ work: row.work, inFlight: 1, rate: 0 }, settingsOf(bench))
+      await side.servers.compact()
+    })
+    const { sqlPort } = sides[0]!
+    const bytes = sqlPort === undefined ? records * (keyBytes + valueBytes) : await tableBytesOf(sqlPort, bench.signal)
+    const [mib, cacheMib] = [bytes / 2 ** 20, this.#cacheMibOf(row)!]
+    this.remarks.add(
+      `The ${fixed(records)} ${sqlPort === undefined ? 'raw' : 'SQL'} rows have ${fixed(mib)} MiB of keys and values in each store, ` +
+        `which is ${fixed(mib / cacheMib)} times its ${fixed(cacheMib)} MiB of caches`,
+    )
+  }
+
+  async #profile(row: TikvRow, side: Side, karst: KarstCluster, cell: Cell, settings: RunSettings): Promise<void> {
+    const { storePids, processes } = karst
     const driver = side.drivers.find(one => one.skips(cell) === undefined)!
     await driver.prepare?.(cell, settings)
     const samples = await profileDuring(storePids, processes.folder, async () =>
       succeeded(await driver.run(cell, settings)),
     )
-    this.profiles.push({ row: row.name, inFlight: cell.inFlight, system: side.name, ...samples })
+    const folder = resolve(this.bench.options.dir, 'profiles')
+    const pathOf = (store: number | '*'): string =>
+      join(folder, `${row.name}-${cell.inFlight}-${side.name}-${store}.cpuprofile`)
+    mkdirSync(folder, { recursive: true })
+    for (const [at, pid] of storePids.entries()) copyFileSync(profilePathOf(processes.folder, pid), pathOf(at))
+    this.profiles.push({ row: row.name, inFlight: cell.inFlight, system: side.name, ...samples, files: pathOf('*') })
   }
 
   async #untilOthersAreQuiet(row: TikvRow, next: System, systems: readonly System[]): Promise<void> {
-    for (const other of systems.filter(system => system !== next)) {
+    for (const other of row.size === undefined ? [] : systems.filter(system => system !== next)) {
       if (await untilQuiet(other.serverPids(), quiet, this.bench.signal)) continue
       this.bench.caveats.add(
         `${row.name}: idle ${other.name} still used over ${quiet.coreShareMax} of a core when a run of ${next.name} began`,
@@ -159,29 +246,42 @@ export class Trial<Outcome> {
     }
   }
 
-  async #compare(row: TikvRow, systems: readonly Side[]): Promise<void> {
+  /** @returns what remarks on the elections that karst's stores have won since this call */
+  async #watchElections(row: TikvRow, sides: readonly Contender[]): Promise<() => Promise<void>> {
+    const watched = sides.filter(({ servers }) => row.size === 'spread' && servers.karst !== undefined)
+    const count = (): Promise<number[]> => Promise.all(watched.map(({ servers }) => servers.karst!.elections()))
+    const before = await count()
+    return async () => {
+      const counts = (await count()).map((after, at) => `${fixed(after - before[at]!)} in ${watched[at]!.name}`)
+      if (counts.length > 0) this.remarks.add(`Elections during the rounds of ${row.name}: ${counts.join(', ')}`)
+    }
+  }
+
+  async #compare(row: TikvRow, systems: readonly Contender[]): Promise<void> {
     const bench = this.#benchOf(row)
     const [{ options, signal }, settings] = [bench, settingsOf(bench)]
     const cells = options.inFlight.map(inFlight => ({ work: row.work, inFlight, rate: 0 }))
-    for (const side of systems) {
-      say(`${row.name}, ${side.name}: loading`)
-      await side.prepare(cells[0]!, settings).catch((error: Error) => {
-        throw new BenchError(`${row.name}, ${side.name}: ${error.message}`)
-      })
-    }
-    if (row.client === 'go-tpc' && systems.length > 1) await wait(bench, afterTpccLoadMs)
+    await onEach(`${row.name}: loading`, systems, side => side.prepare(cells[0]!, settings))
     const usualCount = this.plan.countsWarmUp ? (row.warmUpOperations ?? warmUpOperationsOf(row.work, settings)) : 0
-    const isSpread = row.regions !== undefined
+    const isSpread = row.size === 'spread'
+    let last: System | undefined
+    let remarkOnElections: (() => Promise<void>) | undefined
     const { measurements, notes } = await compare(bench, {
       // The highest concurrency runs first, because it warms up the servers' code fastest.
       cells: cells.toSorted((left, right) => right.inFlight - left.inFlight),
       systems,
       warmUpCount: () => warmUpCountOf(bench, usualCount),
-      ...(isSpread && { beforeRun: (next: System) => this.#untilOthersAreQuiet(row, next, systems) }),
+      roundsPerTurn: isSpread && this.#hasTikv ? spreadRoundsPerTurn : 1,
+      beforeRun: async next => {
+        remarkOnElections ??= await this.#watchElections(row, systems)
+        if (next !== last) await this.#untilOthersAreQuiet(row, next, systems)
+        last = next
+      },
       clients: ['Go', 'sysbench', 'go-tpc', statementClient, baselineClient],
     })
     this.measurements.push(...measurements)
-    const title = isSpread ? `${row.title}, ${fixed(options.regions)} regions` : row.title
+    const sizes = { spread: `${fixed(options.regions)} regions`, large: `${fixed(options.records)} rows` }
+    const title = row.size === undefined ? row.title : `${row.title}, ${sizes[row.size]}`
     const outcomes = options.inFlight.flatMap(inFlight =>
       this.plan.outcomesOf(
         { ...row, title },
@@ -190,15 +290,23 @@ export class Trial<Outcome> {
     )
     this.outcomes.push(...outcomes)
     // A forced exit skips the final report, so each row is also printed as it finishes.
-    if (outcomes.length > 0) process.stderr.write(`${asTable(this.plan.tableOf(outcomes))}\n`)
+    if (outcomes.length > 0)
+      process.stderr.write(`${asTable(this.plan.tableOf(outcomes))}
+`)
     this.problems.push(...notes, ...failedRuns(measurements))
+    await remarkOnElections?.()
     // The profiler costs CPU time, so it gets its own run after the rounds.
     for (const cell of options.profile && !signal.aborted ? cells : []) {
-      for (const side of systems) await this.#profile(row, side, cell, settings)
+      for (const side of systems) {
+        if (side.servers.karst === undefined) continue
+        await this.#untilOthersAreQuiet(row, side, systems)
+        await this.#profile(row, side, side.servers.karst, cell, settings)
+      }
     }
-    for (const side of row.client === 'go-tpc' ? systems : []) {
+    if (row.client !== 'go-tpc') return
+    await onEach('tpcc: checking', systems, async side => {
       const wrong = await side.tpcc!.check()
       if (wrong !== undefined) this.problems.push(`tpcc, ${side.name}: the consistency check failed: ${wrong}`)
-    }
+    })
   }
 }

@@ -31,6 +31,7 @@ const measured = (system: string, operations: number): Measurement => ({
   ...{ system, client: 'Go', sharing: 'go', work: 'put', inFlight: 64, rate: 0, round: 1 },
   serverCpuUs: 1e6 / operations,
   serverMib: 1_200,
+  diskMib: 70,
 })
 
 /** A folder with copies of the real pages. */
@@ -78,6 +79,8 @@ t.test('every figure has its markers in the manual, and makes its table', async 
   const rounds = [measured('karst', 4_000), measured('tikv', 2_000)]
   const alone = { outcomes: [aloneOutcomeOf('client-go put, TLS', rounds.slice(0, 1))] }
   const compared = { peer: 'TiKV 8.0.0', subject: 'the subject', outcomes: [outcomeOf('client-go put', rounds)] }
+  const onFiles = rounds.map(one => ({ ...one, tableMib: 60, cachedShare: 0.5 }))
+  const large = { outcomes: [outcomeOf('client-go scan', onFiles)], remarks: ['It has 109 times its caches'] }
   const aloneRow = '| raw puts, TLS | 64 | 4,000 (4,000–4,000) | 1.50 | 20.0 | 250 | 1,200 |'
   const comparedRow =
     '| raw puts | 64 | 4,000 / 2,000 | 2.00 (2.00–2.00) | 20.0 / 20.0 | 250 / 500 | 0.50 (0.50–0.50) |'
@@ -87,7 +90,12 @@ t.test('every figure has its markers in the manual, and makes its table', async 
     failover: [kills, '| karst | 900 |', '<!-- end -->\n\n## Migration'],
     regions: [cost, 'splits | 250 MiB', 'restart | 210 MiB', '4.5% of a core', '3,300 regions', '| 2.5 s', '| 9.0 s'],
     'tikv-spread': [compared, comparedRow, 'beside TiKV 8.0.0'],
-    tikv: [compared, comparedRow, '--vs tikv --rounds 9 --tikv-dir FOLDER'],
+    'tikv-large': [large, '| raw scans |', '| 70 / 70 | 60 / 60 | 50% / 50% |', '\n- It has 109 times its caches.\n'],
+    tikv: [
+      compared,
+      comparedRow,
+      'txn-10 point-select write-only read-write tpcc --vs tikv --rounds 9 --tikv-dir FOLDER',
+    ],
   }
   for (const figure of figures) {
     const results = new Results(cloneOf(t), setting)

@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { Measurement } from '../../bench/harness/report.js'
+import { csvOf } from '../../bench/sql/large-table.js'
 import { findStatement, statements } from '../../bench/sql/statements.js'
 import { sqlOutcomesOf, sqlTableOf } from '../../bench/sql/table.js'
 import { Rng } from '../../bench/workloads/zipf.js'
@@ -49,6 +50,21 @@ t.test('a statement fails on the wrong number of rows', async t => {
   const context = { rng: new Rng(1), records: 1_000 }
   for (const one of statements.flatMap(statement => [statement, statement.baseline ?? []].flat()))
     await t.rejects(one.run({ run: () => Promise.resolve(0) }, context), /expected \d+ rows, got 0/, one.title)
+})
+
+t.test("the large table has sysbench's rows, and the sum that its statement expects", async t => {
+  const records = 10_050
+  const lines = [...csvOf(records, 1)].join('').trimEnd().split('\n')
+  const shape = /^\d+,\d+,(\d{11}-){9}\d{11},(\d{11}-){4}\d{11}$/
+  t.equal(lines.filter((line, at) => shape.test(line) && line.startsWith(`${at + 1},`)).length, records)
+  const sum = lines.reduce((total, line) => total + Number(line.split(',')[1]), 0)
+  const sumWith = (found: number): Promise<void> =>
+    findStatement('sum')!.run(
+      { run: (_sql, expected) => Promise.resolve(Number(expected === found)) },
+      { rng: new Rng(1), records },
+    )
+  await t.resolves(sumWith(sum))
+  await t.rejects(sumWith(sum - 1), /expected 1 rows, got 0/)
 })
 
 t.test('the queue inserts behind its deleted rows, in ascending order', async t => {

@@ -1,14 +1,21 @@
-import { readFileSync, writeFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { folder } from '../../bench/harness/cli-service.js'
 import type { Measurement } from '../../bench/harness/report.js'
+import { hasCommand } from '../../bench/harness/tools.js'
 import { trendsOf, type Sample } from '../../bench/soak/level.js'
+import { drawOperations } from '../../bench/systems/go-load.js'
 import { prefixOf } from '../../bench/systems/grpc-system.js'
 import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
 import { redraw } from '../../bench/tikv/chart-files.js'
 import { findTikvRow } from '../../bench/tikv/rows.js'
-import { besideTableOf, outcomeOf } from '../../bench/tikv/table.js'
+import { cacheSettings } from '../../bench/tikv/servers.js'
+import { besideTableOf, checkoutOutcomeOf, checkoutTableOf, outcomeOf } from '../../bench/tikv/table.js'
+import { watchUsage } from '../../bench/tikv/usage.js'
 import { keyDigits, type TxnOperation } from '../../bench/workloads/workloads.js'
 
 const measured = (system: string, round: number, perSecond: number): Measurement => ({
@@ -29,6 +36,7 @@ const measured = (system: string, round: number, perSecond: number): Measurement
   clientCpuUs: 1,
   serverCpuUs: 50,
   serverMib: system === 'karst' ? 900 : 600,
+  diskMib: system === 'karst' ? 30 : 40,
   firstError: undefined,
 })
 
@@ -43,9 +51,86 @@ t.test('a row compares the rounds that both systems finished', async t => {
   const outcome = outcomeOf('put', [...rounds, measured('karst', 3, 90_000)])!
   t.equal(outcome.rounds, 2)
   t.same(besideTableOf([outcome]).rows, [
-    ['put', '64', '4,000 / 2,000', '2.00 (2.00–2.00)', '2.00 / 4.00', '50 / 50', '1.00 (1.00–1.00)', '900 / 600'],
+    [
+      'put',
+      '64',
+      '4,000 / 2,000',
+      '2.00 (2.00–2.00)',
+      '2.00 / 4.00',
+      '50 / 50',
+      '1.00 (1.00–1.00)',
+      '900 / 600',
+      '30 / 40',
+    ],
   ])
   t.equal(outcomeOf('put', [rounds[0]!]), undefined)
+})
+
+t.test('against a checkout, a row has the ratios of p99, CPU time and peak memory', async t => {
+  const runs = rounds.map(one =>
+    one.system === 'karst'
+      ? { ...one, peakMib: 100 * one.round, serverCpuUs: 40 }
+      : { ...one, peakMib: 400, system: 'before' },
+  )
+  const { heads, rows } = checkoutTableOf([checkoutOutcomeOf('put', runs)!])
+  t.has(Object.fromEntries(heads.map((head, at) => [head, rows[0]![at]])), {
+    'p99 ratio': '0.50 (0.50–0.50)',
+    'CPU ratio': '0.80 (0.80–0.80)',
+    'Peak memory, MiB': '150 / 400',
+    'Peak ratio': '0.38 (0.25–0.50)',
+    'Highest peak, MiB': '200 / 400',
+  })
+  t.equal(checkoutOutcomeOf('put', rounds), undefined)
+})
+
+t.test("karst's caches together get the memory of TiKV's block cache", async t => {
+  const mibOf = (cacheMib: number): number[] => cacheSettings(cacheMib).map(text => parseInt(text.split('=')[1]!))
+  t.same([2, 8, 1_024].map(mibOf), [
+    [1, 1],
+    [7, 1],
+    [960, 64],
+  ])
+})
+
+t.test(
+  'the disk is the allocated space, and the peak is that of the run',
+  { skip: !hasCommand('fincore') },
+  async t => {
+    const store = folder(t)
+    mkdirSync(join(store, 'db'))
+    for (const [name, mib] of Object.entries({ 'db/1.sst': 1, 'db/2.log': 2, 'staged.sst': 4, 'db/hole.sst': 0 }))
+      writeFileSync(join(store, name), randomBytes(mib << 20), { flush: true })
+    truncateSync(join(store, 'db/hole.sst'), 3 << 20)
+    const code = `process.on('message', () => {
+    Buffer.alloc(200 << 20, 1)
+    const timer = setInterval(() => {
+      gc()
+      if (process.memoryUsage.rss() < 150 << 20) process.send('freed', () => clearInterval(timer))
+    }, 20)
+  })`
+    const child = spawn(process.execPath, ['--expose-gc', '-e', code], {
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    })
+    t.teardown(() => void child.kill())
+    const usage = watchUsage([child.pid!], [store], true)
+    child.send('allocate')
+    await once(child, 'message')
+    const { diskMib, tableMib, cachedShare, peakMib, serverMib } = usage()
+    t.same([Math.round(diskMib), Math.round(tableMib!), cachedShare], [7, 1, 0.25])
+    t.ok(peakMib > 200 && serverMib < 150, `${peakMib} and ${serverMib} MiB`)
+    const next = watchUsage([child.pid!], [store], false)()
+    t.ok(next.peakMib < 150, `${next.peakMib} MiB`)
+    t.equal(next.tableMib, undefined)
+  },
+)
+
+t.test('a run on many records has more operations than a client can finish', async t => {
+  const { work, scanRows } = findTikvRow('scan-large')!
+  const settings = { records: 3_000_000, seconds: 2, seed: 1, theta: 0.99, batchKeys: 2, scanRows: scanRows! }
+  const run = { ...settings, valueBytes: 8, stamp: '', signal: new AbortController().signal }
+  const operations = drawOperations({ work, inFlight: 1, rate: 0 }, run)
+  t.has(operations[0], { does: 'scan', rows: 20 })
+  t.ok(new Set(operations.map(({ keys }) => keys[0])).size > 110_000)
 })
 
 t.test('region boundaries have eight bytes and ascend, also for 10,000 regions', async t => {

@@ -94,3 +94,41 @@ t.test('the default count follows the keys of an operation, and --warm-up alone 
     warmUpCountOf({ options: given as BenchOptions, isGiven: name => name in given }, 500).operations
   t.strictSame([{}, { warmUp: 3 }, { warmUpOps: 0 }, { warmUp: 3, warmUpOps: 7 }].map(countWith), [500, 0, 0, 7])
 })
+
+t.test('a turn may have several rounds, and a precompiled system has no warm-up by count', async t => {
+  const log: string[] = []
+  const systems = ['a', 'b'].map(
+    (name): System => ({
+      name,
+      isPrecompiled: name === 'b',
+      serverPids: () => [],
+      drivers: [
+        {
+          client: 'fake',
+          sharing: 'shared',
+          skips: () => undefined,
+          run: async (_cell, { seconds }) => {
+            log.push(name)
+            return figuresOf(new Uint32Array(), { operations: 10, failed: 0, seconds, cpuSeconds: 0 })
+          },
+        },
+      ],
+    }),
+  )
+  const { measurements } = await new Comparison(
+    {
+      cells: [{ work: findWorkload('put')!, inFlight: 1, rate: 0 }],
+      systems,
+      rounds: 5,
+      roundsPerTurn: 2,
+      seconds: roundSeconds,
+      warmUpSeconds: 1,
+      warmUpCount: () => ({ operations: 10, isDefault: false }),
+      beforeRun: async () => void log.push(' '),
+      clients: [],
+    },
+    { ...settings, seconds: 0, stamp: '', signal: new AbortController().signal },
+  ).run()
+  t.equal(log.join(''), 'aab a a b b b b a a a b')
+  t.equal(measurements.map(({ system, round }) => system + round).join(' '), 'a1 a2 b1 b2 b3 b4 a3 a4 a5 b5')
+})

@@ -40,20 +40,26 @@ const scatteredMax = 2000
 func split(through pd.Client, texts []string) (ids []uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), splitTimeout)
 	defer cancel()
-	for ; ; time.Sleep(100 * time.Millisecond) {
+	for ; len(texts) > 0; time.Sleep(100 * time.Millisecond) {
 		response, err := through.SplitRegions(ctx, keysOf(texts))
 		if err == nil {
 			ids = append(ids, response.RegionsId...)
 			if response.FinishedPercentage >= 100 {
-				slices.Sort(ids)
-				return slices.Compact(ids)
+				break
 			}
 			err = fmt.Errorf("PD made %d %% of the splits; check that all regions have a leader", response.FinishedPercentage)
 		}
 		if ctx.Err() != nil {
 			must(err)
 		}
+		// TiKV's PD counts a key at which a region already starts as a failed split.
+		texts = slices.DeleteFunc(slices.Clone(texts), func(key string) bool {
+			region, err := through.GetRegion(ctx, []byte(key))
+			return err == nil && region != nil && string(region.Meta.GetStartKey()) == key
+		})
 	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // PD may refuse to scatter, for example a region that it considers hot. The leaders then stay where they are.
@@ -105,6 +111,13 @@ func openRaw(p plan) attempt {
 		}
 		if op.Does == "write" {
 			return true, client.Put(ctx, []byte(op.Keys[0]), value())
+		}
+		if op.Does == "scan" {
+			keys, _, err := client.Scan(ctx, []byte(op.Keys[0]), nil, op.Rows)
+			if err == nil && (len(keys) != op.Rows || string(keys[0]) != op.Keys[0]) {
+				err = errMissing
+			}
+			return true, err
 		}
 		found, err := client.Get(ctx, []byte(op.Keys[0]))
 		if err == nil && found == nil {

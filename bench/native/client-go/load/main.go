@@ -25,6 +25,7 @@ import (
 type operation struct {
 	Does   string
 	Keys   []string
+	Rows   int
 	Commit struct{ AsyncCommit, OnePc *bool }
 }
 
@@ -32,7 +33,7 @@ type plan struct {
 	System, Address, Latencies string
 	Seconds                    float64
 	InFlight, ValueBytes       int
-	// IsRaw: each operation gets or puts its first key. IsV1: API V1 instead of the keyspace DEFAULT.
+	// IsRaw: each operation gets, puts or scans from its first key. IsV1: API V1 instead of the keyspace DEFAULT.
 	IsRaw, IsV1 bool
 	// IsOnce: run each operation once, however long that takes. It loads and removes the records.
 	IsOnce bool
