@@ -57,6 +57,7 @@ export interface GoPlan {
   readonly isV1?: boolean
   readonly isOnce?: boolean
   readonly splitKeys?: readonly string[]
+  readonly keepsLeaders?: boolean
 }
 
 /** @returns the program's arguments */

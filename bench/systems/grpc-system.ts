@@ -13,8 +13,10 @@ const loadLanes = 8
 const loadRecordsMax = 500_000
 const loadSecondsMax = 3_600
 /** The region's number takes two base-36 digits of a key, or three if there are more regions than this. */
-const fewRegionsMax = 36 ** 2
+export const fewRegionsMax = 36 ** 2
 const regionsMax = 36 ** 3
+/** The loader splits off 128 regions with each request, so each request then divides one block. */
+const blockRegions = 129
 const leadInSeconds = 1
 /** As in the transactional workloads on the benchmark's own cluster. */
 const txnRegionsMin = 3
@@ -58,7 +60,7 @@ export class GrpcSystem implements System {
   /** @param cluster  serves API V2, and is split through its own protocol */
   constructor(
     readonly name: string,
-    readonly target: Pick<GoPlan, 'address' | 'isV1' | 'tls'>,
+    readonly target: Pick<GoPlan, 'address' | 'isV1' | 'tls' | 'keepsLeaders'>,
     readonly regions: number,
     readonly cluster?: KarstCluster,
   ) {
@@ -90,14 +92,30 @@ export class GrpcSystem implements System {
     return this.cluster?.pids ?? []
   }
 
-  /** Writes the records, now that the cell shows whether they are raw or transactional. */
-  async prepare(cell: Cell, settings: RunSettings): Promise<void> {
+  /**
+   * Writes the records, now that the cell shows whether they are raw or transactional.
+   * @param placeBlocks  places the leaders when many regions are split only into blocks. Their regions inherit them, which saves thousands
+   *   of transfers.
+   */
+  async prepare(cell: Cell, settings: RunSettings, placeBlocks?: () => Promise<void>): Promise<void> {
     const mode = modeOf(cell)
     if (this.#loaded.has(mode)) return
     const { cluster } = this
     const starts = Array.from({ length: this.#regionsOf(mode) }, (_, region) => this.#prefix(mode, region))
     await (mode === 'raw' ? cluster?.split(starts) : cluster?.splitTxns(starts))
-    await this.#onAllRecords('write', mode, settings, cluster ? [] : starts)
+    const hasBlocks = placeBlocks !== undefined && this.regions > fewRegionsMax
+    const isBlockStart = (region: number): boolean => hasBlocks && region % blockRegions === 0
+    if (hasBlocks) {
+      const blockStarts = starts.filter((_, region) => isBlockStart(region))
+      await this.#onAllRecords('write', mode, { ...settings, records: 1 }, blockStarts)
+      await placeBlocks()
+    }
+    await this.#onAllRecords(
+      'write',
+      mode,
+      settings,
+      cluster ? [] : starts.filter((_, region) => !isBlockStart(region)),
+    )
     this.#loaded.set(mode, settings)
     await cluster?.dealLeaders(starts, mode)
   }

@@ -1,6 +1,7 @@
 import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { BenchError } from '../harness/figures.js'
 import { pause } from '../harness/processes.js'
+import { fewRegionsMax } from '../systems/grpc-system.js'
 import { callPd } from '../systems/pd-http.js'
 import { storeCount } from '../systems/tikv-cluster.js'
 
@@ -15,9 +16,28 @@ interface Region {
 
 const settleMsMax = 300_000
 
+/** @returns the store that should lead each of these, so that all lead equal shares after the fewest transfers */
+export function evenOut(leaders: readonly number[], stores: readonly number[]): number[] {
+  const counts = new Map(stores.map(store => [store, leaders.filter(leader => leader === store).length]))
+  const share = Math.ceil(leaders.length / stores.length)
+  return leaders.map(leader => {
+    if ((counts.get(leader) ?? Infinity) <= share) return leader
+    const least = stores.reduce((one, other) => (counts.get(other)! < counts.get(one)! ? other : one))
+    if (counts.has(leader)) counts.set(leader, counts.get(leader)! - 1)
+    counts.set(least, counts.get(least)! + 1)
+    return least
+  })
+}
+
+const votersOf = ({ peers = [] }: Region): number[] =>
+  peers
+    .filter(peer => peer.role_name === 'Voter')
+    .map(peer => peer.store_id)
+    .sort((left, right) => left - right)
+
 /**
- * Waits until every region has three up-to-date voters, and the stores lead the regions in turn, in key order. It uses only PD's HTTP API,
- * so karst and TiKV get the same placement.
+ * Waits until every region has three up-to-date voters, and the stores lead the regions in turn, in key order. Of many regions, they
+ * only lead equal shares. It uses only PD's HTTP API, so karst and TiKV get the same placement.
  */
 export async function spreadLeaders(address: string, signal: AbortSignal, tls?: CertificateFiles): Promise<void> {
   let pending = 'PD lists no region'
@@ -28,12 +48,11 @@ export async function spreadLeaders(address: string, signal: AbortSignal, tls?: 
     }
     const sorted = (regions ?? []).toSorted((left, right) => (left.start_key < right.start_key ? -1 : 1))
     let isSettled = sorted.length > 0
-    for (const [at, { id, peers = [], pending_peers: behind, leader }] of sorted.entries()) {
-      const voters = peers
-        .filter(peer => peer.role_name === 'Voter')
-        .map(peer => peer.store_id)
-        .sort((left, right) => left - right)
-      const target = voters.length === storeCount && !behind?.length ? voters[at % storeCount] : undefined
+    const leaders = sorted.map(({ leader }) => leader?.store_id ?? 0)
+    const even = sorted.length > fewRegionsMax ? evenOut(leaders, votersOf(sorted[0]!)) : []
+    for (const [at, region] of sorted.entries()) {
+      const [{ id, pending_peers: behind, leader }, voters] = [region, votersOf(region)]
+      const target = voters.length === storeCount && !behind?.length ? (even[at] ?? voters[at % storeCount]) : undefined
       if (target !== undefined && leader?.store_id === target) continue
       isSettled = false
       pending =

@@ -51,8 +51,8 @@ function runtimeOf(checkout: string): string | undefined {
   throw new BenchError(`${checkout} lacks the pinned runtime; run node scripts/bootstrap.mjs --pinned there`)
 }
 
-/** After an hour, PD would merge the small regions. */
-const noMerges = { 'schedule.merge-schedule-limit': 0 }
+/** After an hour, PD would merge the small regions. During the splits, it would undo the placement of their leaders. */
+const keepRegions = { 'schedule.merge-schedule-limit': 0, 'schedule.leader-schedule-limit': 0 }
 /** At its default of 10 ms, TiKV's PD checks thousands of regions a second, also during karst's runs. This is karst's default. */
 const slowPatrol = { 'schedule.patrol-region-interval': '1s' }
 
@@ -66,7 +66,7 @@ async function startTikv(bench: Bench, { hasTls, isSpread, cacheMib = usualCache
   const tls = hasTls ? newCertificate(folder) : undefined
   const cluster = await TikvCluster.start(resolve(bench.options.tikvDir!), folder, bench.signal, tls, cacheMib)
   bench.teardown(() => cluster.stop())
-  const pdSettings = isSpread ? await configurePd(cluster, { ...noMerges, ...slowPatrol }) : []
+  const pdSettings = isSpread ? await configurePd(cluster, { ...keepRegions, ...slowPatrol }) : []
   return {
     name: 'tikv',
     cluster,
@@ -99,7 +99,7 @@ export async function startServers(bench: Bench, name: SystemName, plan: Servers
     karst: cluster,
     tls: cluster.own!.tls,
     storeFolders: cluster.processes.stores.map(({ dataDir }) => dataDir),
-    settings: [...settings, ...set, ...(plan.isSpread ? await configurePd(cluster, noMerges) : [])],
+    settings: [...settings, ...set, ...(plan.isSpread ? await configurePd(cluster, keepRegions) : [])],
     compact: async () => void (await cluster.command(['ctl', 'compact', '--all'])),
   }
 }

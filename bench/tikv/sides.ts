@@ -50,9 +50,11 @@ function sideOf(
 
 /** client-go with API V1. */
 export function goSide(name: string, cluster: Cluster, regions: number, tls?: CertificateFiles): Side {
-  const client = new GrpcSystem(name, { address: cluster.pd.join(), isV1: true, tls }, regions)
+  const client = new GrpcSystem(name, { address: cluster.pd.join(), isV1: true, tls, keepsLeaders: true }, regions)
   const dataOf = ({ work }: Cell): string => (isTxn(work) ? 'txn' : 'raw')
-  return { ...sideOf(name, cluster, dataOf, (...cell) => client.prepare(...cell), tls), drivers: client.drivers }
+  const load: Side['prepare'] = (cell, settings) =>
+    client.prepare(cell, settings, () => spreadLeaders(cluster.pd[0]!, settings.signal, tls))
+  return { ...sideOf(name, cluster, dataOf, load, tls), drivers: client.drivers }
 }
 
 const isTpcc = ({ work }: Cell): boolean => work.name === 'tpcc'

@@ -62,8 +62,11 @@ function groupOf(row: TikvRow): Group {
   return row.hasTls ? 'tls' : groups[row.client]
 }
 
-/** The heartbeats of thousands of awake regions, or a compaction, would take CPU time from the other system's run. */
-const quiet = { coreShareMax: 0.15, msMax: 60_000 } as const
+/**
+ * The heartbeats of thousands of awake regions, or a compaction, would take CPU time from the other system's run. TiKV uses almost 0.2
+ * of a core even when 10,000 regions hibernate.
+ */
+const quiet = { coreShareMax: 0.25, msMax: 60_000 } as const
 
 /**
  * A region of TiKV hibernates 10 to 20 s after its last request, and wakes once more to truncate its log. A wait for that after every

@@ -12,6 +12,7 @@ import { drawOperations } from '../../bench/systems/go-load.js'
 import { prefixOf } from '../../bench/systems/grpc-system.js'
 import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
 import { redraw } from '../../bench/tikv/chart-files.js'
+import { evenOut } from '../../bench/tikv/leaders.js'
 import { findTikvRow } from '../../bench/tikv/rows.js'
 import { cacheSettings } from '../../bench/tikv/servers.js'
 import { besideTableOf, checkoutOutcomeOf, checkoutTableOf, outcomeOf } from '../../bench/tikv/table.js'
@@ -142,6 +143,12 @@ t.test('region boundaries have eight bytes and ascend, also for 10,000 regions',
     )
   }
   t.equal(prefixOf('txn', 15, 16), 'bencht0f')
+})
+
+t.test('many leaders are evened out with the fewest transfers', async t => {
+  t.same(evenOut([1, 1, 1, 1, 2, 1], [1, 2, 3]), [3, 2, 3, 1, 2, 1])
+  t.same(evenOut([3, 3, 1, 1, 2], [1, 2, 3]), [3, 3, 1, 1, 2])
+  t.same(evenOut([0, 1, 2], [1, 2, 3]), [3, 1, 2], 'a region without a leader')
 })
 
 t.test('a spread transaction stays in one region', async t => {

@@ -63,12 +63,12 @@ func split(through pd.Client, texts []string) (ids []uint64) {
 }
 
 // PD may refuse to scatter, for example a region that it considers hot. The leaders then stay where they are.
-func splitAndScatter(client *tikv.KVStore, through pd.Client, texts []string) {
+func splitAndScatter(client *tikv.KVStore, through pd.Client, p plan) {
 	var ids []uint64
-	for some := range slices.Chunk(texts, splitKeysMax) {
+	for some := range slices.Chunk(p.SplitKeys, splitKeysMax) {
 		ids = append(ids, split(through, some)...)
 	}
-	if len(ids) == 0 || len(ids) > scatteredMax {
+	if p.KeepsLeaders || len(ids) == 0 || len(ids) > scatteredMax {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), splitTimeout)
@@ -96,7 +96,7 @@ func openRaw(p plan) attempt {
 		if p.IsV1 {
 			through = txns.GetPDClient()
 		}
-		splitAndScatter(txns.KVStore, through, p.SplitKeys)
+		splitAndScatter(txns.KVStore, through, p)
 	}
 	return func(ctx context.Context, op operation, value func() []byte) (bool, error) {
 		if op.Does == "delete" {
@@ -139,7 +139,7 @@ func txnClient(p plan) *txnkv.Client {
 
 func openKarst(p plan) attempt {
 	client := txnClient(p)
-	splitAndScatter(client.KVStore, client.GetPDClient(), p.SplitKeys)
+	splitAndScatter(client.KVStore, client.GetPDClient(), p)
 	return func(ctx context.Context, op operation, value func() []byte) (bool, error) {
 		txn, err := client.Begin()
 		if err != nil {

@@ -41,6 +41,8 @@ type plan struct {
 	TLS struct{ CaPath, CertPath, KeyPath string }
 	// Regions are split at these keys, and scattered, before the first operation.
 	SplitKeys []string
+	// The caller places the leaders, so the regions are not scattered.
+	KeepsLeaders bool
 	// Taken in turn, and from the beginning again.
 	Operations []operation
 	// Nil: the measurement starts at once.
