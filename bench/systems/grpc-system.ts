@@ -9,10 +9,14 @@ type Mode = 'raw' | 'txn'
 
 const batchKeys = 100
 const loadLanes = 8
+/** One run of the loader gets the keys of this many records. */
+const loadRecordsMax = 500_000
 const loadSecondsMax = 3_600
 /** The region's number takes two base-36 digits of a key, or three if there are more regions than this. */
-const fewRegionsMax = 36 ** 2
+export const fewRegionsMax = 36 ** 2
 const regionsMax = 36 ** 3
+/** The loader splits off 128 regions with each request, so each request then divides one block. */
+const blockRegions = 129
 const leadInSeconds = 1
 /** As in the transactional workloads on the benchmark's own cluster. */
 const txnRegionsMin = 3
@@ -25,6 +29,9 @@ export function prefixOf(mode: Mode, region: number, regions: number): string {
   return start + region.toString(36).padStart(8 - start.length, '0')
 }
 
+/** The prefix, and the record's number. */
+export const keyBytes = 20
+
 /** A cluster that is loaded and measured through client-go alone, so it may be TiKV. */
 export class GrpcSystem implements System {
   readonly drivers: readonly Driver[] = [
@@ -32,9 +39,9 @@ export class GrpcSystem implements System {
       client: '1 process, Go',
       sharing: 'go',
       skips: cell =>
-        goRunsTxns(cell) || (['put', 'get'].includes(cell.work.name) && cell.rate === 0)
+        goRunsTxns(cell) || (['put', 'get', 'scan'].includes(cell.work.name) && cell.rate === 0)
           ? undefined
-          : 'Go runs only put, get and optimistic transactions in a closed loop',
+          : 'Go runs only put, get, scan and optimistic transactions in a closed loop',
       prepare: async (cell, settings) => {
         if (this.regions > fewRegionsMax) this.#started = await this.#startWithRoutes(cell, settings)
       },
@@ -53,7 +60,7 @@ export class GrpcSystem implements System {
   /** @param cluster  serves API V2, and is split through its own protocol */
   constructor(
     readonly name: string,
-    readonly target: Pick<GoPlan, 'address' | 'isV1' | 'tls'>,
+    readonly target: Pick<GoPlan, 'address' | 'isV1' | 'tls' | 'keepsLeaders'>,
     readonly regions: number,
     readonly cluster?: KarstCluster,
   ) {
@@ -85,14 +92,30 @@ export class GrpcSystem implements System {
     return this.cluster?.pids ?? []
   }
 
-  /** Writes the records, now that the cell shows whether they are raw or transactional. */
-  async prepare(cell: Cell, settings: RunSettings): Promise<void> {
+  /**
+   * Writes the records, now that the cell shows whether they are raw or transactional.
+   * @param placeBlocks  places the leaders when many regions are split only into blocks. Their regions inherit them, which saves thousands
+   *   of transfers.
+   */
+  async prepare(cell: Cell, settings: RunSettings, placeBlocks?: () => Promise<void>): Promise<void> {
     const mode = modeOf(cell)
     if (this.#loaded.has(mode)) return
     const { cluster } = this
     const starts = Array.from({ length: this.#regionsOf(mode) }, (_, region) => this.#prefix(mode, region))
     await (mode === 'raw' ? cluster?.split(starts) : cluster?.splitTxns(starts))
-    await this.#onAllRecords('write', mode, settings, cluster ? [] : starts)
+    const hasBlocks = placeBlocks !== undefined && this.regions > fewRegionsMax
+    const isBlockStart = (region: number): boolean => hasBlocks && region % blockRegions === 0
+    if (hasBlocks) {
+      const blockStarts = starts.filter((_, region) => isBlockStart(region))
+      await this.#onAllRecords('write', mode, { ...settings, records: 1 }, blockStarts)
+      await placeBlocks()
+    }
+    await this.#onAllRecords(
+      'write',
+      mode,
+      settings,
+      cluster ? [] : starts.filter((_, region) => !isBlockStart(region)),
+    )
     this.#loaded.set(mode, settings)
     await cluster?.dealLeaders(starts, mode)
   }
@@ -140,25 +163,28 @@ export class GrpcSystem implements System {
     splitKeys: readonly string[],
   ): Promise<void> {
     const { records, signal } = settings
-    const operations = Array.from({ length: Math.ceil(records / batchKeys) }, (_, batch) => {
-      const first = batch * batchKeys
-      return {
-        does,
-        keys: Array.from({ length: Math.min(batchKeys, records - first) }, (_, at) =>
-          this.#key(mode, first + at, records),
-        ),
+    for (let start = 0; start < records; start += loadRecordsMax) {
+      const end = Math.min(start + loadRecordsMax, records)
+      const operations = Array.from({ length: Math.ceil((end - start) / batchKeys) }, (_, batch) => {
+        const first = start + batch * batchKeys
+        return {
+          does,
+          keys: Array.from({ length: Math.min(batchKeys, end - first) }, (_, at) =>
+            this.#key(mode, first + at, records),
+          ),
+        }
+      })
+      const plan = {
+        ...this.#plan(mode, settings),
+        seconds: loadSecondsMax,
+        isOnce: true,
+        inFlight: loadLanes,
+        operations,
+        splitKeys: start === 0 ? splitKeys : [],
       }
-    })
-    const plan = {
-      ...this.#plan(mode, settings),
-      seconds: loadSecondsMax,
-      isOnce: true,
-      inFlight: loadLanes,
-      operations,
-      splitKeys,
+      const { failed, firstError } = await runGo(plan, signal)
+      if (failed > 0)
+        throw new BenchError(`cannot ${does} the records at ${this.target.address}: ${firstError ?? 'no reason given'}`)
     }
-    const { failed, firstError } = await runGo(plan, signal)
-    if (failed > 0)
-      throw new BenchError(`cannot ${does} the records at ${this.target.address}: ${firstError ?? 'no reason given'}`)
   }
 }

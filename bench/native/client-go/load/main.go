@@ -25,6 +25,7 @@ import (
 type operation struct {
 	Does   string
 	Keys   []string
+	Rows   int
 	Commit struct{ AsyncCommit, OnePc *bool }
 }
 
@@ -32,7 +33,7 @@ type plan struct {
 	System, Address, Latencies string
 	Seconds                    float64
 	InFlight, ValueBytes       int
-	// IsRaw: each operation gets or puts its first key. IsV1: API V1 instead of the keyspace DEFAULT.
+	// IsRaw: each operation gets, puts or scans from its first key. IsV1: API V1 instead of the keyspace DEFAULT.
 	IsRaw, IsV1 bool
 	// IsOnce: run each operation once, however long that takes. It loads and removes the records.
 	IsOnce bool
@@ -40,6 +41,8 @@ type plan struct {
 	TLS struct{ CaPath, CertPath, KeyPath string }
 	// Regions are split at these keys, and scattered, before the first operation.
 	SplitKeys []string
+	// The caller places the leaders, so the regions are not scattered.
+	KeepsLeaders bool
 	// Taken in turn, and from the beginning again.
 	Operations []operation
 	// Nil: the measurement starts at once.
