@@ -1,5 +1,5 @@
 // @ts-check
-// Usage: npm run qualify [-- ROW… | --report]
+// Usage: npm run qualify [-- [--minutes N] [ROW…] | --report]
 // Runs the long checks of rows.mjs on the pinned runtime. test/TOOLS.md describes it.
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'

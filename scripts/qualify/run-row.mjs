@@ -26,12 +26,13 @@ export const markOf = root => `${root}:`
 const pathIn = variable => resolve(process.env['INIT_CWD'] ?? '.', process.env[variable] ?? '')
 
 /** @param {Row} row @param {string} data @returns {string[]} */
-function missingFor({ programs = [], paths = [], gib = 0, isPackaged }, data) {
+function missingFor({ programs = [], paths = [], files = [], gib = 0, isPackaged }, data) {
   const { bavail, bsize } = statfsSync(data)
   return [
     ...(isPackaged && process.getuid?.() !== 0 ? ['root'] : []),
     ...programs.filter(name => !hasCommand(name)).map(name => `\`${name}\``),
-    ...paths.filter(name => !process.env[name] || !existsSync(pathIn(name))).map(name => `an existing path in \`${name}\``),
+    ...paths.flatMap(name => (!process.env[name] || !existsSync(pathIn(name)) ? [`an existing path in \`${name}\``]
+      : files.filter(file => !existsSync(join(pathIn(name), file))).map(file => `\`${file}\` in \`${name}\``))),
     ...(bavail * bsize < gib * 2 ** 30 ? [`${gib} GiB of free disk`] : []),
   ]
 }

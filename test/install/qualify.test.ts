@@ -160,6 +160,31 @@ t.test('a row that lacks something is not run, and is tried again', async t => {
   t.equal(repository.results['path']?.result, 'passed')
 })
 
+t.test('a folder without the program is not run, and that does not replace a failure', async t => {
+  const repository = new Repository(t, [row('outside', 'false', { paths: ['OUTSIDE'], files: ['source', 'server'] })])
+  const env = { OUTSIDE: join(repository.root, 'test') }
+  t.match(await repository.run([], env), { code: 3, ran: { length: 0 } })
+  t.match(repository.results, { outside: { result: 'not run', reason: /^needs `server` in `OUTSIDE`$/ } })
+  writeFiles(repository.root, { 'test/server': '' })
+  repository.commit()
+  t.match(await repository.run([], env), { code: 1, ran: ['outside'] })
+  t.match(await repository.run(['outside']), { code: 1, ran: { length: 0 } })
+  t.equal(repository.results['outside']?.result, 'failed')
+})
+
+t.test('a row that does not fit into --minutes is left to the next run, which may be in another clone', async t => {
+  const first = new Repository(t, [row('one'), row('long', 'true', { minutes: 60 }), row('two')])
+  for (const args of [['--minutes', 'soon'], ['--minutes', '0'], ['--hours'], ['--report', 'one']])
+    t.match(await first.run(args), { code: 2, err: 'Usage', ran: { length: 0 } })
+  t.match(await first.run(['--minutes', '60']), { code: 3, ran: ['one', 'two'] })
+  first.commit()
+  const second = new Repository(t, first.rows)
+  second.git('fetch', '--quiet', first.root, 'HEAD')
+  second.git('reset', '--quiet', '--hard', 'FETCH_HEAD')
+  t.match(await second.run(['--minutes', '70']), { code: 0, ran: { length: 1, 0: 'long' } })
+  t.match(second.results, first.results)
+})
+
 t.test('a row gets the pinned Node, and no variable that replaces the runtime', async t => {
   const repository = new Repository(t, [row('one', 'test "$(node -v)$KARST_ADDON$KARST_NODE$NODE_OPTIONS" = pinned')])
   t.match(await repository.run([], { KARST_ADDON: 'a', KARST_NODE: 'b', NODE_OPTIONS: '--no-warnings' }), { code: 0 })
