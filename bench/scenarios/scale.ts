@@ -1,6 +1,7 @@
 /** `karst bench scale`: far more data than cache and open files, through the life of a cluster. */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, statfsSync } from 'node:fs'
+import { KarstError } from '../../src/client/errors.js'
 import { withDefaults, type Bench } from '../harness/bench.js'
 import { BenchError, sumOf } from '../harness/figures.js'
 import { inParallel, msOf, pause } from '../harness/processes.js'
@@ -21,6 +22,12 @@ const regionBytesMax = 256 << 20
 const batchesInFlight = 8
 /** Three replicas, the fourth store's share, and what compaction has not reclaimed yet. */
 const diskFactor = 4.5
+const killPhase = 'kill and restart a store'
+
+interface Failure {
+  readonly phase: string
+  readonly error: unknown
+}
 
 const mib = (bytes: number): string => (bytes / 2 ** 20).toFixed(0)
 
@@ -32,6 +39,7 @@ export async function runScale(given: Bench): Promise<void> {
   limitOpenFiles()
   const regionKib = Math.max(64, Math.floor(Math.min(regionBytesMax, (records * valueBytes) / regions) / 1_024))
   const rng = new Rng(seed)
+  const failures: Failure[] = []
   const cluster = await MovingCluster.start(bench, {
     settings: ['storage.block-cache.capacity=256MiB', `coprocessor.region-split-size=${regionKib}KiB`],
     set: set.filter(one => !one.startsWith('schedule.')),
@@ -39,8 +47,22 @@ export async function runScale(given: Bench): Promise<void> {
     nextRecord: () => rng.below(records),
     writeShare: 0.05,
     startsEmpty: true,
+    onError: (phase, error) => failures.push({ phase, error }),
   })
   await story(cluster)
+  checkFailures(failures, bench.options.inFlight[0]!)
+}
+
+/** Only the writes that are in flight when their store is killed may fail, with an unknown outcome. @throws BenchError */
+export function checkFailures(failures: readonly Failure[], inFlight: number): void {
+  const isExcused = ({ phase, error }: Failure): boolean =>
+    phase === killPhase && error instanceof KarstError && error.isUndetermined
+  const first = failures.find(failure => !isExcused(failure)) ?? failures[inFlight]
+  if (first === undefined) return
+  throw new BenchError(
+    `${failures.length} requests failed, such as one in the phase "${first.phase}": ${String(first.error)}. ` +
+      `Only the ${inFlight} that are in flight when a store is killed may fail, with an unknown outcome`,
+  )
 }
 
 export function checkDisk(folder: string, neededBytes: number, remedy = 'fewer --records'): void {
@@ -99,7 +121,7 @@ async function story(cluster: MovingCluster): Promise<void> {
     await cluster.until('the store is drained', stores => stores.length === 3)
     await processes.kill(node)
   })
-  await underLoad('kill and restart a store', () => karst.relaunch(processes.stores[1]!))
+  await underLoad(killPhase, () => karst.relaunch(processes.stores[1]!))
   await watched('kill and restart all nodes', () => restartAll(cluster))
   await watched('scan all rows', () => cluster.audit())
   cluster.report(notes, tableOf(rows))

@@ -22,6 +22,8 @@ export interface MovingPlan extends ClusterPlan {
   readonly writeShare: number
   /** The scenario calls `fill` itself. */
   readonly startsEmpty?: boolean
+  /** Gets the error of each request of the load that fails. */
+  readonly onError?: (phase: string, error: unknown) => void
 }
 
 /** Three stores with data, a fourth that may be started, and a load that is measured phase by phase while PD moves regions. */
@@ -126,7 +128,10 @@ export class MovingCluster {
     const [{ plan, options }, { raw }] = [this, this.karst.client]
     const request = (): Promise<unknown> => {
       const record = plan.nextRecord()
-      return Math.random() < plan.writeShare ? raw.put(keyOf(record), this.#valueOf(record)) : raw.get(keyOf(record))
+      const response =
+        Math.random() < plan.writeShare ? raw.put(keyOf(record), this.#valueOf(record)) : raw.get(keyOf(record))
+      if (plan.onError !== undefined) response.catch((error: unknown) => plan.onError?.(name, error))
+      return response
     }
     let result!: T
     say(name)
