@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { packageRoot } from '#package'
+import { pinnedNode } from '#scripts/install/pinned-node.mjs'
 import type * as karst from '../../src/index.js'
 
 /** Commit ids, oldest first. README.md has their versions. */
@@ -52,10 +53,12 @@ export const libraryOf = async (root: string): Promise<typeof karst> =>
 /**
  * Extracts a release from git history and builds it with its own bootstrap script, once. The builds are cached under
  * $KARST_RELEASES, or dist/releases.
+ * @param isPinnedOnly  a separate build without an addon for the system's RocksDB. Its program switches to its own pinned Node.
  * @returns its root folder
  */
-export function buildRelease(name: ReleaseName): string {
-  const root = join(process.env.KARST_RELEASES ?? join(currentRoot, 'dist/releases'), name)
+export function buildRelease(name: ReleaseName, isPinnedOnly = false): string {
+  const builds = process.env.KARST_RELEASES ?? join(currentRoot, 'dist/releases')
+  const root = join(builds, isPinnedOnly ? `${name}-pinned` : name)
   const stamp = join(root, '.built')
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === process.version) return root
   console.log(`building release ${name} in ${root}; this takes a minute or two, once`)
@@ -74,10 +77,20 @@ export function buildRelease(name: ReleaseName): string {
   rmSync(root, { recursive: true, force: true })
   mkdirSync(root, { recursive: true })
   execFileSync('tar', ['-x', '-C', root], { input: archive })
-  execFileSync(process.execPath, ['scripts/bootstrap.mjs'], { cwd: root, stdio: 'inherit' })
+  // Biome refuses to format a checkout that contains a second configuration.
+  rmSync(join(root, 'biome.json'), { force: true })
+  const flags = isPinnedOnly ? ['--pinned'] : []
+  execFileSync(process.execPath, ['scripts/bootstrap.mjs', ...flags], { cwd: root, stdio: 'inherit' })
   writeFileSync(stamp, process.version)
   return root
 }
+
+/**
+ * The release from which an upgrade starts. If this process is on the pinned runtime, the release runs on the one that it shipped with.
+ * Otherwise both use the system's RocksDB, because a folder cannot go back to an older one.
+ */
+export const buildForUpgrade = (name: ReleaseName): string =>
+  buildRelease(name, pinnedNode() === process.execPath && isSince(name, '2f1d7745'))
 
 /** Also gives a release's build the pinned Node and RocksDB, which its packages ship from 0.7.0 on. */
 export function buildPinnedAddon(name: ReleaseName): void {

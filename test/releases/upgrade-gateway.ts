@@ -7,7 +7,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
 import { OpenEndpoint } from '../gateway/open-endpoint.js'
 import { Node, Nodes, runCli } from './nodes.js'
-import { buildRelease, currentRoot } from './releases.js'
+import { buildForUpgrade, currentRoot } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
 const retried = <T>(what: string, run: () => Promise<T>): Promise<T> =>
@@ -110,7 +110,7 @@ async function fillAndRecover(
 }
 
 export async function upgradeGateway(from: ReleaseName, home: string): Promise<void> {
-  const previous = buildRelease(from)
+  const previous = buildForUpgrade(from)
   // 290b2f5 could use the keyspace that later releases reserve for the V1 view.
   const keptKey = bytes(from === '290b2f5' ? 'x\xff\xff\xfeold' : 'x\0\0\0old')
   mkdirSync(home)

@@ -14,7 +14,7 @@ import type { KarstClient } from '../../src/index.js'
 import { connectTo, engineKeyOfText, splitAt } from '../../src/verify/cluster-access.js'
 import { encryptionSettings, Nodes, runCli, setFlags, writeMasterKey } from './nodes.js'
 import type { Node } from './nodes.js'
-import { buildRelease, currentRoot, isSince, libraryOf, manifestOf, releases } from './releases.js'
+import { buildForUpgrade, currentRoot, isSince, libraryOf, manifestOf, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { upgradeGateway } from './upgrade-gateway.js'
 import { UpgradeLoad, checkRawRows, keysOfSteps } from './upgrade-load.js'
@@ -137,7 +137,7 @@ async function split(previous: string, home: string, nodes: Nodes, regions: numb
 async function run(from: ReleaseName, home: string, regions: number): Promise<void> {
   // No rolling upgrade starts from e87673d, so its client is checked with the release after it.
   const oldestClient = from === '290b2f5' ? 'e87673d' : from
-  const [first, previous] = [buildRelease(oldestClient), buildRelease(from)]
+  const [first, previous] = [buildForUpgrade(oldestClient), buildForUpgrade(from)]
   const isLoggedAndEncrypted = isSince(from, '30611a33')
   const flags = isLoggedAndEncrypted ? setFlags(encryptionSettings(writeMasterKey(home))) : []
   const nodes = await Nodes.plan(home, { pd: 3, stores: 3, pdArgs: flags, storeArgs: flags })
