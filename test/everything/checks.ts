@@ -11,6 +11,7 @@ import type { Load, Point } from './load.js'
 import { assertCleanLog, assertNoPlaintext } from './oracles.js'
 import { twoPointsOf } from './plan.js'
 import type { CheckName } from './plan.js'
+import { checkRota } from './rota.js'
 import { nameOf, Site } from './site.js'
 import { readTables, tableNames, withSql } from './sql-bank.js'
 import { readBank, storedSecretText, textOf } from './tenant.js'
@@ -30,6 +31,13 @@ async function indexes({ tidb, indexBuilds }: Load): Promise<string> {
   return `ADMIN CHECK TABLE passes; ${ingested} builds ingested files`
 }
 
+async function serializable({ rota }: Load): Promise<string> {
+  const { client, preventedSkews } = rota!
+  await checkRota('at the end', client.snapshot())
+  assert.ok(preventedSkews > 0, 'no two transactions of the rota have conflicted')
+  return `a conflict has prevented write skew ${preventedSkews} times`
+}
+
 async function restorePoint(load: Load, { ts, counts }: Point, own: Own): Promise<void> {
   const target = await Site.prepare(join(load.site.folder, `restore-${ts}`), { hosts: 1, disks: 1 })
   own(target)
@@ -41,6 +49,12 @@ async function restorePoint(load: Load, { ts, counts }: Point, own: Own): Promis
     for (const { ledger, keyspace } of load.tenants.filter(tenant => counts.has(tenant.ledger))) {
       const client = await target.connect('admin', { keyspace, timeoutMs: patienceMs })
       ledger.checkEqual(what, await readBank(client.snapshot()), counts.get(ledger)!)
+      if (ledger === load.tenants[0]!.ledger) await checkRota(what, client.snapshot())
+    }
+    const { ledger: restored } = load.restored!
+    if (counts.has(restored)) {
+      const client = await target.connect('admin', { keyspace: restored.name, timeoutMs: patienceMs })
+      restored.checkEqual(what, await readBank(client.snapshot()), counts.get(restored)!)
     }
     await withSql(await target.startTidb(), async sql => {
       load.ledger.checkEqual(what, await readTables(sql, load.ledger), counts.get(load.ledger)!)
@@ -87,7 +101,7 @@ async function gc({ site, gcProbeTs, movesSafePoint }: Load): Promise<string> {
   return `every store collects up to ${Math.round((Date.now() - horizonMs) / 1_000)} s ago, and old versions are gone`
 }
 
-async function regions({ site }: Load): Promise<string> {
+export async function compareReplicas({ site }: Pick<Load, 'site'>): Promise<string> {
   // Exit code 3 means that the check is incomplete, as when a region merges or moves meanwhile.
   for (let attempt = 1; ; attempt++) {
     const { code, out, err } = await site.run(['ctl', 'region', 'check', ...site.pdFlags])
@@ -124,9 +138,10 @@ function logs({ site }: Pick<Load, 'site'>): string {
 
 export const checks: Record<CheckName, (load: Load, own: Own) => Promise<string> | string> = {
   indexes,
+  serializable,
   restore,
   gc,
-  regions,
+  regions: compareReplicas,
   plaintext,
   health,
   logs,

@@ -1,4 +1,4 @@
-/** Everything that runs beside the steps: transfers, audits, index builds, feeds, GC and the continuous backup. */
+/** Everything that runs beside the steps: transfers, the rota, audits, index builds, feeds, GC and the continuous backup. */
 import { join } from 'node:path'
 import { logBackupStatus } from '../../src/backup/history-check.js'
 import { ts as toTs } from '../../src/common/ids.js'
@@ -12,8 +12,11 @@ import type { Feed } from './feeds.js'
 import { Ledger } from './ledger.js'
 import { Registers } from './oracles.js'
 import type { Options } from './plan.js'
+import { RestoredTenant } from './restored-tenant.js'
+import { Rota } from './rota.js'
 import { writeKey } from './site.js'
 import type { Site } from './site.js'
+import type { Spread } from './spread.js'
 import { createTables, readTables, rebuildIndex, sessionOf, transferInSql, withSql } from './sql-bank.js'
 import { bankRange, readBank, secretText, Tenant } from './tenant.js'
 import { Workers } from './workers.js'
@@ -36,6 +39,8 @@ export class Load {
   readonly workers: Workers
   readonly ledger: Ledger
   readonly tenants: Tenant[] = []
+  /** The names of the workers that use those tenants. */
+  readonly tenantWorkers: string[] = []
   readonly feeds: Feed[] = []
   /** All are in the continuous backup. */
   readonly points: Point[] = []
@@ -44,6 +49,10 @@ export class Load {
   readonly backupFolder: string
   /** The location and its key, as arguments of `karst backup`. */
   readonly location: readonly string[]
+  spread: Spread | undefined
+  /** It is in the first tenant's keyspace. */
+  rota: Rota | undefined
+  restored: RestoredTenant | undefined
   gcProbeTs = 0n
   indexBuilds = 0
   isUpgraded = false
@@ -89,7 +98,7 @@ export class Load {
     await site.karst(['backup', 'create', ...this.location, '--continuous', ...site.pdFlags], root)
     const [auditor, builder] = [sessionOf(tidb), sessionOf(tidb)]
     workers.repeat('audit', 5_000, () => auditor(sql => this.audit(sql)))
-    const build = (): Promise<unknown> => this.#alone(() => builder(rebuildIndex)).then(() => this.indexBuilds++)
+    const build = (): Promise<unknown> => this.alone(() => builder(rebuildIndex)).then(() => this.indexBuilds++)
     workers.repeat('index build', options.minutes === undefined ? 25_000 : 45_000, build, false)
   }
 
@@ -105,16 +114,23 @@ export class Load {
     this.workers.repeat('GC', 10_000, collect, false)
   }
 
-  /** Named keyspaces need this release on every node. */
+  /** Serializable transactions need this release on every node. */
   async addTenants(): Promise<void> {
+    const repeat = (name: string, step: () => Promise<void>): void => {
+      this.tenantWorkers.push(name)
+      this.workers.repeat(name, this.#pauseMs, step)
+    }
     for (const [at, name] of ['north', 'south'].entries()) {
       const ledger = new Ledger(name, this.options.seed + ((at + 1) << 28), { accounts: 200, tellers: 2 })
       const tenant = await Tenant.create(this.site, ledger)
       this.feeds.push(await watchFeed(name, tenant.client, bankRange, error => this.workers.onFailure('feed', error)))
+      // The restore of an audit that includes a tenant must find the rota too.
+      this.rota ??= await Rota.create(tenant.client)
       this.tenants.push(tenant)
-      for (const teller of ledger.possible.keys())
-        this.workers.repeat(`${name}'s teller ${teller}`, this.#pauseMs, () => tenant.transfer(teller))
+      for (const teller of ledger.possible.keys()) repeat(`${name}'s teller ${teller}`, () => tenant.transfer(teller))
     }
+    repeat('the rota', () => this.rota!.turn())
+    this.restored = await RestoredTenant.create(this.site, this.options.seed + (3 << 28))
   }
 
   /** Checks every row of every bank at one timestamp. Every second audit reads from followers. */
@@ -122,6 +138,7 @@ export class Load {
     const tenants = [...this.tenants]
     const ledgers = [this.ledger, ...tenants.map(({ ledger }) => ledger)]
     const least = ledgers.map(({ acknowledged }) => [...acknowledged])
+    const settled = this.restored?.settled
     const readFrom = this.points.length % 2 === 0 ? 'leader' : 'follower'
     await sql.query(`set tidb_replica_read = '${readFrom}'; begin`)
     const ts = BigInt((await scalar(sql, 'select @@tidb_current_ts'))!)
@@ -129,7 +146,11 @@ export class Load {
     await sql.query('commit')
     for (const { client } of tenants) found.push(await readBank(client.snapshot(ts, { readFrom })))
     const what = `the ${readFrom}s' snapshot ${ts}`
-    const point = { ts, counts: new Map(ledgers.map((one, at) => [one, one.check(what, found[at]!, least[at])])) }
+    const counts = new Map<Ledger, readonly number[]>(
+      ledgers.map((one, at) => [one, one.check(what, found[at]!, least[at])]),
+    )
+    const point = { ts, counts }
+    if (settled !== undefined && settled === this.restored?.settled) counts.set(this.restored.ledger, settled)
     this.points.push(point)
     return point
   }
@@ -153,11 +174,11 @@ export class Load {
 
   /** Adds a base to the continuous backup. */
   backUp(): Promise<{ readonly name: string; readonly warnings: readonly string[] }> {
-    return this.#alone(() => this.site.karst(['backup', 'create', ...this.location, ...this.site.pdFlags]))
+    return this.alone(() => this.site.karst(['backup', 'create', ...this.location, ...this.site.pdFlags]))
   }
 
-  /** The manual forbids a backup during an index build. */
-  #alone<T>(work: () => Promise<T>): Promise<T> {
+  /** Runs `work` between two index builds. The manual requires that for a backup. */
+  alone<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#exclusive.then(work)
     this.#exclusive = Promise.allSettled([result])
     return result

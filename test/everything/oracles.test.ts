@@ -6,9 +6,10 @@ import t from 'tap'
 import { folder } from '../../bench/harness/cli-service.js'
 import { ClosedError, InvalidArgumentError } from '../../src/client/errors.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import type { PeerInfo } from '../../src/wire/messages.js'
 import { documentOf, Ledger, md5, openingBalance, receiptsKept } from './ledger.js'
 import type { Rows } from './ledger.js'
-import { assertCleanLog, assertNoPlaintext, Copy, Registers } from './oracles.js'
+import { assertCleanLog, assertNoPlaintext, Copy, missedWrites, Registers } from './oracles.js'
 import { optionsOf, partNames, roundsOf, stepNames, twoPointsOf } from './plan.js'
 import { bankRange, storedSecretText } from './tenant.js'
 import { diskMib, memoryMib, openFiles, trendsOf } from './usage.js'
@@ -89,6 +90,15 @@ t.test('a key has its last acknowledged value, or one whose outcome is unknown',
   t.throws(check({ k: '3', refused: '1' }), /refused is 1/)
 })
 
+t.test('a replica must catch up from the log if it has missed writes, and its region is unchanged', async t => {
+  const replica = (id: number, index: number, { peerId = id, version = 1, confVer = 1 } = {}): PeerInfo =>
+    ({ region: { regionId: id, epoch: { version, confVer } }, peerId, committed: index, lastIndex: index }) as PeerInfo
+  const before = [1, 2, 3, 4, 5, 6].map(id => replica(id, 10))
+  const others = [replica(1, 11), replica(2, 10), ...[3, 4, 5].map(id => replica(id, 20))]
+  const changed = [replica(3, 20, { version: 2 }), replica(4, 20, { confVer: 2 }), replica(5, 20, { peerId: 9 })]
+  t.strictSame(missedWrites(before, others, [replica(1, 11), replica(2, 10), ...changed]), [1])
+})
+
 t.test('plaintext in any file, and a logged bug, are found', async t => {
   const root = folder(t)
   t.throws(() => assertNoPlaintext(root, 'secret'), /has no files/)
@@ -124,14 +134,44 @@ t.test('each round has every step once, and a seed repeats the plan', async t =>
     [...hour, ...short].map(({ leastMs }) => leastMs),
     [900_000, 900_000, 900_000, 900_000, 0],
   )
-  for (const { steps, leastMs } of [...hour, ...short]) {
-    t.strictSame(steps.map(({ name }) => name).sort(), [...stepNames].sort())
+  for (const [round, { steps, leastMs }] of [...hour, ...short].entries()) {
+    const wanted = stepNames.filter(name => name !== 'reboot' || round === 2 || round === 4)
+    t.strictSame(steps.map(({ name }) => name).sort(), wanted.sort())
     t.ok(steps.every(({ host, atMs }) => host > 0 && host < 3 && atMs <= leastMs))
   }
   t.strictSame(roundsOf(optionsOf(['--seed', '1'], 2)), hour)
   t.notSame(roundsOf(optionsOf([], 2)), hour)
   for (let seed = 0; seed < 20; seed++) t.match(twoPointsOf([...'abcde'], seed).join(''), /^[ab][cde]$/)
   t.throws(() => twoPointsOf(['a'], 1), /two points are needed/)
+})
+
+t.test('the logs are emptied at the same time in the compared quarters, and a reboot has its time', async t => {
+  for (let seed = 0; seed < 20; seed++) {
+    const hour = roundsOf(optionsOf([], seed)).map(({ steps }) => steps)
+    t.strictSame(new Set(hour.map(steps => steps.at(-1)!.name)), new Set(['rotate-keys']))
+    t.equal(hour[1]!.at(-1)!.atMs, hour[3]!.at(-1)!.atMs)
+    const [reboot, next] = hour[2]!.slice(hour[2]!.findIndex(({ name }) => name === 'reboot'))
+    t.ok(next!.atMs > reboot!.atMs + reboot!.forMs)
+  }
+  const downMs = (...args: string[]): number[] =>
+    roundsOf(optionsOf([...args, '--only', 'reboot'], 1)).flatMap(({ steps }) => steps.map(({ forMs }) => forMs))
+  t.strictSame(
+    [downMs(), downMs('--minutes', '120'), downMs('--minutes', '12'), downMs('--short')],
+    [[300_000], [300_000], [60_000], [25_000]],
+  )
+})
+
+t.test("a neighbour's errors count until its next success", async t => {
+  const workers = new Workers((_, error) => t.error(error))
+  const failing = { neighbour: 1, other: 0 }
+  for (const name of ['neighbour', 'other'] as const)
+    workers.repeat(name, 0, () => (failing[name]-- > 0 ? Promise.reject(new ClosedError()) : Promise.resolve()))
+  await workers.progress()
+  const during = (more: object): Promise<string[]> =>
+    workers.errorsDuring(['neighbour'], async () => void Object.assign(failing, more))
+  t.strictSame(await during({ other: 1 }), [])
+  t.match(await during({ neighbour: 1 }), { length: 1, 0: /^neighbour: ClosedError/ })
+  await workers.stop()
 })
 
 t.test('options', async t => {

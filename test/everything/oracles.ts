@@ -1,7 +1,8 @@
-/** The checks of a feed's copy, of writes under overload, and of files and logs. */
+/** The checks of a feed's copy, of writes under overload, of a catch-up, and of files and logs. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { PeerInfo } from '../../src/wire/messages.js'
 import { md5 } from './ledger.js'
 
 interface Change {
@@ -58,6 +59,25 @@ export class Registers {
       assert.ok(isAllowed, `${key} is ${value ?? 'absent'}, but its last acknowledged write was ${last ?? 'none'}`)
     }
   }
+}
+
+/**
+ * The regions whose replica on a node has missed writes while the node was down. A region that has split, merged or moved meanwhile is left
+ * out, because its new replicas may need a snapshot.
+ * @param before  the node's replicas before it stopped, and `after`, when it has caught up
+ * @param others  another node's replicas at the end of the outage
+ */
+export function missedWrites(
+  before: readonly PeerInfo[],
+  others: readonly PeerInfo[],
+  after: readonly PeerInfo[],
+): number[] {
+  const idOf = ({ peerId, region: { epoch } }: PeerInfo): string => `${peerId} ${epoch.confVer}:${epoch.version}`
+  const unchanged = new Set(after.map(idOf))
+  const committed = new Map(others.map(peer => [peer.region.regionId, peer.committed]))
+  return before
+    .filter(peer => unchanged.has(idOf(peer)) && (committed.get(peer.region.regionId) ?? 0) > peer.lastIndex)
+    .map(({ region }) => region.regionId)
 }
 
 /** What `read` returns for each file below a folder. A running store may delete files and folders meanwhile. */

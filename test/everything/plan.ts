@@ -7,16 +7,27 @@ export const stepNames = [
   'kill-pd',
   'pause-pd',
   'split',
+  'reboot',
   'slow-disk',
   'kill-store',
   'rotate-keys',
   'kill-node',
   'backup',
+  'restore-tenant',
   'pause-node',
   'overload',
   'replace-disk',
 ] as const
-export const checkNames = ['indexes', 'restore', 'gc', 'regions', 'plaintext', 'health', 'logs'] as const
+export const checkNames = [
+  'indexes',
+  'serializable',
+  'restore',
+  'gc',
+  'regions',
+  'plaintext',
+  'health',
+  'logs',
+] as const
 export const partNames = ['upgrade', ...stepNames, ...checkNames] as const
 
 export type StepName = (typeof stepNames)[number]
@@ -35,7 +46,7 @@ export interface Options {
 }
 
 export const usage = `Usage: npm run compat -- everything [--minutes 60 | --short] [--regions N] [--seed N] [--cdc PATH] [--only PART,…]
-  --minutes  the time after the upgrade and before the final checks. Each quarter of it has every step once
+  --minutes  the time after the upgrade and before the final checks. Each quarter of it has every step once, but only the third has a reboot
   --short    every step once, without pauses. It does not check that resource use stays level
   --regions  adds this many regions before the upgrade. Each is read and written after every step
   --seed     repeats the transfers, the order of the steps, their targets and their lengths, but not their timing
@@ -84,25 +95,41 @@ export interface Round {
   readonly steps: readonly Step[]
 }
 
-/** One round for the short form, and otherwise one for each quarter. All have the same steps, so that their peaks are comparable. */
+/** A reboot takes a twelfth of the run, within these limits. PD counts a store as disconnected after 20 s. */
+const rebootMs = { least: 25_000, most: 300_000 }
+/** The third quarter, whose resource use is not compared. */
+const rebootRound = 2
+
+/**
+ * One round for the short form, and otherwise one for each quarter. The second and the last have the same steps, so that their peaks are
+ * comparable.
+ *
+ * Each quarter ends with `rotate-keys`. That step empties the Raft logs, which this load needs more than a quarter to fill again. At a
+ * random place, it would let the logs grow for a few minutes before one peak, and for up to two quarters before the other.
+ */
 export function roundsOf({ minutes, seed, parts }: Options): Round[] {
   const random = seededRandom(seed)
   const isShort = minutes === undefined
   const leastMs = isShort ? 0 : (minutes * 60_000) / 4
   const names = stepNames.filter(name => parts.includes(name))
   const lengths = new Map(names.map(name => [name, isShort ? 4_000 : Math.round(5_000 + 15_000 * random())]))
-  return Array.from({ length: isShort ? 1 : 4 }, () => ({
-    leastMs,
-    steps: names
-      .map((name, at) => ({ name, rank: isShort ? at : random() }))
+  const downMs = Math.min(rebootMs.most, Math.max(rebootMs.least, Math.round(leastMs / 3)))
+  lengths.set('reboot', downMs)
+  return Array.from({ length: isShort ? 1 : 4 }, (_, round) => {
+    const order = names
+      .filter(name => name !== 'reboot' || isShort || round === rebootRound)
+      .map((name, at) => ({ name, rank: isShort ? at : name === 'rotate-keys' ? 1 : random() }))
       .sort((left, right) => left.rank - right.rank)
-      .map(({ name }, at) => ({
-        name,
-        atMs: (at * leastMs) / names.length,
-        host: random() < 0.5 ? 1 : 2,
-        forMs: lengths.get(name)!,
-      })),
-  }))
+      .map(({ name }) => name)
+    const reservedMs = order.includes('reboot') ? Math.min(downMs, leastMs) : 0
+    const steps = order.map((name, at) => ({
+      name,
+      atMs: (at * (leastMs - reservedMs)) / order.length + (at > order.indexOf('reboot') ? reservedMs : 0),
+      host: random() < 0.5 ? 1 : 2,
+      forMs: lengths.get(name)!,
+    }))
+    return { leastMs, steps }
+  })
 }
 
 /** One point from each half of the run. */

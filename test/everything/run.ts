@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sleep } from '../../src/verify/waiting.js'
-import { buildRelease, currentRoot, manifestOf, releases } from '../releases/releases.js'
+import { buildForUpgrade, currentRoot, manifestOf, releases } from '../releases/releases.js'
 import { checks } from './checks.js'
 import type { Own } from './checks.js'
 import { Load } from './load.js'
@@ -26,8 +26,9 @@ export class Run {
   readonly failures: { readonly part: string; readonly error: unknown }[] = []
   readonly #owned: Parameters<Own>[0][] = []
   readonly #samples: Sample[] = []
+  /** The part of the disk use that is in Raft logs. It explains a failure, and has no limit of its own. */
+  readonly #logSamples: Sample[] = []
   readonly #startedMs = performance.now()
-  #spread: Spread | undefined
   #part = 'start'
   /** 0 outside the rounds. */
   #quarter = 0
@@ -130,9 +131,10 @@ export class Run {
   }
 
   async #start(): Promise<Load> {
-    const root = this.options.parts.includes('upgrade') ? buildRelease(releases.at(-1)!) : currentRoot
+    const root = this.options.parts.includes('upgrade') ? buildForUpgrade(releases.at(-1)!) : currentRoot
     const { seed, regions } = this.options
-    this.#say(`seed ${seed}; starting ${manifestOf(root).version} on ${process.execPath} in ${this.folder}`)
+    this.#say(`seed ${seed}; starting ${manifestOf(root).version} from ${root} in ${this.folder}`)
+    this.#say(`this tree runs on ${process.execPath}`)
     const site = await Site.prepare(this.folder, { hosts: 3, disks: 2, regions })
     this.#own(site)
     await site.start(root)
@@ -143,7 +145,7 @@ export class Run {
     this.#own({ close: () => clearInterval(timer) })
     if (regions > 0) {
       this.#say(`adding ${regions} regions`)
-      this.#spread = await Spread.create(site, regions)
+      load.spread = await Spread.create(site, regions)
     }
     this.#say('starting the load, the feed and the continuous backup')
     await load.start(root)
@@ -162,7 +164,7 @@ export class Run {
   async #recover(load: Load): Promise<void> {
     await load.site.untilWhole()
     await load.workers.progress()
-    await this.#spread?.visit()
+    await load.spread?.visit()
     await Promise.all([load.compareFeeds(), load.untilLogged()])
     const figures = Object.entries(this.#figuresOf(load.site)).slice(0, 3)
     this.#say(`  ${load.summary}; ${figures.map(([name, value]) => `${value} ${name}`).join(', ')}`)
@@ -198,7 +200,9 @@ export class Run {
       if (this.#quarter === 0) return
       const sample = { quarter: this.#quarter, figures: this.#figuresOf(site) }
       this.#samples.push(sample)
-      appendFileSync(join(this.folder, 'usage.jsonl'), `${JSON.stringify({ time: new Date(), ...sample })}\n`)
+      const logMib = diskMib(site.raftFolders)
+      this.#logSamples.push({ quarter: this.#quarter, figures: { 'MiB on disk in Raft logs': logMib } })
+      appendFileSync(join(this.folder, 'usage.jsonl'), `${JSON.stringify({ time: new Date(), ...sample, logMib })}\n`)
     } catch (error) {
       this.abort('the processes', error)
     }
@@ -206,7 +210,7 @@ export class Run {
 
   #checkUsage(): string {
     const trends = trendsOf(this.#samples)
-    for (const { name, early, late } of trends)
+    for (const { name, early, late } of [...trends, ...trendsOf(this.#logSamples)])
       this.#say(`  ${name}: at most ${early} in the second quarter, ${late} in the last (${(late / early).toFixed(2)})`)
     const grown = trends.filter(({ isLevel }) => !isLevel).map(({ name }) => name)
     assert.ok(

@@ -27,15 +27,11 @@ import { encryptionSettings } from '../releases/nodes.js'
 import type { Run } from '../releases/nodes.js'
 import { currentRoot, programOf } from '../releases/releases.js'
 
-/** Caches, memtables and log segments must be full after the first quarter, or their filling would look like a leak. */
+/** Caches and memtables must be full after the first quarter, or their filling would look like a leak. The Raft log has its defaults. */
 const nodeSettings = {
   'storage.block-cache.capacity': '32MiB',
   'coprocessor.column-cache-capacity': '32MiB',
   'rocksdb.write-buffer-size': '16MiB',
-  'raft-engine.cache-size': '8MiB',
-  'raft-engine.target-file-size': '4MiB',
-  // `rotate-keys` empties the Raft log, and this load needs more than a quarter to fill the default size again.
-  'raftstore.raft-log-gc-size-limit': '32MiB',
   'import.staged-file-timeout': '1m',
   // Each store keeps a file of this size, which would hide the growth of its data.
   'storage.reserve-space': '4MiB',
@@ -117,6 +113,10 @@ export class Site {
   /** How long PD may take to rebuild the replicas of a lost store. */
   get rebuildMsMax(): number {
     return patienceMs + rebuildMsPerRegion * (this.shape.regions ?? 0)
+  }
+  /** Of the stores as they were last listed. */
+  get raftFolders(): string[] {
+    return [...this.#stores.values()].flat().map(({ dataDir }) => join(dataDir, 'raft'))
   }
   get masterKeyPath(): string {
     return join(this.folder, `master-${this.#masterKeys}.key`)

@@ -11,6 +11,7 @@ import { currentRoot, manifestOf } from '../releases/releases.js'
 import type { Load } from './load.js'
 import { overload } from './overload.js'
 import type { Step, StepName } from './plan.js'
+import { reboot } from './reboot.js'
 import { nameOf } from './site.js'
 import type { Site } from './site.js'
 import { withSql } from './sql-bank.js'
@@ -157,7 +158,8 @@ async function rotateKeys({ site }: Load): Promise<string> {
     site.configure(masterKey, previous)
     for (const one of site.all) one.child!.kill('SIGHUP')
   }
-  const oldKeys = keysOf(await site.ctl<Reports>('encryption', 'status'))
+  const before = await site.ctl<Reports>('encryption', 'status')
+  const oldKeys = keysOf(before)
   const [previous, next] = [site.masterKeyPath, site.newMasterKey()]
   const digest = createHash('sha256').update(readFileSync(next)).digest('hex')
   reload(next, previous)
@@ -172,7 +174,8 @@ async function rotateKeys({ site }: Load): Promise<string> {
   rmSync(previous)
   const left = keysOf(after).filter(key => oldKeys.includes(key))
   assert.ok(left.length === 0, `the rewrite has left ${left.join(', ')}`)
-  for (const { node, plaintextBytes } of after.nodes) assert.ok(plaintextBytes === 0, `${node} has plaintext`)
+  for (const { node, plaintextBytes } of [...before.nodes, ...after.nodes])
+    assert.ok(plaintextBytes === 0, `${node} has plaintext`)
   return `${after.nodes.length} processes have a new master key, and none of their ${oldKeys.length} earlier data keys`
 }
 
@@ -205,6 +208,8 @@ export const steps: Record<StepName, (load: Load, step: Step) => Promise<string>
   'slow-disk': slowDisk,
   'replace-disk': replaceDisk,
   'rotate-keys': rotateKeys,
+  'restore-tenant': load => load.restored!.takeBack(load),
+  reboot: (load, step) => load.alone(() => reboot(load, step)),
   overload,
   split,
   backup,

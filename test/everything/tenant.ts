@@ -20,7 +20,7 @@ export async function readBank(snapshot: Snapshot): Promise<Rows> {
 }
 
 export class Tenant {
-  private constructor(
+  constructor(
     readonly ledger: Ledger,
     readonly keyspace: number,
     readonly client: KarstClient,

@@ -40,6 +40,7 @@ export class Workers {
   /** The transient errors so far, by cause. */
   readonly errors = new Map<string, number>()
   readonly #workers: Worker[] = []
+  #onError: ((name: string, text: string) => void) | undefined
   #wantedMs = 0
   #isStopped = false
 
@@ -59,6 +60,21 @@ export class Workers {
   progress(): Promise<void> {
     const sinceMs = (this.#wantedMs = performance.now())
     return this.#untilNone('progress of the load', worker => worker.isAwaited && worker.succeededMs < sinceMs)
+  }
+
+  /** @returns the transient errors of these workers during `work`, and until each has succeeded after it */
+  async errorsDuring(names: readonly string[], work: () => Promise<void>): Promise<string[]> {
+    const errors: string[] = []
+    this.#onError = (name, text) => {
+      if (names.includes(name)) errors.push(`${name}: ${text}`)
+    }
+    try {
+      await work()
+      await this.progress()
+    } finally {
+      this.#onError = undefined
+    }
+    return errors
   }
 
   stop(): Promise<void> {
@@ -85,6 +101,7 @@ export class Workers {
       } catch (error) {
         if (!isTransient(error)) throw error
         worker.lastError = String(error).substring(0, 300)
+        this.#onError?.(worker.name, worker.lastError)
         const cause = worker.lastError.replace(/\d+/g, 'N').substring(0, 70)
         const counted = this.errors.size < causesMax || this.errors.has(cause) ? cause : 'other errors'
         this.errors.set(counted, (this.errors.get(counted) ?? 0) + 1)
