@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path'
 import { Option } from 'commander'
 import { optionsWith, type Bench } from './harness/bench.js'
 import type { BenchOptions } from './harness/options.js'
-import { besideTikv, plainWorkloads, scenarios, type Scenario } from './scenarios.js'
+import { besideTikv, overloadBesideTikv, plainWorkloads, scenarios, type Scenario } from './scenarios.js'
 
 export interface Choice {
   readonly scenario: Scenario
@@ -12,7 +12,10 @@ export interface Choice {
 }
 
 export function choose(words: readonly string[], options: BenchOptions): Choice {
-  if (options.vs === 'tikv' || options.tikvDir !== undefined) return { scenario: besideTikv, names: words }
+  if (options.vs === 'tikv' || options.tikvDir !== undefined)
+    return words[0] === 'overload'
+      ? { scenario: overloadBesideTikv, names: words.slice(1) }
+      : { scenario: besideTikv, names: words }
   // The variants of a scenario follow it, and take precedence.
   for (const scenario of scenarios.toReversed()) {
     const own = scenario.name.split(' ').filter(word => /^[a-z]/.test(word))

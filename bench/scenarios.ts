@@ -6,7 +6,7 @@ import { geoClients, geoRows } from './geo/rows.js'
 import type { Bench } from './harness/bench.js'
 import type { BenchOptions } from './harness/options.js'
 import { missingForTikv } from './harness/tools.js'
-import { overloadRows } from './overload/rows.js'
+import { besideTikvRows, overloadRows } from './overload/rows.js'
 import { fewRegions, spreadParts } from './regions/parts.js'
 import { methodOf } from './scale-out/method.js'
 import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/rows.js'
@@ -89,6 +89,15 @@ export const plainWorkloads: Scenario = {
   load: async () => (await import('./harness/run.js')).runWorkloads,
 }
 
+/** @param own  a rule of the scenario itself */
+const checkTikv = ({ vs, tikvDir = '', client }: BenchOptions, own: string | false): (string | false)[] => [
+  (vs !== 'tikv' || tikvDir === '') && '--vs tikv and --tikv-dir need each other',
+  client.some(name => name !== 'Go') && '--vs tikv uses client-go; remove --client',
+  own,
+  missingForTikv(tikvDir).length > 0 &&
+    `${tikvDir} has no executable ${missingForTikv(tikvDir).join(' or ')}; check --tikv-dir`,
+]
+
 export const besideTikv: Scenario = {
   name: '--vs tikv',
   about: 'karst and TiKV in turn, through client-go and TiDB',
@@ -98,13 +107,7 @@ export const besideTikv: Scenario = {
   takes: `${loop} warm-up-ops regions warehouses tikv-dir svg scale-out`,
   refuses: ['pd', 'rate'],
   defaults: goDefaults,
-  check: ({ vs, tikvDir = '', client, records }, names) => [
-    (vs !== 'tikv' || tikvDir === '') && '--vs tikv and --tikv-dir need each other',
-    client.some(name => name !== 'Go') && '--vs tikv uses client-go; remove --client',
-    checkRecords(names, records),
-    missingForTikv(tikvDir).length > 0 &&
-      `${tikvDir} has no executable ${missingForTikv(tikvDir).join(' or ')}; check --tikv-dir`,
-  ],
+  check: (options, names) => checkTikv(options, checkRecords(names, options.records)),
   load: async () => (await import('./tikv/run.js')).runBesideTikv,
 }
 
@@ -289,6 +292,9 @@ const failures: readonly Scenario[] = [
   },
 ]
 
+const checkCaps = ({ capWith }: BenchOptions): string | false =>
+  capWith === 'none' && 'overload derives its rate from capped stores; remove --cap-with none'
+
 function checkOpenLoop(options: BenchOptions, names: readonly string[]): (string | false)[] {
   const { client, storeCpu, capWith, parallel, records, scanRows } = options
   const isLight = client.join() === 'light'
@@ -300,9 +306,27 @@ function checkOpenLoop(options: BenchOptions, names: readonly string[]): (string
       (storeCpu ?? capWith ?? parallel) !== undefined &&
       '--client light uses whole cores; remove --store-cpu, --cap-with and --parallel',
     isLight && names.some(name => name !== 'put' && name !== 'get') && '--client light has only the rows put and get',
-    capWith === 'none' && 'overload derives its rate from capped stores; remove --cap-with none',
+    checkCaps(options),
     atLeast('overload', 'records', records, Math.max(3, scanRows)),
   ]
+}
+
+export const overloadBesideTikv: Scenario = {
+  name: 'overload --open-loop --vs tikv',
+  when: (_names, { vs }) => vs === 'tikv',
+  about: "client-go's gets and puts at four times the capacity of karst and of TiKV, with capped stores",
+  help:
+    'Each row runs with calls that are cancelled, and with context.WithTimeout. The systems run at the same time, or with --parallel 1 in turn. ' +
+    'It exits with 1 if a row lacks valid rounds.',
+  parts: besideTikvRows,
+  takes: 'open-loop seconds rounds warm-up records value-bytes parallel store-cpu cap-with tikv-dir',
+  refuses: ['pd', 'rate'],
+  defaults: { seconds: 12, rounds: 3, warmUp: 5, records: 20_000 },
+  check: options => [
+    options.openLoop !== true && 'overload --vs tikv needs --open-loop',
+    ...checkTikv(options, checkCaps(options)),
+  ],
+  load: async () => (await import('./overload/beside-tikv.js')).runBesideTikv,
 }
 
 const stress: readonly Scenario[] = [
@@ -326,6 +350,7 @@ const stress: readonly Scenario[] = [
     check: checkOpenLoop,
     load: async () => (await import('./overload/run.js')).runOpenLoop,
   },
+  overloadBesideTikv,
   {
     name: 'unauthenticated',
     alias: 'strangers',

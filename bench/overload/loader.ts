@@ -18,6 +18,10 @@ export interface LoadPlan {
   readonly route?: { readonly clusterId: string } & Readonly<
     Record<'regionId' | 'confVer' | 'version' | 'peerId' | 'storeId', number>
   >
+  /** client-go's raw calls use API V1 instead of V2. */
+  readonly isV1?: boolean
+  /** client-go's calls end by `context.WithTimeout` instead of a cancellation. */
+  readonly hasDeadlines?: boolean
   readonly records: number
   readonly valueBytes: number
   readonly scanRows: number
@@ -50,7 +54,12 @@ export interface Account {
   lagMs: number
   /** The ServerIsBusy responses that came in time. Only the light load counts them. */
   readonly refusals?: number
+  /** Of the successes that were due in the first phase of an open loop, if there were any. Only client-go reports it. */
+  readonly p99Ms?: number
 }
+
+/** The fields that are the same for all programs of a run. */
+type Common = 'records' | 'valueBytes' | 'scanRows' | 'timeoutMs' | 'slotMs'
 
 const typescriptProgram = fileURLToPath(new URL('./load-main.js', import.meta.url))
 
@@ -61,7 +70,7 @@ export class Loader {
   readonly #program: LineProgram
 
   /** @param goProgram  undefined: karst's client */
-  constructor(bench: Bench, plan: Pick<LoadPlan, 'address' | 'row' | 'keyspace' | 'route'>, goProgram?: string) {
+  constructor(bench: Bench, plan: Omit<LoadPlan, Common>, goProgram?: string) {
     const { records, valueBytes, scanRows } = bench.options
     const whole: LoadPlan = { ...plan, records, valueBytes, scanRows, timeoutMs, slotMs }
     const args = goProgram === undefined ? [...process.execArgv, ...gcFlags, typescriptProgram] : []

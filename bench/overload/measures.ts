@@ -42,7 +42,11 @@ export interface Round {
   readonly capacityCores?: readonly [number, number] | undefined
   readonly overloadCores?: number
   readonly flood: Account
-  readonly neighbour: Account
+  /** The load of the second keyspace, which API V1 lacks. */
+  readonly neighbour?: Account | undefined
+  /** Beside TiKV: the stores' CPU time after the lead-in; the peak memory of PD and the stores, and their files after the round. */
+  readonly usage?: { readonly cpuSeconds: number; readonly memoryMib: number; readonly diskMib: number }
+  /** Beside TiKV: the regions whose leader has changed. */
   readonly elections: number
   /** The CPU time of the program that sends the flood. */
   readonly loadCpuSeconds: number
@@ -53,6 +57,8 @@ export interface Round {
 export interface RowResult {
   readonly row: string
   readonly client: ClientName
+  /** Rows with the same cluster never run at once. Default: `row`. */
+  readonly cluster?: string
   /** Also the invalid ones. */
   readonly rounds: Round[]
   /** Why the row was stopped. */
@@ -97,11 +103,11 @@ export function measuresOf(round: Round): Measures {
     goodput: inTimeRateOf(round) / overloadCores / capacity,
     recoverySeconds: recoveryOf(flood, overloadSeconds),
     undetermined: (flood.failures['undetermined'] ?? 0) / sum(flood.due, 0, overloadSeconds * slotsPerSecond),
-    neighbour: sum(neighbour.succeeded) / sum(neighbour.due),
+    neighbour: neighbour === undefined ? NaN : sum(neighbour.succeeded) / sum(neighbour.due),
   }
 }
 
-export const lagOf = ({ flood, neighbour }: Round): number => Math.max(flood.lagMs, neighbour.lagMs)
+export const lagOf = ({ flood, neighbour }: Round): number => Math.max(flood.lagMs, neighbour?.lagMs ?? 0)
 
 /** Why a round did not offer the load that it should have. A capacity that has fallen is no flaw, because the overload may be its cause. */
 export function flawOf(round: Round): string | undefined {

@@ -30,7 +30,10 @@ const columns: readonly (readonly [keyof Measures, head: string, format: (value:
 /** The progress line of a row's latest round. */
 export function lineOf({ row, client, rounds }: RowResult, round: Round): string {
   const [measures, flaw] = [measuresOf(round), flawOf(round)]
-  const figures = columns.map(([name, head, format]) => `${head} ${format(measures[name])}`).join(', ')
+  const figures = columns
+    .filter(([name]) => round.neighbour !== undefined || name !== 'neighbour')
+    .map(([name, head, format]) => `${head} ${format(measures[name])}`)
+    .join(', ')
   const validity = flaw === undefined ? `lag ${lagOf(round).toFixed(0)} ms` : `INVALID: ${flaw}`
   return `${row}, ${client}, round ${rounds.length}: ${figures}; ${validity}`
 }
@@ -91,7 +94,7 @@ function loadOf(rounds: readonly Round[]): string {
   )
 }
 
-function notesOf(result: RowResult): string[] {
+export function notesOf(result: RowResult): string[] {
   const valid = validRounds(result)
   const idle = Math.min(...valid.map(({ machineIdle }) => machineIdle))
   return [
@@ -104,6 +107,13 @@ function notesOf(result: RowResult): string[] {
     ...(result.error === undefined ? [] : [`stopped: ${result.error}`]),
   ].map(note => `${result.row}, ${result.client}: ${note}`)
 }
+
+/** A row in the file of `--json`. */
+export const savedOf = (result: RowResult): object => ({
+  ...result,
+  summary: summaryOf(result),
+  rounds: result.rounds.map(round => ({ invalid: flawOf(round), measures: measuresOf(round), ...round })),
+})
 
 /** @param wanted  the valid rounds that a row needs */
 export function sectionOf(results: readonly RowResult[], wanted: number, method: string): Section {
@@ -132,16 +142,11 @@ export function sectionOf(results: readonly RowResult[], wanted: number, method:
       : []),
     ...results.flatMap(notesOf),
   ]
-  const saved = results.map(result => ({
-    ...result,
-    summary: summaryOf(result),
-    rounds: result.rounds.map(round => ({ invalid: flawOf(round), measures: measuresOf(round), ...round })),
-  }))
   return {
     heads,
     rows,
     notes,
     isMet: results.every(result => verdictOf(result, wanted) === 'met'),
-    figures: { table: [heads, ...rows], notes, results: saved },
+    figures: { table: [heads, ...rows], notes, results: results.map(savedOf) },
   }
 }

@@ -10,12 +10,12 @@ import { factors, rateOf, type Capacity, type ClientName, type Round } from './m
 import type { OverloadRow } from './rows.js'
 
 /** The longest recovery that passes, and two seconds that show it. */
-const afterwardsSeconds = 7
+export const afterwardsSeconds = 7
 /** A closed loop is measured after its lead-in, which is longer if the stores were idle or served the other client. */
-const capacitySeconds = { leadIn: 2, coldLeadIn: 5, measured: 4 }
+export const capacitySeconds = { leadIn: 2, coldLeadIn: 5, measured: 4 }
 
 /** Part of the warm-up runs under this multiple of the cap, so that requests queue, and the stores compile the code for that. */
-const warmUpCapFactor = 5
+export const warmUpCapFactor = 5
 /** A store stops its push-down workers after an idle minute. Starting them again under the cap would take longer than a measurement. */
 const idleMsMax = 50_000
 
@@ -115,7 +115,7 @@ export async function startOverloaded(bench: Bench): Promise<KarstCluster> {
 /** Runs the open loops of a round. */
 export async function offer(
   loader: Loader,
-  second: Loader,
+  second: Loader | undefined,
   capacity: number,
   seconds: number,
 ): Promise<Omit<Round, 'capacities' | 'elections'>> {
@@ -126,7 +126,7 @@ export async function offer(
   ]
   const [flood, neighbour] = await Promise.all([
     loader.run({ kind: 'open', phases }),
-    second.run({ kind: 'open', phases: [{ perSecond: factors.neighbour * capacity, seconds }] }),
+    second?.run({ kind: 'open', phases: [{ perSecond: factors.neighbour * capacity, seconds }] }),
   ])
   const ticks = machineTicks()
   return {
@@ -140,9 +140,9 @@ export async function offer(
 }
 
 /** A store loads its gRPC services at the first call. client-go calls a follower only under overload, when the cap makes that take 10 s. */
-async function loadGateways({ connection: { pd } }: KarstCluster): Promise<void> {
+export async function loadGateways({ connection: { pd } }: KarstCluster): Promise<void> {
   for (const { labels } of await pd.getStores()) {
-    const session = connect(`http://${labels['karst-grpc']}`)
+    const session = connect(`http://${labels['karst-grpc'] ?? labels['karst-grpc-standard']}`)
     const headers = { ':method': 'POST', ':path': '/grpc.health.v1.Health/Check', 'content-type': 'application/grpc' }
     const emptyMessage = new Uint8Array(5)
     await once(session.request(headers).end(emptyMessage).resume(), 'close')

@@ -20,7 +20,7 @@ export interface Schedule {
   readonly rounds: number
   /** The length of each overload. */
   readonly seconds: number
-  /** How many rows run at once. The rows of one workload share a cluster, so they never do. */
+  /** How many rows run at once. Those that share a cluster never do. */
   readonly parallel: number
   readonly signal: AbortSignal
   readonly rigOf: (row: string) => Rig
@@ -32,21 +32,23 @@ export async function runRounds(results: readonly RowResult[], schedule: Schedul
   const busy = new Set<string>()
   const next = (): RowResult | undefined =>
     results
-      .filter(result => !busy.has(result.row) && needsRound(result, schedule))
+      .filter(result => !busy.has(clusterOf(result)) && needsRound(result, schedule))
       .sort((left, right) => validRounds(left).length - validRounds(right).length)[0]
   const work = async (): Promise<void> => {
     for (let result = next(); result !== undefined; result = next()) {
-      busy.add(result.row)
+      busy.add(clusterOf(result))
       try {
         await runSeries(result, schedule)
       } catch (error) {
         if (!schedule.signal.aborted) result.error = (error as Error).message
       }
-      busy.delete(result.row)
+      busy.delete(clusterOf(result))
     }
   }
   await Promise.all(Array.from({ length: schedule.parallel }, work))
 }
+
+const clusterOf = ({ row, cluster = row }: RowResult): string => cluster
 
 function needsRound(result: RowResult, { rounds, signal }: Schedule): boolean {
   if (signal.aborted || result.error !== undefined) return false

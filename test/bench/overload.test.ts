@@ -1,4 +1,5 @@
 import t from 'tap'
+import { besideSectionOf } from '../../bench/overload/beside-report.js'
 import type { Account } from '../../bench/overload/loader.js'
 import { measuresOf, missesOf } from '../../bench/overload/measures.js'
 import type { Round, RowResult } from '../../bench/overload/measures.js'
@@ -80,10 +81,30 @@ t.test('a round that did not offer its load is named, and is not counted', async
   t.equal(verdictOf({ ...result, rounds: [grown] }, 1), 'INCOMPLETE: 0 of 1 valid rounds')
 })
 
+t.test('beside TiKV, CPU time is for each success after the lead-in, and a row without successes has none', async t => {
+  const usage = { cpuSeconds: 0.03, memoryMib: 700, diskMib: 90 }
+  const flood = { ...account(slots([20, 40], [80, 7]), slots([10, 30], [10, 6], [80, 7])), p99Ms: 2_500 }
+  const served: Round = { ...roundOf(0), neighbour: undefined, leadInSeconds: 1, usage, flood }
+  const starved: Round = { ...served, flood: account(flood.due, []) }
+  const results = [[served, lagging(starved)], [starved]].map(
+    (rounds): RowResult => ({ row: 'get', client: 'Go', rounds }),
+  )
+  const { rows, isMet } = besideSectionOf(results, 1, [])
+  t.strictSame(rows, [
+    ['get', '1 of 2', '100', '0.60', '0.0', '2,500', '500', '700', '90', '0', '0'],
+    ['get', '1 of 1', '100', '0.00', '>6', '–', '–', '700', '90', '0', '0'],
+  ])
+  t.strictSame([isMet, besideSectionOf(results, 2, []).isMet], [true, false])
+})
+
 /** Runs two workloads with both clients on rigs that take no time. `roundFor` gets the name of the row, and its number of rounds. */
-async function rehearse(roundFor: (name: string, done: number) => Round, more: Partial<Schedule> = {}) {
+async function rehearse(
+  roundFor: (name: string, done: number) => Round,
+  more: Partial<Schedule> = {},
+  cluster?: string,
+) {
   const results = (['TypeScript', 'Go'] as const).flatMap(client =>
-    ['put', 'get'].map((row): RowResult => ({ row, client, rounds: [] })),
+    ['put', 'get'].map((row): RowResult => ({ row, client, rounds: [], ...(cluster && { cluster }) })),
   )
   const seen = { order: [] as string[], capacities: 0, mostAtOnce: 0, sharedCluster: false }
   const running: string[] = []
@@ -131,6 +152,7 @@ t.test('rows run at once only on separate clusters', async t => {
     sharedCluster: false,
     counts: [6, 6, 6, 6],
   })
+  t.has(await rehearse(() => roundOf(0), { parallel: 4 }, 'shared'), { mostAtOnce: 1, counts: [6, 6, 6, 6] })
 })
 
 t.test('invalid rounds are repeated up to a limit, and a row that fails does not stop the others', async t => {

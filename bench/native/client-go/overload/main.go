@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,9 @@ type plan struct {
 	// Only the light load has a route. Its address is that of the store.
 	Route    *route
 	Keyspace uint32
+	// For raw calls.
+	IsV1         bool
+	HasDeadlines bool
 }
 
 type command struct {
@@ -39,6 +43,7 @@ type account struct {
 	FailedMs  int64          `json:"failedMs"`
 	LagMs     int64          `json:"lagMs"`
 	Refusals  int            `json:"refusals,omitempty"`
+	P99Ms     float64        `json:"p99Ms,omitempty"`
 }
 
 type run struct {
@@ -48,6 +53,9 @@ type run struct {
 	running sync.WaitGroup
 	guard   sync.Mutex
 	account account
+	// The latencies of the successes that were due before the end of the first phase.
+	latencies     []time.Duration
+	firstPhaseEnd time.Time
 }
 
 func must(err error) {
@@ -67,15 +75,23 @@ func (r *run) tally(slots *[]int, at time.Duration) {
 	(*slots)[slot]++
 }
 
+// When a context's deadline expires, client-go takes the leader's store for unreachable. A cancellation has no such effect.
+func (r *run) callUntil(deadline time.Time) error {
+	if r.HasDeadlines {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Until(deadline))
+		defer cancel()
+		return r.work.operation(ctx)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer time.AfterFunc(time.Until(deadline), cancel).Stop()
+	return r.work.operation(ctx)
+}
+
 func (r *run) one(due time.Time) {
 	lag := time.Since(due)
 	deadline := due.Add(time.Duration(r.TimeoutMs) * time.Millisecond)
-	// If a context's deadline expired instead, client-go would take the leader's store for unreachable, and stop sending to it.
-	ctx, cancel := context.WithCancel(context.Background())
-	timer := time.AfterFunc(time.Until(deadline), cancel)
-	err := r.work.operation(ctx)
-	timer.Stop()
-	cancel()
+	err := r.callUntil(deadline)
 	now := time.Now()
 	if errors.Is(err, errWrong) {
 		must(err)
@@ -88,6 +104,9 @@ func (r *run) one(due time.Time) {
 	case err == nil && now.Before(deadline):
 		r.tally(&r.account.Succeeded, due.Sub(r.started))
 		r.tally(&r.account.Ended, now.Sub(r.started))
+		if due.Before(r.firstPhaseEnd) {
+			r.latencies = append(r.latencies, now.Sub(due))
+		}
 		return
 	case err == nil:
 		r.account.Failures["late"]++
@@ -121,6 +140,9 @@ func (r *run) obey(c command) {
 		})
 	}
 	from := r.started
+	if len(c.Phases) > 0 {
+		r.firstPhaseEnd = from.Add(duration(c.Phases[0].Seconds))
+	}
 	for _, phase := range c.Phases {
 		for at := 0.0; at < phase.PerSecond*phase.Seconds; at++ {
 			due := from.Add(duration(at / phase.PerSecond))
@@ -132,6 +154,10 @@ func (r *run) obey(c command) {
 		from = from.Add(duration(phase.Seconds))
 	}
 	r.running.Wait()
+	if count := len(r.latencies); count > 0 {
+		slices.Sort(r.latencies)
+		r.account.P99Ms = 1000 * r.latencies[(99*count-1)/100].Seconds()
+	}
 }
 
 func main() {

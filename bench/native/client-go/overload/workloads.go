@@ -66,6 +66,9 @@ func open(p plan) workload {
 
 func openRaw(p plan, value func() []byte) workload {
 	options := []rawkv.ClientOpt{rawkv.WithAPIVersion(kvrpcpb.APIVersion_V2), rawkv.WithKeyspace("DEFAULT")}
+	if p.IsV1 {
+		options = nil
+	}
 	client, err := rawkv.NewClientWithOpts(context.Background(), []string{p.Address}, options...)
 	must(err)
 	fill := func() {
