@@ -1,12 +1,14 @@
 /** Deletes and rewrites data, and measures how the number of regions follows. Registers between the records are checked throughout. */
 import type { KarstClient } from '../../src/client/client.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { HistoryRecorder } from '../../src/verify/history.js'
 import { checkRegister } from '../../src/verify/linearizability/register.js'
 import { seededRandom } from '../../src/verify/random.js'
 import { registerClient } from '../../src/verify/register-run.js'
 import { runRegister } from '../../src/verify/register-workload.js'
 import { classify } from '../../src/verify/waiting.js'
-import type { Bench } from '../harness/bench.js'
+import { wait, type Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 import { MovingCluster } from '../systems/moving-cluster.js'
 import { keyOf } from '../workloads/workloads.js'
@@ -17,9 +19,9 @@ const stretches = 32
 const deleteBatchKeys = 1_000
 /** The count of regions has come to rest when it stays for so long. */
 const restMs = 20_000
-/** The load keeps its own regions from merging, so too little data never gets far enough. */
+/** PD does not merge busy regions, and the registers keep a few of them busy, so too little data never gets far enough. */
 const stalledMs = 180_000
-/** Merges must divide the count of regions by this. */
+/** Merges must divide the count of the deleted range's regions by this. */
 const mergeFactor = 5
 
 export async function runShrink(bench: Bench): Promise<void> {
@@ -35,14 +37,24 @@ export async function runShrink(bench: Bench): Promise<void> {
     pdSettings: ['schedule.split-merge-interval=30s'],
   })
   const registers = borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`)
+  const counts: number[] = []
+  const rest = async (phase: string, isFarEnough: (count: number) => boolean): Promise<number> => {
+    const count = await cluster.phase(phase, () => regionsAtRest(cluster, kept, isFarEnough))
+    counts.push(count)
+    return count
+  }
   const checked = await withRegisters(cluster, registers, async () => {
-    const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
+    const whole = await rest('all data', () => true)
     await cluster.phase('90 % are deleted', () => deleteStretches(cluster.karst.client, borders))
-    await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / mergeFactor))
+    await rest('regions merge', count => count <= whole / mergeFactor)
     await cluster.phase('written again', () => cluster.fill(kept))
-    await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
+    await rest('regions split', count => count >= whole / 2)
   })
-  cluster.report([checked, await cluster.audit()])
+  const [before, merged, split] = counts
+  const followed =
+    `the deleted range had ${before} regions, ${merged} after the merges, and ${split} after the splits; ` +
+    `the table also counts those of the remaining tenth, which ${options.inFlight[0]} requests in flight keep from merging`
+  cluster.report([followed, checked, await cluster.audit()])
 }
 
 /** Every other one as a range, the others key by key. */
@@ -61,21 +73,29 @@ async function deleteStretches({ raw }: KarstClient, borders: readonly number[])
   }
 }
 
-async function regionsAtRest(cluster: MovingCluster, isFarEnough: (count: number) => boolean): Promise<number> {
+/**
+ * Counts only the regions from the record `first` on. The load runs on the records before it, whose regions it splits and keeps from
+ * merging. Their number depends on the speed of the machine.
+ */
+async function regionsAtRest(
+  { karst }: MovingCluster,
+  first: number,
+  isFarEnough: (count: number) => boolean,
+): Promise<number> {
+  const start = engineKeyOf(wireKeyOfText(karst.keyspace, keyOf(first)))
   let last = { count: 0, sinceMs: 0 }
   const seen = { counts: new Set<number>(), newAtMs: 0 }
-  await cluster.until('the count of regions follows the data', stores => {
-    const count = Math.max(...stores.map(store => store.regions))
+  for (; ; await wait(karst.bench, 250)) {
+    const count = (await karst.connection.pd.scanRegions(start, emptyBytes, 0)).length
     if (count !== last.count) last = { count, sinceMs: performance.now() }
     if (!seen.counts.has(count)) seen.newAtMs = performance.now()
     seen.counts.add(count)
     if (performance.now() - seen.newAtMs > stalledMs)
       throw new BenchError(
-        `the count of regions has stalled at about ${count}: raise --records, or lower coprocessor.region-split-size with --set`,
+        `the deleted range has stalled at about ${count} regions: raise --records, or lower coprocessor.region-split-size with --set`,
       )
-    return isFarEnough(count) && performance.now() - last.sinceMs >= restMs
-  })
-  return last.count
+    if (isFarEnough(count) && performance.now() - last.sinceMs >= restMs) return count
+  }
 }
 
 /** @returns the verdict in words @throws BenchError */
