@@ -1,7 +1,7 @@
 /** `karst bench overload --open-loop --vs tikv`. Each system has one cluster, and the same code caps, loads and measures both. */
 import { readdirSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { newFolder, wait, type Bench } from '../harness/bench.js'
+import { inOrderOf, newFolder, wait, type Bench } from '../harness/bench.js'
 import { sumOf } from '../harness/figures.js'
 import { peakMibDuring } from '../harness/memory-watch.js'
 import { cpuSecondsOf, untilQuiet } from '../harness/processes.js'
@@ -48,7 +48,7 @@ export async function runBesideTikv(bench: Bench, names: readonly string[]): Pro
   const caps = openCpuCaps(bench, Math.min(...rows.map(row => row.storeCpu)))
   const rigs = new Map<string, Rig>()
   const results: RowResult[] = []
-  for (const [firstCore, system] of systems.entries()) {
+  for (const [at, system] of systems.entries()) {
     say(`${system}: starting the cluster`)
     const servers = await (system === 'karst' ? startKarst(bench) : startTikv(bench))
     const stores = servers.pids.slice(1)
@@ -61,19 +61,16 @@ export async function runBesideTikv(bench: Bench, names: readonly string[]): Pro
         cancel: new Loader(bench, plan, program),
         WithTimeout: new Loader(bench, { ...plan, hasDeadlines: true }, program),
       }
-      const warming = { kind: 'closed', inFlight, seconds: warmUp } as const
-      caps.set(stores, undefined)
       await loaders.cancel.run({ kind: 'fill' })
-      await loaders.cancel.run(warming)
-      caps.set(stores, warmUpCapFactor * storeCpu)
-      await loaders.WithTimeout.run(warming)
-      for (const [ending, loader] of Object.entries(loaders)) {
+      await loaders.cancel.run({ kind: 'closed', inFlight, seconds: warmUp })
+      // Expired deadlines cost the client and PD much more CPU time, so the systems take those rows at different times.
+      for (const [ending, loader] of inOrderOf(at, Object.entries(loaders))) {
         const row = `${name}, ${ending}, ${system}`
         rigs.set(row, rigOf(bench, servers, loader, { caps, inFlight, storeCpu }))
         results.push({ row, client: 'Go', cluster: system, rounds: [] })
       }
     }
-    pinToCores(stores, firstCore)
+    pinToCores(stores, at)
   }
   const method = [
     `each store's share of a core, for all its threads: ${rows.map(row => `${row.name} ${row.storeCpu}`).join(', ')} (${caps.method})`,
@@ -127,8 +124,13 @@ function rigOf(
     return cpuSecondsOf(stores) - before
   }
   return {
-    async capacity() {
+    async capacity(_client, isCold) {
       const { leadIn, measured } = capacitySeconds
+      // After a change of the workload karst compiles code, which would take its whole share for seconds.
+      if (isCold) {
+        caps.set(stores, warmUpCapFactor * storeCpu)
+        await loader.run({ kind: 'closed', inFlight, seconds: leadIn })
+      }
       caps.set(stores, storeCpu)
       const account = await loader.run({ kind: 'closed', inFlight, seconds: leadIn + measured })
       return { perSecond: rateOf(account, leadIn, leadIn + measured) }
