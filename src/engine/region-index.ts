@@ -270,7 +270,8 @@ export class RegionIndex {
     for (let at = 0; at < entries.length; at++) {
       const entry = entries[at]!
       const run = region.runs[region.runs.length - 1]
-      if (run === undefined || run.term !== entry.term) region.runs.push({ index: entry.index, term: entry.term })
+      // `push` would reserve 16 more slots, in every region.
+      if (run?.term !== entry.term) region.runs = region.runs.concat({ index: entry.index, term: entry.term })
       region.cached.push(entry)
       this.#cachedBytes += entry.data.length + entryOverheadBytes
     }

@@ -48,11 +48,11 @@ export interface RaftConfig {
   readonly stepDownOnRemoval: boolean
   readonly random: Random
   /** A shared tick counter, for a caller that has many groups and calls tick() only when one is due. Default: each tick() counts one. */
-  readonly ticks?: Ticks
+  readonly ticks?: Ticks | undefined
   /** Whether a follower forwards proposals to its leader. Default true, as in etcd. The store does its own routing and disables it. */
-  readonly forwardProposals?: boolean
+  readonly forwardProposals?: boolean | undefined
   /** For a caller with many ReadIndex rounds in a tick: only a follower's first heartbeat response of a tick makes the leader resend. */
-  readonly resendsOncePerTick?: boolean
+  readonly resendsOncePerTick?: boolean | undefined
   /**
    * Length of the strict vote guard, at most electionTicks. For this many ticks after a message from a leader, the node refuses
    * (pre-)votes, whatever it did in between. It does not campaign either, because its own vote would also break the leader's
@@ -62,18 +62,18 @@ export interface RaftConfig {
    */
   readonly leaseTicks?: number
   /** Also refuse votes for leaseTicks after startup, to honour a lease that was granted before a restart. */
-  readonly guardVotesAtStart?: boolean
+  readonly guardVotesAtStart?: boolean | undefined
   /** With leaseTicks: the guard to report to leaders. If set, the group's members may have different timing settings. */
   readonly voteGuard?: VoteGuard
   /** Set if the group's leases also end at a timestamp. */
-  readonly horizons?: HorizonSource
+  readonly horizons?: HorizonSource | undefined
   /**
    * Ticks to add to an election timeout of this length, or to a leader's quorum check and transfer. It is called only once the timeout
    * has expired. It never changes the vote guard.
    */
   readonly extraTicks?: (ticks: number) => number
-  readonly catchUp?: CatchUpPace
-  readonly trace?: (event: RaftTrace) => void
+  readonly catchUp?: CatchUpPace | undefined
+  readonly trace?: ((event: RaftTrace) => void) | undefined
 }
 
 /** Asserts that the configuration is valid. An invalid one is a programming error. */

@@ -11,14 +11,13 @@ import type { RaftTiming } from './timing.js'
 import type { VoteGuard } from './vote-guard.js'
 
 /** The Raft settings that all of karst's groups share. */
-const rules = {
-  preVote: true,
-  checkQuorum: true,
-  readOnly: 'safe',
-  asyncStorageWrites: true,
-  disableConfChangeValidation: false,
-  stepDownOnRemoval: true,
-} as const
+type Rule =
+  | 'preVote'
+  | 'checkQuorum'
+  | 'readOnly'
+  | 'asyncStorageWrites'
+  | 'disableConfChangeValidation'
+  | 'stepDownOnRemoval'
 
 /** Where a node is relative to the rest of its group. It affects only when the node campaigns, never whom it votes for. */
 export interface Locality {
@@ -28,7 +27,7 @@ export interface Locality {
   yields(): boolean
 }
 
-export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules | keyof RaftTiming | 'extraTicks'> {
+export interface DriverConfig extends Omit<RaftConfig, Rule | keyof RaftTiming | 'extraTicks'> {
   readonly locality?: Locality
   /** It also supplies the timing settings. */
   readonly voteGuard: VoteGuard
@@ -75,15 +74,36 @@ export class Driver {
     const { heartbeatTicks, electionTicks, leaseTicks } = this.#timing
     this.#locality = config.locality ?? nearby
     this.#horizons = config.horizons ?? noHorizons
-    // Not a spread: one that adds fields gives each copy its own hidden class, which costs 600 bytes per group and slows look-ups.
-    this.node = new RawNode(
-      Object.assign({}, config, rules, {
-        heartbeatTicks,
-        electionTicks,
-        leaseTicks,
-        extraTicks: (ticks: number) => this.#extraTicks(ticks),
-      }),
-    )
+    // Only a literal is compact in V8. A spread or `Object.assign` takes 600 to 1,400 bytes more for each group, and slows look-ups.
+    this.node = new RawNode({
+      preVote: true,
+      checkQuorum: true,
+      readOnly: 'safe',
+      asyncStorageWrites: true,
+      disableConfChangeValidation: false,
+      stepDownOnRemoval: true,
+      heartbeatTicks,
+      electionTicks,
+      leaseTicks,
+      extraTicks: (ticks: number) => this.#extraTicks(ticks),
+      id: config.id,
+      storage: config.storage,
+      applied: config.applied,
+      maxSizePerMessage: config.maxSizePerMessage,
+      maxCommittedSizePerReady: config.maxCommittedSizePerReady,
+      maxUncommittedEntriesSize: config.maxUncommittedEntriesSize,
+      maxInflightMessages: config.maxInflightMessages,
+      maxInflightBytes: config.maxInflightBytes,
+      random: config.random,
+      ticks: config.ticks,
+      forwardProposals: config.forwardProposals,
+      resendsOncePerTick: config.resendsOncePerTick,
+      guardVotesAtStart: config.guardVotesAtStart,
+      voteGuard: config.voteGuard,
+      horizons: config.horizons,
+      catchUp: config.catchUp,
+      trace: config.trace,
+    } satisfies Record<keyof RaftConfig, unknown>)
   }
 
   get isLeader(): boolean {

@@ -32,5 +32,6 @@ export function readRegion(reader: ByteReader): Region {
   const epoch = { confVer: reader.uint(), version: reader.uint() }
   const peers: PeerRef[] = []
   for (let left = reader.uint(); left > 0; left--) peers.push(readPeer(reader))
-  return { regionId: id, startKey, endKey, epoch, peers }
+  // The copy has no spare slots.
+  return { regionId: id, startKey, endKey, epoch, peers: peers.slice() }
 }

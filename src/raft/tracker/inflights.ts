@@ -11,8 +11,8 @@ const idleSlotsMax = 16
 export class Inflights {
   readonly #messagesMax: number
   readonly #bytesMax: number
-  readonly #indexes: number[] = []
-  readonly #sizes: number[] = []
+  /** Two numbers for each slot: the index, and the bytes. */
+  readonly #slots: number[] = []
   #start = 0
   #count = 0
   #bytes = 0
@@ -38,16 +38,16 @@ export class Inflights {
     assert(!this.full, 'no room for another append in flight')
     let at = this.#start + this.#count
     if (at >= this.#messagesMax) at -= this.#messagesMax
-    this.#indexes[at] = index
-    this.#sizes[at] = bytes
+    this.#slots[2 * at] = index
+    this.#slots[2 * at + 1] = bytes
     this.#count++
     this.#bytes += bytes
   }
 
   /** Frees every message whose last index is <= index. */
   freeUpTo(index: number): void {
-    while (this.#count > 0 && this.#indexes[this.#start]! <= index) {
-      this.#bytes -= this.#sizes[this.#start]!
+    while (this.#count > 0 && this.#slots[2 * this.#start]! <= index) {
+      this.#bytes -= this.#slots[2 * this.#start + 1]!
       this.#count--
       this.#start++
       if (this.#start >= this.#messagesMax) this.#start = 0
@@ -60,6 +60,6 @@ export class Inflights {
     this.#start = 0
     this.#count = 0
     this.#bytes = 0
-    if (this.#indexes.length > idleSlotsMax) this.#indexes.length = this.#sizes.length = 0
+    if (this.#slots.length > 2 * idleSlotsMax) this.#slots.length = 0
   }
 }

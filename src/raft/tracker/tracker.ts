@@ -1,7 +1,7 @@
 import { IdSet } from '../quorum/id-set.js'
 import { jointCommittedIndex, jointVoteResult } from '../quorum/joint.js'
 import type { JointVoters } from '../quorum/joint.js'
-import type { AckedIndexes, VoteResult } from '../quorum/majority.js'
+import type { AckedIndexes, VoteResult, Votes } from '../quorum/majority.js'
 import type { ConfState, NodeId } from '../types.js'
 import type { Progress, ProgressLimits } from './progress.js'
 
@@ -36,13 +36,15 @@ export function describeTrackerConfig(config: TrackerConfig): string {
   return text
 }
 
+const noVotes: Votes = new Map()
+
 /** The active configuration, one Progress for each of its members, and the votes of the running election. */
 export class ProgressTracker implements AckedIndexes {
   readonly limits: ProgressLimits
   config: TrackerConfig = emptyTrackerConfig
   /** The members, sorted by id, so that loops over them have a stable order and allocate nothing. */
   members: readonly Progress[] = []
-  readonly votes = new Map<number, boolean>()
+  votes: Votes = noVotes
 
   constructor(limits: ProgressLimits) {
     this.limits = limits
@@ -102,12 +104,12 @@ export class ProgressTracker implements AckedIndexes {
   }
 
   resetVotes(): void {
-    if (this.votes.size > 0) this.votes.clear()
+    this.votes = noVotes
   }
 
   /** Only a node's first vote counts. */
   recordVote(id: number, granted: boolean): void {
-    if (!this.votes.has(id)) this.votes.set(id, granted)
+    if (!this.votes.has(id)) this.votes = new Map(this.votes).set(id, granted)
   }
 
   voteResult(): VoteResult {

@@ -160,7 +160,7 @@ export class Applier {
   readonly #writer = new BatchWriter()
   /** The records of a large entry. They begin the current batch, and the engine reads them in place. */
   #lead: Uint8Array | undefined
-  readonly #touched = new Set<ReplicaState>()
+  #touched = new Set<ReplicaState>()
   /** Callbacks to run when the current batch is visible. */
   #runs: (() => void)[] = []
   readonly #handed: Handed[] = []
@@ -276,7 +276,8 @@ export class Applier {
     const lead = this.#lead
     this.#lead = undefined
     this.#hand(this.#writer.view(), this.#touched, runs, lead)
-    this.#touched.clear()
+    // `clear` would allocate in V8's old generation, once the set is there.
+    this.#touched = new Set()
     this.#writer.clear()
   }
 

@@ -63,7 +63,7 @@ export class ApplyPump {
   readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #events: PumpEvents
-  readonly #peers = new Set<Peer>()
+  #peers = new Set<Peer>()
   #waitingBytes = 0
   #hasBacklog = false
 
@@ -135,6 +135,8 @@ export class ApplyPump {
         break
       }
     }
+    // A set that has reached V8's old generation allocates there whenever it grows or shrinks.
+    if (turn.bytes > 0 && this.#peers.size === 0) this.#peers = new Set()
     backlog.onApplied(turn.bytes)
     if (!applier.isDirty) return applier.flush()
     env.failpoint('store.before-apply')

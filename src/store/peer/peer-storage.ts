@@ -2,19 +2,28 @@ import { assert } from '../../common/assert.js'
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../../common/ids.js'
 import type { RaftLog } from '../../engine/api.js'
-import type { ConfState, Entry, HardState, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
+import type { Entry, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
+
+type InitialState = ReturnType<RaftStorage['initialState']>
 
 /** The RaftStorage of one region: it reads the store's shared log, and creates snapshots on demand. */
 export class PeerStorage implements RaftStorage {
+  #start: InitialState | undefined
+
   constructor(
     readonly regionId: RegionId,
     readonly log: RaftLog,
-    readonly start: { hardState: HardState; confState: ConfState },
+    start: InitialState,
     readonly makeSnapshot: (requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable',
-  ) {}
+  ) {
+    this.#start = start
+  }
 
-  initialState(): { readonly hardState: HardState; readonly confState: ConfState } {
-    return this.start
+  initialState(): InitialState {
+    const start = this.#start
+    assert(start !== undefined, 'Raft reads its initial state once')
+    this.#start = undefined
+    return start
   }
   firstIndex(): LogIndex {
     return logIndex((this.log.region(this.regionId)?.truncatedIndex ?? 0) + 1)

@@ -43,6 +43,7 @@ import type { WriteWatch } from '../write/write-watch.js'
 
 const noPeers: readonly DestroyedPeer[] = []
 const noMembers: readonly PeerId[] = []
+const noRefs: ReadonlyMap<PeerId, PeerRef> = new Map()
 const noIds: ReadonlySet<PeerId> = new Set()
 
 export interface PeerStart {
@@ -135,7 +136,7 @@ export class Peer extends PeerStatus implements Locality {
   #writtenBytes = 0
   #damagedMembers: Set<PeerId> | undefined
   readonly #lastContactMs = new Map<PeerId, number>()
-  readonly #nonMembers = new Map<PeerId, PeerRef>()
+  #nonMembers: Map<PeerId, PeerRef> | undefined
   /** The index of the last committed entry that may change the epoch. */
   #epochEnds = logIndex(0)
   readonly #pace: LeaderPace
@@ -247,7 +248,7 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   peerRef(id: PeerId): PeerRef | undefined {
-    return this.#member(id) ?? this.#nonMembers.get(id)
+    return this.#member(id) ?? this.#nonMembers?.get(id)
   }
 
   #member(id: PeerId): PeerRef | undefined {
@@ -672,7 +673,7 @@ export class Peer extends PeerStatus implements Locality {
   }
   /** Recent senders that are not known members, so that responses can be routed before the region is known. */
   get nonMembers(): ReadonlyMap<PeerId, PeerRef> {
-    return this.#nonMembers
+    return this.#nonMembers ?? noRefs
   }
 
   /** Steps a message from another store. @returns the reason if no correct peer could have sent it, in which case it has no effect */
@@ -685,7 +686,7 @@ export class Peer extends PeerStatus implements Locality {
     const isDamaged = damagedRowsIn(message)
     if (isDamaged !== undefined) this.#onHealth(from.peerId, isDamaged)
     if (this.#member(from.peerId) !== undefined) this.#lastContactMs.set(from.peerId, now)
-    else rememberNonMember(this.#nonMembers, from, this.node.lead)
+    else rememberNonMember((this.#nonMembers ??= new Map<PeerId, PeerRef>()), from, this.node.lead)
     if (message.type === MessageType.Append || message.type === MessageType.Heartbeat)
       this.#leaderContactTick = this.#context.ticks.now
     return undefined
@@ -713,7 +714,7 @@ export class Peer extends PeerStatus implements Locality {
     const isMember = (id: PeerId): boolean => this.region?.peers.some(peer => peer.peerId === id) === true
     for (const id of this.#lastContactMs.keys()) if (!isMember(id)) this.#lastContactMs.delete(id)
     for (const id of this.damagedMembers) if (!isMember(id)) this.#damagedMembers?.delete(id)
-    for (const id of this.#nonMembers.keys()) if (isMember(id)) this.#nonMembers.delete(id)
+    for (const id of this.nonMembers.keys()) if (isMember(id)) this.#nonMembers?.delete(id)
   }
 
   /**
