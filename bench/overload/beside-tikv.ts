@@ -13,6 +13,7 @@ import { KarstCluster, patientElections, unsplit } from '../systems/karst-cluste
 import { callPd } from '../systems/pd-http.js'
 import { TikvCluster } from '../systems/tikv-cluster.js'
 import { spreadLeaders } from '../tikv/leaders.js'
+import { cacheSettings } from '../tikv/servers.js'
 import { besideSectionOf } from './beside-report.js'
 import { Loader } from './loader.js'
 import { rateOf, type RowResult } from './measures.js'
@@ -23,7 +24,7 @@ import { besideTikvRows } from './rows.js'
 
 const systems = ['karst', 'TiKV'] as const
 /** What systems/tikv-cluster.ts sets for TiKV. */
-const likeTikv = ['storage.block-cache.capacity=1GiB', 'storage.reserve-space=0']
+const likeTikv = [...cacheSettings(1_024), 'storage.reserve-space=0']
 const pausedSeconds = 86_400
 const drained = { coreShareMax: 0.15, msMax: 15_000 }
 
