@@ -11,7 +11,7 @@ export interface Tuning {
 }
 
 const mib = 1 << 20
-export const defaultTuning: Tuning = { heapGrowthPercent: 400, heapGrowthBytes: 256 * mib, backgroundNice: 10 }
+export const defaultTuning: Tuning = { heapGrowthPercent: 400, heapGrowthBytes: 128 * mib, backgroundNice: 10 }
 
 export interface MemoryOptions {
   /** The store's memory; 0: that of its host or cgroup. */

@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { usableMemoryBytes } from '../../src/runtime/process/memory-limit.js'
 import { missingNodeFlags } from '../../src/server/process/nodejs-flags.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { program } from '../cli/kit.js'
@@ -37,6 +38,16 @@ void t.test('real processes', async t => {
     t.has(JSON.parse(line), { ready: true, pid: child.pid })
     t.same(commandOf(child.pid).slice(1, 3), ['--max-semi-space-size=4', '--no-deprecation'])
     t.ok(child.connected)
+  })
+
+  await t.test('karst pd limits its young generation too', async t => {
+    const urls = ['--client-urls', 'http://127.0.0.1:0', '--peer-urls', 'http://127.0.0.1:0']
+    const pd = cluster.serve(['pd', ...urls, '--data-dir', 'other-pd'])
+    const { pid } = await pd.line
+    // That is Node 20's own default.
+    const needsFlag = !process.version.startsWith('v20.') && usableMemoryBytes() >= 4 * 2 ** 30
+    t.equal(commandOf(Number(pid)).includes('--max-semi-space-size=16'), needsFlag)
+    pd.signal('SIGKILL')
   })
 
   await t.test("another parent's channel keeps its serialization and its first message", async t => {

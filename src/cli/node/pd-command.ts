@@ -34,8 +34,11 @@ export function register(program: Command): void {
     .addHelpText('after', help)
     .action(async (options: NodeOptions, command: Command) => {
       const values = await readNodeOptions(command, pdSchema)
+      if (values === undefined) return
+      const { restartPdWithNodeFlags } = await import('../../server/process/restart.js')
+      restartPdWithNodeFlags(values, options.inPlayground === true)
       // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
-      if (values !== undefined) process.exit(await run(values, liveConfig(values, command, pdSchema), options))
+      process.exit(await run(values, liveConfig(values, command, pdSchema), options))
     })
 }
 

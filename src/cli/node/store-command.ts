@@ -44,8 +44,8 @@ export function register(program: Command): void {
       if (options.inNode !== undefined) process.exit(await runInNode())
       const values = await readNodeOptions(command, storeSchema)
       if (values === undefined) return
-      const { restartWithNodeFlags } = await import('../../server/process/store-memory.js')
-      const warnings = restartWithNodeFlags(values, options.inPlayground === true)
+      const { restartWithNodeFlags } = await import('../../server/process/restart.js')
+      const warnings = restartWithNodeFlags(values, memoryOptionsOf(values).semiSpaceBytes, options.inPlayground === true)
       // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
       process.exit(await run(liveConfig(values, command, storeSchema), options, warnings))
     })
