@@ -228,7 +228,7 @@ napi_value EngineMultiGet(napi_env env, napi_callback_info info) {
  * engineReadLater(handle, snapshot, cf, kind, firstBytes, secondBytes, count, flags, rowsMax, bytesMax, tailBytes, hiddenMax):
  * what engineGet (kind 0), engineMultiGet (1), scan (2) or recordsRead (3) finds in arena 0, read on a read thread at the snapshot,
  * or at the state of this call. ColdRead::Kind has further kinds.
- * Its number for onRead, 0 when the pool has enough to do. Copies. Never waits.
+ * Its number for onRead, 0 when the pool has enough to do. Copies. Never waits. Call engineReadWake afterwards.
  */
 napi_value ReadLater(napi_env env, napi_callback_info info) {
   Args<12> args(env, info);
@@ -254,6 +254,13 @@ napi_value ReadLater(napi_env env, napi_callback_info info) {
   read->limits.hiddenMax = static_cast<uint64_t>(std::max(1, args.Int(11)));
   read->snapshot = reader.snapshot != nullptr ? reader.snapshot : std::make_shared<EngineSnapshot>(reader.engine->db(), *reader.engine->writes());
   return Int(env, static_cast<int32_t>(reader.session->reads->Add(std::move(read))));
+}
+
+/** engineReadWake(handle): starts the reads that engineReadLater has queued. It does nothing after close. */
+napi_value ReadWake(napi_env env, napi_callback_info info) {
+  EngineSession* session = nullptr;
+  if (SessionOf(env, Args<1>(env, info).Int(0), &session).ok()) session->reads->Wake();
+  return nullptr;
 }
 
 /** engineReadCancel(handle, read): onRead does not hear of it any more. Idempotent, also after close. */
@@ -396,6 +403,7 @@ void InitEngine(napi_env env, napi_value exports) {
   Export<EngineGet>(env, exports, "engineGet");
   Export<EngineMultiGet>(env, exports, "engineMultiGet");
   Export<ReadLater>(env, exports, "engineReadLater");
+  Export<ReadWake>(env, exports, "engineReadWake");
   Export<ReadCancel>(env, exports, "engineReadCancel");
   Export<Calls>(env, exports, "engineCalls");
   Export<CountedReads>(env, exports, "tableReads");

@@ -3,6 +3,7 @@
 #include <rocksdb/perf_context.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "../common/args.h"
 #include "../mvcc/mvcc_reader.h"
@@ -16,6 +17,8 @@ constexpr size_t kReadsMax = 4096;
 constexpr size_t kQueuedBytesMax = 16u << 20;
 /** Of answers that JS has not taken: then the threads wait. Each may be in the middle of one answer more. */
 constexpr size_t kDoneBytesMax = 16u << 20;
+/** The threads start on a long burst of reads before it ends. */
+constexpr int kUnannouncedMax = 32;
 /** Like kMany, for the rows of a committed entry. It counts as upkeep, and JS sends one at a time for each region. */
 constexpr int32_t kManyForApply = ColdRead::kPersisted + 1;
 
@@ -73,9 +76,15 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
     queue_.insert(place, std::move(shared));
   }
   if (static_cast<int>(threads_.size()) < threadsMax_) threads_.emplace_back([this] { Loop(); });
-  wake_.notify_one();
+  if (++unannounced_ == kUnannouncedMax) Wake();
   completion_.Hold(true);
   return id;
+}
+
+void ReadPool::Wake() {
+  const int reads = std::exchange(unannounced_, 0);
+  if (reads >= threadsMax_) return wake_.notify_all();
+  for (int i = 0; i < reads; i++) wake_.notify_one();
 }
 
 void ReadPool::Cancel(uint32_t id) {

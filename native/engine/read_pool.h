@@ -54,8 +54,10 @@ class ReadPool {
 
   /** JS thread. @param onRead ([id, answer | undefined, error | undefined, blocks read, …]), in a later turn than the reads came in */
   bool Open(napi_env env, napi_value onRead);
-  /** JS thread. @returns its number, or 0 when the queue is full */
+  /** JS thread. The read may not start before the next Wake. @returns its number, or 0 when the queue is full */
   uint32_t Add(std::unique_ptr<ColdRead> read);
+  /** JS thread. Wakes threads for the reads added since the last call. A wake-up costs about as much as a read from the page cache. */
+  void Wake();
   /** JS thread. A read that waits is dropped, one that runs stops at its next poll; neither is told of. */
   void Cancel(uint32_t id);
   /** JS thread. Joins; what is not answered never will be. Idempotent. */
@@ -81,6 +83,8 @@ class ReadPool {
   size_t queuedBytes_ = 0;
   size_t doneBytes_ = 0;
   uint32_t lastId_ = 0;
+  /** JS thread: the reads added since the last Wake. */
+  int unannounced_ = 0;
   bool stopping_ = false;
   std::vector<std::thread> threads_;
 };

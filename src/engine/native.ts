@@ -120,6 +120,7 @@ export interface Addon {
     blocks: Uint8Array,
     heap: Uint8Array,
   ): Uint8Array
+  engineReadWake(engine: number): void
   engineReadCancel(engine: number, read: number): void
   tableReads(): [count: number, bytes: number, countOnLoop: number, bytesOnLoop: number]
   engineCalls(engine: number): number[]

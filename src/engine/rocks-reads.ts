@@ -56,6 +56,11 @@ export class RocksReads {
   readonly #slab = new ByteSlab()
   readonly #handle: number
   readonly #pending = new InFlightMap<number, Settle>()
+  #isWakeDue = false
+  readonly #wake = (): void => {
+    this.#isWakeDue = false
+    addon.engineReadWake(this.#handle)
+  }
 
   constructor(handle: number) {
     this.#handle = handle
@@ -305,6 +310,9 @@ export class RocksReads {
       throw storageError(error)
     }
     if (id === 0) return undefined
+    // One wake-up serves all reads that the present event starts, such as those of a batch of commands.
+    if (!this.#isWakeDue) void Promise.resolve().then(this.#wake)
+    this.#isWakeDue = true
     if (request[0] <= readRecords || request[0] === readManyForApply) this.left++
     this.#pending.set(id, settle)
     return {
