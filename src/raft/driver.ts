@@ -12,12 +12,7 @@ import type { VoteGuard } from './vote-guard.js'
 
 /** The Raft settings that all of karst's groups share. */
 type Rule =
-  | 'preVote'
-  | 'checkQuorum'
-  | 'readOnly'
-  | 'asyncStorageWrites'
-  | 'disableConfChangeValidation'
-  | 'stepDownOnRemoval'
+  'preVote' | 'checkQuorum' | 'readOnly' | 'asyncStorageWrites' | 'disableConfChangeValidation' | 'stepDownOnRemoval'
 
 /** Where a node is relative to the rest of its group. It affects only when the node campaigns, never whom it votes for. */
 export interface Locality {

@@ -8,6 +8,7 @@ import { err, ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { BatchCommandsResponse, BatchedRequest, BatchedResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
+import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
 import type { StoreGrpcOptions } from '../../src/gateway/kv/store-services.js'
 import { isFast } from './fast-path.js'
@@ -26,6 +27,7 @@ const writes = { context, mutations: [{ key, value: key }], primaryLock: key, st
 const commands = {
   RawGet: { context, key: rawKey },
   RawPut: { context, key: rawKey, value: key },
+  RawScan: { context, startKey: rawKey, limit: 3 },
   Get: { context, key, version: 5n },
   BatchGet: { context, keys: [key], version: 5n },
   Prewrite: { ...writes, pessimisticActions: [1], forUpdateTsConstraints: [{ index: 0, expectedForUpdateTs: 6n }] },
@@ -66,6 +68,7 @@ async function startStore(t: Test, options: Partial<StoreGrpcOptions> = {}): Pro
     handlers: {
       RawGet: handler,
       RawPut: handler,
+      RawScan: handler,
       KvGet: handler,
       KvPrewrite: handler,
       KvCommit: handler,
@@ -106,7 +109,7 @@ t.test('a command that fails runs once', async t => {
     t.same([stale.received.length, stale.response[name]?.regionError?.message], [1, 'StaleCommand'], name)
     const unknown = await send(command, err<ServerError>({ kind: 'Undetermined', reason: 'test' }))
     t.same([unknown.received.length, unknown.response.cmd], [1, undefined], name)
-    if (name === 'RawGet' || name === 'RawPut') continue
+    if (name === 'RawGet' || name === 'RawPut' || name === 'RawScan') continue
     const { received, response } = await send(command, ok({ ...success, errors: [conflict] }))
     const fields = response[name]!
     const error = 'errors' in fields ? fields.errors[0] : 'pairs' in fields ? fields.pairs[0]?.error : fields.error
@@ -122,6 +125,39 @@ t.test('a command that a busy store refused is retried', async t => {
     t.same([received.length, response.cmd, response[name]?.regionError], [2, name, undefined], name)
   }
 })
+
+for (const api of [undefined, '1'] as const) {
+  t.test(`a raw scan gives the same requests and rows on both paths, in key view ${api ?? '2'}`, async t => {
+    const v1Keys = api && new V1Keys(api)
+    const send = await startStore(t, v1Keys && { v1Keys })
+    const page = (more: boolean, ...names: string[]) => {
+      const keys = names.map(name => Buffer.from(`r\0\0\0${name}`))
+      const rows = keys.map((one, at) => ({ key: v1Keys?.raw(one) ?? one, value: Buffer.alloc(200 * at, 1) }))
+      return ok({ rows: PackedRows.of(rows), more })
+    }
+    const cases = [
+      { pages: [page(false)], rows: 0 },
+      { pages: [page(false, 'k', 'l')], rows: 2 },
+      { pages: [page(true, 'k', 'l', 'm')], rows: 3 },
+      { pages: [page(true, 'k'), page(true, 'l', 'm')], rows: 3 },
+    ]
+    const text = (value: unknown): string =>
+      JSON.stringify(value, (_, one: unknown) => (one instanceof Uint8Array ? [...one] : one)).replaceAll(
+        /\{"type":"Buffer","data":(\[[\d,]*\])\}/g,
+        '$1',
+      )
+    for (const more of [{}, { endKey: Buffer.from('r\0\0\0z'), keyOnly: true }, { limit: limits.scanRowsMax + 1 }]) {
+      const scan = { ...commands.RawScan, context: { ...context, apiVersion: api ? 0 : 2 }, ...more }
+      const named = { ...scan, cf: 'default' }
+      t.same([isFast(encode({ RawScan: scan }), api), isFast(encode({ RawScan: named }), api)], [true, false])
+      for (const { pages, rows } of cases) {
+        const fast = await send({ RawScan: scan }, ...pages)
+        t.equal(fast.response.RawScan?.kvs.length, rows)
+        t.equal(text(fast), text(await send({ RawScan: named }, ...pages)))
+      }
+    }
+  })
+}
 
 t.test('the first request for a lock has the wait and the tag of the client', async t => {
   const { received } = await (await startStore(t))({ PessimisticLock: commands.PessimisticLock })

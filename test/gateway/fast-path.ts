@@ -20,6 +20,7 @@ export function isFast(command: Uint8Array, api?: V1Api, env: Env = testEnv().en
     handlers: {
       RawGet: handler,
       RawPut: handler,
+      RawScan: handler,
       KvGet: handler,
       KvPrewrite: handler,
       KvCommit: handler,

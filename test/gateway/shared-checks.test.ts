@@ -19,13 +19,14 @@ import { testEnv } from './raw-grpc.js'
 
 const { env, errors: bugs } = testEnv()
 
-/** The nine commands of the fast path, in their usual form. */
+/** The ten commands of the fast path, in their usual form. */
 function commandsWith(apiVersion: number, rawKey: Buffer, key: Buffer) {
   const context = { regionId: 7n, regionEpoch: { confVer: 2n, version: 3n }, peer: { id: 8n, storeId: 1n }, apiVersion }
   const writes = { context, mutations: [{ key }, { key }], primaryLock: key, startVersion: 5n, forUpdateTs: 6n }
   return {
     RawGet: { context, key: rawKey },
     RawPut: { context, key: rawKey, value: key },
+    RawScan: { context, startKey: rawKey, limit: 3 },
     Get: { context, key, version: 5n },
     BatchGet: { context, keys: [key], version: 5n },
     Prewrite: writes,
@@ -54,6 +55,8 @@ const fields = [
   { ttl: 5n },
   { startTs: 0n },
   { force: true },
+  { limit: 0 },
+  { reverse: true },
   { isTxnFile: true },
   { wakeUpMode: 2 },
   { assertionLevel: 3 },
@@ -75,7 +78,16 @@ function startStore(api: V1Api | undefined) {
     respond(err({ kind: 'StaleCommand' }) as never)
     return () => {}
   }
-  const names = ['RawGet', 'RawPut', 'KvGet', 'KvPrewrite', 'KvCommit', 'KvBatchRollback', 'KvPessimisticLock']
+  const names = [
+    'RawGet',
+    'RawPut',
+    'RawScan',
+    'KvGet',
+    'KvPrewrite',
+    'KvCommit',
+    'KvBatchRollback',
+    'KvPessimisticLock',
+  ]
   const options = {
     env,
     handlers: Object.fromEntries(names.map(name => [name, handler])),

@@ -45,7 +45,11 @@ export function register(program: Command): void {
       const values = await readNodeOptions(command, storeSchema)
       if (values === undefined) return
       const { restartWithNodeFlags } = await import('../../server/process/restart.js')
-      const warnings = restartWithNodeFlags(values, memoryOptionsOf(values).semiSpaceBytes, options.inPlayground === true)
+      const warnings = restartWithNodeFlags(
+        values,
+        memoryOptionsOf(values).semiSpaceBytes,
+        options.inPlayground === true,
+      )
       // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
       process.exit(await run(liveConfig(values, command, storeSchema), options, warnings))
     })

@@ -1,5 +1,5 @@
 /**
- * The fast path for the nine most frequent commands of a batch. It parses a command straight into the store's request
+ * The fast path for the ten most frequent commands of a batch. It parses a command straight into the store's request
  * and encodes a successful result directly, with no decoded message and no promise, so a cached read is done before
  * `run` returns.
  *
@@ -10,6 +10,7 @@
  * It has no checks of its own. It calls those of the general path (request-checks.ts), and leaves it any command that they refuse.
  */
 import type { ServerError } from '../../common/errors.js'
+import { limits } from '../../common/flow/limits.js'
 import type { Coprocessor, CoprocessorRequest } from '../../coprocessor/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -24,7 +25,18 @@ import type { CommandResponse } from './batch-message.js'
 import { CallRuns, handedOver } from './coprocessor.js'
 import { FastCoprocessorRequest } from './fast-coprocessor.js'
 import { delimited, FastReader, giveUp, unusual } from './fast-reader.js'
-import { batchRead, committed, locked, prewritten, rawRead, rawWritten, read, rolledBack } from './fast-responses.js'
+import {
+  batchRead,
+  committed,
+  locked,
+  prewritten,
+  rawRead,
+  rawScanned,
+  rawWritten,
+  read,
+  rolledBack,
+} from './fast-responses.js'
+import { scanRequestOf } from './fast-scan.js'
 import { isPointCommand, pointRequestOf, snapshotAt } from './point-requests.js'
 import type { ParsedContext, PointRequest } from './point-requests.js'
 import { RefusalResponses } from './refusal-responses.js'
@@ -39,7 +51,8 @@ import type { StoredKey } from './txn-requests.js'
 /** Receives a command's response, or undefined if the general path has to make it. */
 export type Done = (response: CommandResponse | undefined) => void
 
-type Name = 'RawGet' | 'RawPut' | 'KvGet' | 'KvPrewrite' | 'KvCommit' | 'KvBatchRollback' | 'KvPessimisticLock'
+type Name =
+  'RawGet' | 'RawPut' | 'RawScan' | 'KvGet' | 'KvPrewrite' | 'KvCommit' | 'KvBatchRollback' | 'KvPessimisticLock'
 /** @returns undefined if the result is not a plain success */
 type Encode<N extends Name> = (value: Responses[N], caller: Caller) => Uint8Array | undefined
 type Call = {
@@ -142,6 +155,7 @@ export class FastPath {
         const request = parsed.toRequest(this.#options.v1Keys, caller)
         return request && { name: 'Coprocessor', parsed, request }
       }
+      if (command === BatchedRequest.RawScan) return this.#scanCall(reader, caller)
       const parsed = isPointCommand(command)
         ? pointRequestOf(command, reader)
         : TxnRequest.parse(command, reader, this.#storedTxnKey)
@@ -186,6 +200,25 @@ export class FastPath {
       request: { context, at: snapshotAt(parsed.version), keys: [key] },
       encode: this.#encodeGet,
     }
+  }
+
+  /** Only a scan that one page completes is encoded here. The general path reads any further pages. */
+  #scanCall(reader: FastReader, caller: Caller): Call | undefined {
+    const parsed = scanRequestOf(reader)
+    if (parsed === undefined) return undefined
+    const { startKey, endKey, limit, keysOnly } = parsed
+    this.#check(BatchedRequest.RawScan, parsed, startKey, caller)
+    const start = this.#storedKey(false, startKey, parsed.apiVersion)
+    if (start === undefined) return undefined
+    const { v1Keys, handlers } = this.#options
+    const end = v1Keys?.end(endKey, v1Keys.raw) ?? endKey
+    const rowsMax = Math.min(limit, limits.scanRowsMax)
+    const request = { context: parsed.context!, start, end, rowsMax, keysOnly, reverse: false }
+    const encode: Encode<'RawScan'> = ({ rows, more }) =>
+      (!more || rows.length === limit) && fits(caller, rows.bytes.length)
+        ? rawScanned(rows, start.length - startKey.length)
+        : undefined
+    return { name: 'RawScan', handler: handlers.RawScan, request, encode }
   }
 
   #txnCall(parsed: TxnRequest): Call | undefined {

@@ -1,5 +1,6 @@
 /** Encodes the responses of the fast path, each as a BatchCommandsResponse without an id. */
 import { rowHeaderBytes } from '../../common/encoding/rows.js'
+import type { PackedRows } from '../../common/encoding/rows.js'
 import { readU32 } from '../../common/encoding/u32.js'
 import type { ReadStatistics } from '../../mvcc/read.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -16,6 +17,7 @@ import {
   PessimisticLockResponse,
   PrewriteResponse,
   RawGetResponse,
+  RawScanResponse,
   ScanDetailV2,
   TimeDetailV2,
 } from '../../kvproto/generated/field-numbers.js'
@@ -63,6 +65,18 @@ export function rawRead(value: Uint8Array | undefined): Uint8Array {
   if (value === undefined) writer.flag(RawGetResponse.notFound, true)
   else writer.bytes(RawGetResponse.value, value)
   return finish(writer, BatchedResponse.RawGet)
+}
+
+/** @param prefixBytes  the part of each key that the client does not see */
+export function rawScanned(rows: PackedRows, prefixBytes: number): Uint8Array {
+  const writer = new BackwardWriter(itemBytes + rows.bytes.length + rows.length * itemBytes)
+  for (const { key, value } of rows.unpack(prefixBytes).reverse()) {
+    const end = writer.at
+    writer.bytes(KvPair.value, value)
+    writer.bytes(KvPair.key, key)
+    writer.wrap(RawScanResponse.kvs, end)
+  }
+  return finish(writer, BatchedResponse.RawScan)
 }
 
 /** Encodes the response to a read of one key. */

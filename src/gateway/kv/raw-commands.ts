@@ -93,7 +93,7 @@ async function* pagesOf(
     const rowsMax = Math.min(left, limits.scanRowsMax)
     const { rows, more } = await calls.send('RawScan', { context, start, end, rowsMax, keysOnly, reverse }, caller)
     yield rows
-    const last = more ? rows.unpack().at(-1) : undefined
+    const last = more && rows.length < left ? rows.unpack().at(-1) : undefined
     if (last === undefined) return
     left -= rows.length
     if (reverse) end = last.key
