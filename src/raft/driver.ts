@@ -98,7 +98,7 @@ export class Driver {
       horizons: config.horizons,
       catchUp: config.catchUp,
       trace: config.trace,
-    } satisfies Record<keyof RaftConfig, unknown>)
+    } satisfies Record<keyof RaftConfig, unknown> & RaftConfig)
   }
 
   get isLeader(): boolean {
