@@ -1,5 +1,5 @@
 /** The cluster as backup and restore use it: all keyspaces at once, and the bulk requests. */
-import { InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
+import { InvalidArgumentError, PdUnreachableError, UndeterminedError } from '../client/errors.js'
 import { addressOf } from '../client/pd-leader.js'
 import { RawClient } from '../client/raw-client.js'
 import { outcomeError } from '../client/raw-scan.js'
@@ -83,7 +83,7 @@ interface ReadResult {
 const pageRows = 512
 const leaderPageRegions = 512
 /** A store that is silent for this long may be dead, so the request goes to another replica. */
-const attemptMs = 10_000
+export const attemptMs = 10_000
 
 /** The store that leads an engine key. */
 export function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number {
@@ -96,8 +96,11 @@ export function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number
   return regions[low]?.storeId ?? 0
 }
 
-export const refusalCodeOf = (error: unknown): RefusalCode | undefined =>
-  error instanceof InvalidArgumentError ? (error.cause as RefusalCode | undefined) : undefined
+/** The code with which a store refused the last attempt of a call. An earlier attempt may have been applied. */
+export function refusalCodeOf(error: unknown): RefusalCode | undefined {
+  const refusal = error instanceof UndeterminedError ? error.cause : error
+  return refusal instanceof InvalidArgumentError ? (refusal.cause as RefusalCode | undefined) : undefined
+}
 
 export class ClusterLink {
   readonly env: Env

@@ -13,6 +13,7 @@ import { refusalCodeOf } from './cluster-link.js'
 import type { ClusterLink, Leader } from './cluster-link.js'
 import { storedFiles } from './format.js'
 import type { BackupFolder, DataFile } from './format.js'
+import type { IngestAttempts } from './ingest-attempts.js'
 import type { Move } from './pieces.js'
 import { reasonOf } from './store-access.js'
 import type { StoreAccess } from './store-access.js'
@@ -21,6 +22,7 @@ export interface DirectRestore {
   readonly link: ClusterLink
   readonly access: StoreAccess
   readonly folder: BackupFolder
+  readonly attempts: IngestAttempts
   /** As in `Piece`. */
   readonly move?: Move | undefined
 }
@@ -29,7 +31,7 @@ const retryMs = 200
 /** The least time to wait for the followers' downloads after the leader's. A follower that is still not ready fetches the leader's file. */
 const followersMsMin = 2_000
 
-/** @returns false if the command has to send the file's rows itself. Ingesting some of them again does no harm. @throws KarstError */
+/** @returns false if the command has to send the file's rows itself. Some of them may have been ingested. @throws KarstError */
 export async function ingestDirectly(direct: DirectRestore, file: DataFile, commitTs: Ts): Promise<boolean> {
   const { link, access } = direct
   if (access.stores === 0 || file.format !== 'sst') return false
@@ -38,7 +40,8 @@ export async function ingestDirectly(direct: DirectRestore, file: DataFile, comm
     storedBytes,
   }))
   let start = encodeBytes(Buffer.from(file.firstKey, 'hex'))
-  for (let untilMs = link.router.nowMs + link.timeoutMs; ; ) {
+  // The time limit starts at a region's first failure, because one download can take longer.
+  for (let untilMs: number | undefined; ; ) {
     const leader = await link.leaderOf(start)
     const range = {
       fileId: randomBytes(16),
@@ -51,8 +54,8 @@ export async function ingestDirectly(direct: DirectRestore, file: DataFile, comm
     if ('resume' in outcome) {
       if (outcome.resume === undefined) return true
       start = outcome.resume
-      untilMs = link.router.nowMs + link.timeoutMs
-    } else if (outcome.isPassing && link.router.nowMs < untilMs) {
+      untilMs = undefined
+    } else if (outcome.isPassing && link.router.nowMs < (untilMs ??= link.router.nowMs + link.timeoutMs)) {
       await link.router.sleep(retryMs, undefined)
     } else {
       access.obstacle ??= `the leader of region ${leader.region.regionId} failed: ${outcome.failure}`
@@ -86,11 +89,7 @@ async function ingestRange(
   const { failure, isEmpty, resume } = staged.value
   if (failure !== '') return { failure, isPassing: false }
   try {
-    if (!isEmpty)
-      await direct.link.call('IngestFiles', 'idempotentWrite', range.start, context => ({
-        context,
-        fileIds: [range.fileId],
-      }))
+    if (!isEmpty) await direct.attempts.ingest(range.start, range.fileId)
     return { resume: resume && (move === undefined ? resume : inKeyspace(resume, move.toId)) }
   } catch (error) {
     const code = refusalCodeOf(error)

@@ -1,22 +1,33 @@
 /** Sends the rows of one file to the regions that hold them, where the stores cannot download it. */
-import { KarstError } from '../client/errors.js'
+import { KarstError, OverloadedError } from '../client/errors.js'
+import { isOverload } from '../client/flow/flight.js'
+import { errorOf } from '../client/routing/region-call.js'
+import { peerOnStore } from '../common/cluster/region.js'
+import type { Region } from '../common/cluster/region.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
-import type { Ts } from '../common/ids.js'
+import { errorText } from '../common/error-text.js'
+import { isRegionError } from '../common/errors.js'
+import type { StoreId, Ts } from '../common/ids.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
 import type { Route } from '../client/routing/route.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
+import type { Requests } from '../wire/messages.js'
 import { refusalCodeOf } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import type { FileKind } from './format.js'
+import { IngestAttempts } from './ingest-attempts.js'
 import type { Tasks } from './tasks.js'
 
 /** The row limit of one ingest request. */
 const batchRowsMax = 2_048
 const batchBytesMax = 512 << 10
+const retryMs = 50
+/** The pause after a refusal that names none, such as that of a full disk. */
+const refusedMs = 1_000
 const noRows = PackedRows.of([])
 
 /** Packed rows with ascending keys, cut into batches without a copy. */
@@ -44,7 +55,7 @@ class SortedRows {
   }
 
   /** The rows from `first` on that fit one request to its region; at least one. */
-  batch(first: number, { region: { endKey } }: Route): PackedRows {
+  batch(first: number, { endKey }: Region): PackedRows {
     const offsets = this.#offsets
     const fits = (row: number): boolean =>
       offsets[row + 1]! - offsets[first]! <= batchBytesMax && isBeforeEnd(this.engineKey(row), endKey)
@@ -64,66 +75,94 @@ export interface Ingest {
   readonly commitTs: Ts
 }
 
-export async function ingestFile(ingest: Ingest, kind: FileKind, packed: PackedRows): Promise<void> {
-  const { link } = ingest
+/** Rows may be written more than once, so no client may write the keys of raw rows meanwhile. */
+export async function ingestFile(
+  ingest: Ingest,
+  kind: FileKind,
+  packed: PackedRows,
+  attempts = new IngestAttempts(ingest.link, kind),
+): Promise<void> {
+  const { router, timeoutMs } = ingest.link
   const sorted = new SortedRows(packed)
-  for (let first = 0, untilMs = link.router.nowMs + link.timeoutMs; first < packed.length; ) {
+  // The time limit starts at a region's first failure, because a rate limit can make one attempt take longer.
+  let untilMs: number | undefined
+  for (let first = 0; first < packed.length; ) {
     try {
-      first = await ingestRegion(ingest, kind, sorted, first)
-      untilMs = link.router.nowMs + link.timeoutMs
+      const { fileId, end } = await stageRegion(ingest, kind, sorted, first)
+      await attempts.ingest(sorted.engineKey(first), fileId)
+      first = end
+      untilMs = undefined
     } catch (error) {
       if (!(error instanceof KarstError)) throw error
       const code = refusalCodeOf(error)
       // A store of an earlier release has no staged files. A resumed restore writes old versions under its own deletes, which an ingest
       // refuses once GC has passed them: it is safe here, because the deletes are written again.
-      if (error.code === 'Unsupported' || code === 'UnderCollectedDelete')
+      if (error.code === 'Unsupported' || code === 'UnderCollectedDelete') {
+        await attempts.checkRepetition()
         return await writeThroughLog(ingest, kind, sorted, first)
-      if (!(error instanceof StartAgain || code === 'FileNotStaged') || link.router.nowMs >= untilMs) throw error
-      await link.router.sleep(50, undefined)
+      }
+      untilMs ??= router.nowMs + timeoutMs
+      if (!(error instanceof StartAgain || code === 'FileNotStaged') || router.nowMs >= untilMs) throw error
+      await router.sleep(error instanceof StartAgain ? error.pauseMs : retryMs, undefined)
     }
   }
 }
 
+/** The store may have lost the file that was being staged, so its rows have to be sent again. */
 class StartAgain extends KarstError {
-  constructor() {
-    super('Timeout', 'the leader of a region changed, or was busy, whenever a file was sent to it')
+  constructor(
+    storeId: StoreId,
+    reason: string,
+    readonly pauseMs = retryMs,
+  ) {
+    super('Timeout', `a file could not be staged within the time limit. The last attempt, at store ${storeId}: ${reason}`)
   }
 }
 
-/** Stages the rows from `first` on that are in one region, on its leader, and ingests them. @returns the first row after them */
-async function ingestRegion(
-  { link, tasks, commitTs }: Ingest,
+/**
+ * Stages the rows from `first` on that are in one region, on its leader. `end` is the first row after them.
+ *
+ * The requests bypass the router. Any replica accepts them, so a route that has lost its leader would never learn it again, and would
+ * send each part of the file to another store.
+ */
+async function stageRegion(
+  { link, tasks, commitTs: versionTs }: Ingest,
   kind: FileKind,
   sorted: SortedRows,
   first: number,
-): Promise<number> {
-  const [fileId, key] = [link.env.random.bytes(16), sorted.engineKey(first)]
+): Promise<{ readonly fileId: Uint8Array; readonly end: number }> {
+  const { region, storeId } = await link.leaderOf(sorted.engineKey(first))
+  const { regionId, epoch, endKey } = region
+  const { peerId } = peerOnStore(region, storeId)!
+  const context = { regionId, epoch, peerId, timeoutMs: link.timeoutMs }
+  const [fileId, commitTs] = [link.env.random.bytes(16), kind === 'raw' ? tsZero : versionTs]
   let end = first
-  let target: Route | undefined
   for (let sequence = 0, isLast = false; !isLast; sequence++) {
-    let rows = noRows
-    let isRepeated = false
-    await link
-      .call('StageRows', 'idempotentWrite', key, (context, route) => {
-        // Only the first request can be repeated, or go to another store.
-        isRepeated = sequence > 0 && rows !== noRows
-        if (isRepeated) return undefined
-        if (sequence === 0) target = route
-        const { endKey } = target!.region
-        rows = sorted.batch(end, target!)
-        const next = end + rows.length
-        isLast = next === sorted.length || !isBeforeEnd(sorted.engineKey(next), endKey)
-        const isDelete = kind === 'delete' ? new Uint8Array(rows.length).fill(1) : emptyBytes
-        return { context, fileId, sequence, commitTs: kind === 'raw' ? tsZero : commitTs, rows, isDelete, isLast }
-      })
-      .catch((error: unknown) => {
-        throw isRepeated ? new StartAgain() : error
-      })
+    const rows = sorted.batch(end, region)
     end += rows.length
+    isLast = end === sorted.length || !isBeforeEnd(sorted.engineKey(end), endKey)
+    const isDelete = kind === 'delete' ? new Uint8Array(rows.length).fill(1) : emptyBytes
+    await stagePart(link, storeId, { context, fileId, sequence, commitTs, rows, isDelete, isLast })
     await tasks.pace(rows.bytes.length)
   }
-  await link.call('IngestFiles', 'idempotentWrite', key, context => ({ context, fileIds: [fileId] }))
-  return end
+  return { fileId, end }
+}
+
+/** Repeats the request only after a refusal for overload, which leaves the staged file as it was. @throws KarstError */
+async function stagePart(link: ClusterLink, storeId: StoreId, request: Requests['StageRows']): Promise<void> {
+  const { router, timeoutMs } = link
+  for (const untilMs = router.nowMs + timeoutMs; ; ) {
+    const result = await link.callStoreById(storeId, 'StageRows', request)
+    if (result === undefined) throw new StartAgain(storeId, 'it did not respond')
+    if (result.ok) return
+    const { error } = result
+    if (!isRegionError(error) && error.kind !== 'Undetermined' && error.kind !== 'DeadlineExceeded')
+      throw errorOf(error, timeoutMs, errorText(error))
+    const pauseMs = Math.max(retryMs, error.kind === 'ServerIsBusy' ? error.backoffMs : refusedMs)
+    if (!isOverload(error)) throw new StartAgain(storeId, errorText(error), pauseMs)
+    if (router.nowMs >= untilMs) throw new OverloadedError(timeoutMs, `store ${storeId}`, error.reason)
+    await router.sleep(pauseMs, undefined)
+  }
 }
 
 /** Like `ingestFile`, through the Raft log. That suits few rows in many regions. */
@@ -140,7 +179,7 @@ async function writeThroughLog(
   for (let first = from; first < sorted.length; first += rows.length) {
     const key = sorted.engineKey(first)
     // A retry may find another region, so each attempt cuts its own batch.
-    const batch = (route: Route): PackedRows => (rows = sorted.batch(first, route))
+    const batch = ({ region }: Route): PackedRows => (rows = sorted.batch(first, region))
     if (kind === 'raw')
       await link.call('RawIngest', 'idempotentWrite', key, (context, route) => ({ context, rows: batch(route) }))
     else {

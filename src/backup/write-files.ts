@@ -2,6 +2,7 @@
 import type { Ts } from '../common/ids.js'
 import type { ClusterLink } from './cluster-link.js'
 import { ingestDirectly } from './direct-restore.js'
+import { IngestAttempts } from './ingest-attempts.js'
 import { ingestFile } from './ingest-file.js'
 import { groupsIn, listFiles } from './pieces.js'
 import type { ListedFile, Piece } from './pieces.js'
@@ -12,8 +13,10 @@ export interface Writing {
   readonly link: ClusterLink
   readonly tasks: Tasks
   readonly access: StoreAccess | undefined
-  /** Called just before a file is written. It fails if another command has the restore. */
+  /** Called just before a file is written, and before its rows are written again. It fails if another command has the restore. */
   readonly commitTs: () => Promise<Ts>
+  /** See `RepetitionRules`. */
+  readonly isClosed?: boolean
 }
 
 /** @returns undefined if the stores may not read the files, or if none has their format */
@@ -38,13 +41,15 @@ export function writeFiles(
   })
 }
 
-async function writeFile({ link, tasks, access, commitTs }: Writing, file: ListedFile): Promise<void> {
+async function writeFile({ link, tasks, access, commitTs, isClosed }: Writing, file: ListedFile): Promise<void> {
   const { folder, move } = file.piece
-  if (access !== undefined && (await ingestDirectly({ link, access, folder, move }, file, await commitTs())))
+  const attempts = new IngestAttempts(link, file.kind, { confirm: commitTs, isClosed })
+  if (access !== undefined && (await ingestDirectly({ link, access, folder, move, attempts }, file, await commitTs())))
     return await tasks.paceStores(file.bytes)
+  attempts.startOver()
   await tasks.inCommand(async () => {
     const rows = await folder.readData(file)
-    await ingestFile({ link, tasks, commitTs: await commitTs() }, file.kind, rows)
+    await ingestFile({ link, tasks, commitTs: await commitTs() }, file.kind, rows, attempts)
   })
 }
 

@@ -20,6 +20,7 @@ import { PackedRows } from '../../src/common/encoding/rows.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
+import { losingResponse, noResponse, onFaultyLink } from './faulty-link.js'
 import { checksumOf, onCluster } from './kit.js'
 
 useSteadyClock()
@@ -204,6 +205,44 @@ await t.test('rows pass through the command if the stores do not share the locat
   for (const [change, warning] of cases.slice(0, isLong ? undefined : 1)) {
     t.match(await restore(Object.assign(new Watched(), change)), { warnings: [warning] })
     t.equal(await checksumOf(target), expected)
+    await reset()
+  }
+})
+
+await t.test('a restore goes on when the responses of ingests are lost', async t => {
+  for (const isDirect of [true, false]) {
+    let count = 0
+    const restored = await onFaultyLink(
+      target,
+      sent => (sent.name === 'IngestFiles' && count++ % 3 === 0 ? losingResponse(sent) : undefined),
+      link => restoreBackup(link, new Watched(), { ...work, concurrency: 1, withMetadata: false, isDirect }),
+    )
+    t.has(restored, { keys: 152, warnings: { length: 0 } })
+    t.equal(await checksumOf(target), expected)
+    await reset()
+  }
+})
+
+await t.test('a command that has lost its restore does not repeat an ingest', async t => {
+  for (const isDirect of [true, false]) {
+    let overtaken: Promise<unknown> | undefined
+    const overtake = async (): Promise<void> => {
+      await restore(new Watched(), { name: full.name })
+      await to.raw.put('a', 'later')
+    }
+    // The raw rows are written last.
+    const hasRaw = async (): Promise<boolean> => (await to.raw.get('a')) !== undefined
+    const restoring = onFaultyLink(
+      target,
+      async sent => {
+        if (sent.name !== 'IngestFiles' || overtaken !== undefined) return undefined
+        const result = await sent.deliver()
+        return (await hasRaw()) ? await (overtaken = overtake()).then(() => noResponse) : result
+      },
+      link => restoreBackup(link, new Watched(), { ...work, withMetadata: false, name: full.name, isDirect }),
+    )
+    await t.rejects(restoring, { code: 'TargetMismatch', message: /has taken over or ended this restore/ })
+    t.same(await to.raw.get('a').then(value => Buffer.from(value!).toString()), 'later')
     await reset()
   }
 })

@@ -59,8 +59,13 @@ await t.test('stores move a chain of backups to another number, and check it by 
       const fenced = forRestore(restoreRun)
       const call = fenced.call.bind(fenced)
       fenced.call = (name, ...rest) => {
-        if (['KvScan', 'RawExport', 'StageRows'].includes(name)) scans.push(name)
+        if (['KvScan', 'RawExport'].includes(name)) scans.push(name)
         return call(name, ...rest)
+      }
+      const callStoreById = fenced.callStoreById.bind(fenced)
+      fenced.callStoreById = (storeId, name, ...rest) => {
+        if (name === 'StageRows') scans.push(name)
+        return callStoreById(storeId, name, ...rest)
       }
       return fenced
     }

@@ -68,10 +68,10 @@ await t.test('a delayed deletion of a displaced command spares the rows of its s
       // Without the run's mark, its request is like one that a store has admitted already.
       const call = link.call.bind(link)
       let overtaken: Promise<unknown> | undefined
-      link.call = async (name, ...rest) => {
-        if (name === 'KvIngest' || name === 'KvDeleteRange')
+      link.call = async (name, kind, ...rest) => {
+        if (kind !== 'read' && (name === 'KvIngest' || name === 'KvDeleteRange'))
           await (overtaken ??= restoreKeyspace(link, site.storage, options))
-        return await call(name, ...rest)
+        return await call(name, kind, ...rest)
       }
       return link
     }

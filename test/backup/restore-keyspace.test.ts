@@ -247,8 +247,8 @@ await t.test('a command that was displaced cannot write after its successor has 
       const call = fenced.call.bind(fenced)
       let overtaken: Promise<unknown> | undefined
       fenced.call = async (name, kind, key, ...rest) => {
-        // It stalls before it sends the raw rows.
-        if (name === 'StageRows' && key[0] === 0x72)
+        // It stalls before the raw rows are ingested.
+        if (name === 'IngestFiles' && key[0] === 0x72)
           await (overtaken ??= restoreKeyspace(link, site.storage, options).then(({ keyspace }) =>
             new RawClient(link.router, keyspace.id, 5_000).put('r', 'new'),
           ))

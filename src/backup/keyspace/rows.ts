@@ -101,7 +101,7 @@ export class KeyspaceRows {
   async #writeFiles(pieces: FileSet, left?: FileMarks): Promise<void> {
     const access = this.#access
     const tasks = new Tasks(this.#options, left?.size ?? totalOf(pieces, 'files'), access?.stores)
-    const writing = { link: this.#link, tasks, access, commitTs: () => this.#claim.advance() }
+    const writing = { link: this.#link, tasks, access, commitTs: () => this.#claim.advance(), isClosed: true }
     await writeFiles(writing, pieces, file => left?.has(file) ?? true)
   }
 

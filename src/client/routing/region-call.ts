@@ -687,7 +687,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 }
 
-function errorOf(error: RequestError, timeoutMs: number, obstacle: string): KarstError {
+export function errorOf(error: RequestError, timeoutMs: number, obstacle: string): KarstError {
   switch (error.kind) {
     case 'LimitExceeded':
       return new LimitExceededError(error.limit, error.actual, error.max)
