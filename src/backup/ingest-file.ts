@@ -115,7 +115,10 @@ class StartAgain extends KarstError {
     reason: string,
     readonly pauseMs = retryMs,
   ) {
-    super('Timeout', `a file could not be staged within the time limit. The last attempt, at store ${storeId}: ${reason}`)
+    super(
+      'Timeout',
+      `a file could not be staged within the time limit. The last attempt, at store ${storeId}: ${reason}`,
+    )
   }
 }
 
