@@ -82,6 +82,7 @@ void FileTrees::Refresh(Family& family) {
   if (family.tree != nullptr && version == family.listedVersion) return;
   std::shared_ptr<const FileTree> tree = ListFiles(db_, family.handle);
   family.listedVersion = version;
+  family.listedAt = std::chrono::steady_clock::now();
   family.files = family.filesAddedSince = 0;
   for (const auto& level : tree->levels) family.files += level.size();
   const std::lock_guard<std::mutex> lock(mutex_);
@@ -93,6 +94,14 @@ std::shared_ptr<const FileTree> FileTrees::Current(size_t family) {
   const std::lock_guard<std::mutex> listing(listingMutex_);
   Refresh(families_[family]);
   return families_[family].tree;
+}
+
+std::shared_ptr<const FileTree> FileTrees::CurrentIfCheap(size_t family, std::chrono::microseconds pausePerFile) {
+  const std::lock_guard<std::mutex> listing(listingMutex_);
+  Family& listed = families_[family];
+  if (std::chrono::steady_clock::now() - listed.listedAt >= pausePerFile * static_cast<int64_t>(listed.files)) Refresh(listed);
+  else if (NumberOf(listed, rocksdb::DB::Properties::kCurrentSuperVersionNumber) != listed.listedVersion) return nullptr;
+  return listed.tree;
 }
 
 std::shared_ptr<const FileTree> FileTrees::Recent(size_t family) {

@@ -4,6 +4,7 @@
 #include <rocksdb/db.h>
 #include <rocksdb/listener.h>
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -69,6 +70,11 @@ class FileTrees : public rocksdb::EventListener {
 
   /** Lists the files again if they have changed. Not for the event loop. */
   std::shared_ptr<const FileTree> Current(size_t family);
+  /**
+   * Like `Current`, for frequent callers that can do without. A listing delays every new snapshot, and so the event loop.
+   * @returns nullptr if the files have changed, and the last listing is less than `pausePerFile` old for each of its files
+   */
+  std::shared_ptr<const FileTree> CurrentIfCheap(size_t family, std::chrono::microseconds pausePerFile);
   /** The last listing, without waiting. It may lack a small share of the files below level 0. */
   std::shared_ptr<const FileTree> Recent(size_t family);
   /** The size of all table files, including replaced ones that readers still hold. */
@@ -91,6 +97,7 @@ class FileTrees : public rocksdb::EventListener {
     rocksdb::ColumnFamilyHandle* handle = nullptr;
     std::shared_ptr<const FileTree> tree;
     uint64_t listedVersion = 0;
+    std::chrono::steady_clock::time_point listedAt;
     size_t files = 0;
     size_t filesAddedSince = 0;
     uint64_t diskBytes = 0;

@@ -18,6 +18,7 @@ constexpr std::array<KnobField, sizeof(EngineKnobs) / sizeof(uint64_t)> kKnobFie
     {"scanLocks", &EngineKnobs::scanLocks},
     {"scanLockBytes", &EngineKnobs::scanLockBytes},
     {"cachedRangesMax", &EngineKnobs::cachedRangesMax},
+    {"listingPauseMicros", &EngineKnobs::listingPauseMicros},
     {"deliveredReads", &EngineKnobs::deliveredReads},
     {"deliveredBytes", &EngineKnobs::deliveredBytes},
     {"runLookupSteps", &EngineKnobs::runLookupSteps},

@@ -19,6 +19,7 @@ struct EngineKnobs {
   uint64_t scanLocks = 0;
   uint64_t scanLockBytes = 0;
   uint64_t cachedRangesMax = 0;
+  uint64_t listingPauseMicros = 0;
   uint64_t deliveredReads = 0;
   uint64_t deliveredBytes = 0;
 

@@ -127,16 +127,21 @@ DirectRows::DirectRows(const Engine& engine, const rocksdb::ReadOptions& options
   inMemory.read_tier = rocksdb::kMemtableTier;
   inMemory.max_skippable_internal_keys = kPassedEntriesMax;
   memtable_ = NewCheckedIterator(engine.db(), inMemory, engine.families()[kFamilyWrite]);
-  tree_ = engine.files().Current(kFamilyWrite);
+}
+
+bool DirectRows::AddFiles(const rocksdb::ReadOptions& options) {
+  tree_ = engine_.files().CurrentIfCheap(kFamilyWrite, std::chrono::microseconds(engine_.knobs().listingPauseMicros));
+  if (tree_ == nullptr) return false;
   const std::string low = low_.ToString();
   const std::string high = high_.ToString();
   const auto add = [&](FileRun files) {
-    if (!files.empty()) levels_.emplace_back(engine, files, options.snapshot->GetSequenceNumber(), options.fill_cache);
+    if (!files.empty()) levels_.emplace_back(engine_, files, options.snapshot->GetSequenceNumber(), options.fill_cache);
   };
   for (const TableFile& file : tree_->Level(0)) {
     if (file.largest >= low && file.smallest < high) add({&file, &file + 1});
   }
   for (size_t level = 1; level < tree_->levels.size(); level++) add(tree_->Overlapping(level, low, high));
+  return true;
 }
 
 /**
@@ -151,7 +156,7 @@ std::unique_ptr<DirectRows> DirectRows::Open(const Engine& engine, const rocksdb
   if (!logged || logged->lastSequence > engine.db()->GetLatestSequenceNumber()) return nullptr;
   uint64_t entries = 0;
   if (!engine.db()->GetIntProperty(engine.families()[kFamilyWrite], rocksdb::DB::Properties::kNumEntriesActiveMemTable, &entries)) return nullptr;
-  return entries == logged->entries && engine.insertions().OfOnlyMemtable() ? std::move(rows) : nullptr;
+  return entries == logged->entries && rows->AddFiles(options) && engine.insertions().OfOnlyMemtable() ? std::move(rows) : nullptr;
 }
 
 void DirectRows::Seek(const rocksdb::Slice& at) {

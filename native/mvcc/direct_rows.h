@@ -105,7 +105,7 @@ class DirectRows {
  public:
   /**
    * @param options  with a snapshot and both bounds, which must outlive this
-   * @returns nullptr during a flush, and while the memtable has a range tombstone
+   * @returns nullptr during a flush, while the memtable has a range tombstone, and while the files are not listed
    */
   static std::unique_ptr<DirectRows> Open(const Engine& engine, const rocksdb::ReadOptions& options);
   DirectRows(const Engine& engine, const rocksdb::ReadOptions& options);
@@ -126,6 +126,7 @@ class DirectRows {
   uint32_t moves() const { return moves_; }
 
  private:
+  bool AddFiles(const rocksdb::ReadOptions& options);
   void Advance();
   void SettleMemtable();
   void Choose();
@@ -133,8 +134,8 @@ class DirectRows {
   const Engine& engine_;
   const rocksdb::Slice low_;
   const rocksdb::Slice high_;
-  /** It also keeps RocksDB from deleting the files. */
   std::unique_ptr<rocksdb::Iterator> memtable_;
+  /** It may be newer than the iterator, which then does not keep RocksDB from deleting a file. A missing file blocks its level. */
   std::shared_ptr<const FileTree> tree_;
   std::vector<LevelRows> levels_;
   SourceHead memtableHead_;

@@ -21,6 +21,8 @@ export const engineKnobs = {
   scanLockBytes: knob('engine.scan.lock-bytes', { usual: mib, least: 1 }),
   /** A push-down scan of more ranges bypasses the column cache. Such scans are index look-ups, which rarely repeat. */
   cachedRangesMax: knob('engine.scan.cached-ranges', { usual: 16, least: 1 }),
+  /** A direct scan lists the table files again only after this long for each file, because RocksDB holds its mutex meanwhile. */
+  listingPauseMicros: knob('engine.scan.listing-pause-micros', { usual: 100, least: 0 }),
   /** The results of read threads that the event loop takes in one call. */
   deliveredReads: knob('engine.read.delivered-reads', { usual: 64, least: 1 }),
   deliveredBytes: knob('engine.read.delivered-bytes', { usual: mib, least: 1 }),

@@ -65,8 +65,12 @@ function batchOf(records: readonly HistoryRecord[]): Uint8Array {
   return batch.finish()
 }
 
-/** With these at their least, a small ingest is a file, a short deleted range is a range tombstone, and an index has many partitions. */
+/**
+ * With these at their least, a small ingest is a file, a short deleted range is a range tombstone, an index has many
+ * partitions, and a scan always lists the files.
+ */
 const least = [
+  engineKnobs.listingPauseMicros,
   engineKnobs.stagedBatchBytes,
   engineKnobs.smallIngestBytes,
   engineKnobs.pointDeletesMax,
@@ -256,6 +260,19 @@ void t.test('an earlier snapshot does not see an ingested file', async t => {
   await check(t, bed, 'before', before)
   t.ok((await check(t, bed, 'after')) > 0.9)
   before.release()
+})
+
+void t.test('after a recent listing, a scan leaves changed files to RocksDB', async t => {
+  const knobs: Knobs = { of: knob => (knob === engineKnobs.listingPauseMicros ? 3_600e6 : blocksOf(512).of(knob)) }
+  const bed = await loaded(t, { knobs })
+  bed.engine.write(batchOf(everyFifth.map(row => putOf(row, 'newer', 4n))))
+  await flushed(bed.engine)
+  const { fileListings } = bed.engine.stats()
+  t.equal(await check(t, bed, 'after a flush'), 0)
+  t.equal(bed.engine.stats().fileListings, fileListings)
+  // An ingest of this share of the files lists them.
+  await ingested(bed.engine, [batchOf([putOf(rowCount - 1, 'ingested', 6n)])])
+  t.ok((await check(t, bed, 'after the next listing')) > 0.9)
 })
 
 void t.test('a reverse scan and a scan of one batch use RocksDB', async t => {
