@@ -25,7 +25,7 @@ import { scanKeys } from '../../../src/mvcc/reader.js'
 import { describeKeyError } from '../../../src/mvcc/text.js'
 import { encodeWrite, newRollback, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { waitFor } from '../../../src/verify/waiting.js'
-import { flushed, ingested } from '../../engine/helpers.js'
+import { flushed, ingested, nextTurn } from '../../engine/helpers.js'
 import { testRing } from '../../engine/test-keys.js'
 import { rounds } from '../../long.js'
 import { randomHistory, randomReadAt, recordsOf } from '../../mvcc/random-mvcc.js'
@@ -240,6 +240,36 @@ for (const [name, [batch, share]] of Object.entries(changes)) {
     before.release()
   })
 }
+
+void t.test('a range tombstone in a memtable that is being flushed', async t => {
+  const bed = await loaded(t, { memtableBytes: 1 << 27 })
+  const { engine } = bed
+  // The families are flushed together, so these values delay the end of the flush.
+  const batch = new BatchWriter().deleteRange(Cf.Write, engineKeyOf(100), engineKeyOf(200))
+  for (const row of rowsIn(0, 256)) batch.put(Cf.Default, engineKeyOf(row), new Uint8Array(1 << 16))
+  engine.write(batch.finish())
+  const counts: number[] = []
+  const flush = { isDone: false }
+  engine.flush(() => (flush.isDone = true))
+  while (!flush.isDone) {
+    counts.push(linesOf(await scan(bed)).length)
+    await nextTurn()
+  }
+  t.same(new Set(counts), new Set([rowCount - 100]))
+})
+
+void t.test('the entries of one record fill several blocks', async t => {
+  const bed = await loaded(t)
+  const snapshots = rowsIn(0, 80).map(round => {
+    bed.engine.write(batchOf(some.map(row => putOf(row, `round ${round}`.padEnd(100), 4n))))
+    return bed.engine.snapshot()
+  })
+  for (const move of [() => flushed(bed.engine), () => compacted(bed)]) {
+    await move()
+    for (const round of [0, 30, 78, 79]) await check(t, bed, `round ${round}`, snapshots[round])
+  }
+  for (const snapshot of snapshots) snapshot.release()
+})
 
 void t.test('a record that was overwritten within one file', async t => {
   const bed = await loaded(t)
