@@ -73,7 +73,8 @@ bool ParseCaches(napi_env env, napi_value object, EngineCaches* caches) {
     return napi_get_value_bool(env, PropertyOf(env, object, name), isOn) == napi_ok;
   };
   return read("rows", &caches->rows) && read("newestVersions", &caches->newestVersions) &&
-         read("liveLocks", &caches->liveLocks) && read("emptyRanges", &caches->emptyRanges);
+         read("liveLocks", &caches->liveLocks) && read("emptyRanges", &caches->emptyRanges) &&
+         read("directScans", &caches->directScans);
 }
 
 }  // namespace karst

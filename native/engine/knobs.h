@@ -64,6 +64,7 @@ struct EngineCaches {
   bool newestVersions = true;
   bool liveLocks = true;
   bool emptyRanges = true;
+  bool directScans = true;
 };
 
 /** Each reads the properties of a JavaScript object. @returns false if one is missing, or has another type */

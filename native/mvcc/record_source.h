@@ -35,7 +35,7 @@ class RecordSource {
   /** Scans then add no data blocks to the block cache. Lookups of single rows still do, because the next row is often in the same block. */
   void ScanOnce() { isOnce_ = true; }
   /** Ranges of CF write are then read through DirectRows where possible. Only for a long forward scan at a snapshot, off the JS thread. */
-  void ScanDirectly() { isDirect_ = true; }
+  void ScanDirectly() { isDirect_ = engine_.caches().directScans; }
   /** The rows that such scans have passed without RocksDB's iterator. It counts when they are destroyed. */
   uint32_t directMoves() const { return directMoves_; }
 

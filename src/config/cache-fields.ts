@@ -36,6 +36,12 @@ export const cacheFields: readonly Field[] = [
     default: true,
     doc: 'Remember key ranges in which scans found only deleted rows. false: every scan steps through them again.',
   },
+  {
+    key: 'storage.direct-scans',
+    kind: 'boolean',
+    default: true,
+    doc: "Long push-down scans parse table files themselves. false: they use RocksDB's iterator, which is slower.",
+  },
 ]
 
 export const engineCaches = (values: ConfigValues): EngineCaches => ({
@@ -43,4 +49,5 @@ export const engineCaches = (values: ConfigValues): EngineCaches => ({
   newestVersions: values.boolean('storage.newest-versions-cache'),
   liveLocks: values.boolean('storage.live-locks-cache'),
   emptyRanges: values.boolean('storage.empty-ranges-cache'),
+  directScans: values.boolean('storage.direct-scans'),
 })

@@ -96,6 +96,14 @@ export interface EngineCaches {
   readonly liveLocks: boolean
   /** The ranges in which scans have found nothing (native/mvcc/empty_ranges.h). */
   readonly emptyRanges: boolean
+  /** The blocks that long push-down scans parse themselves (native/mvcc/direct_rows.h). */
+  readonly directScans: boolean
 }
 
-export const allCaches: EngineCaches = { rows: true, newestVersions: true, liveLocks: true, emptyRanges: true }
+export const allCaches: EngineCaches = {
+  rows: true,
+  newestVersions: true,
+  liveLocks: true,
+  emptyRanges: true,
+  directScans: true,
+}

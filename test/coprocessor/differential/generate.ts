@@ -34,6 +34,7 @@ const cachesOff: readonly Setup['settings'][] = [
   { 'storage.newest-versions-cache': false },
   { 'storage.live-locks-cache': false },
   { 'storage.empty-ranges-cache': false },
+  { 'storage.direct-scans': false },
 ]
 
 export function planOf(seed: number): Plan {

@@ -9,6 +9,8 @@ import type { Random } from '../../../src/common/env.js'
 import { ts } from '../../../src/common/ids.js'
 import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import type { Knobs } from '../../../src/common/knobs.js'
+import { mustLoadConfig } from '../../../src/config/load.js'
+import { storeSchema, storeSettings } from '../../../src/config/store-schema.js'
 import { normalizeRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { BlockedError } from '../../../src/coprocessor/scan/row-source.js'
 import { bytesOf } from '../../../src/coprocessor/types/values.js'
@@ -303,6 +305,15 @@ void t.test('after a recent listing, a scan leaves changed files to RocksDB', as
   // An ingest of this share of the files lists them.
   await ingested(bed.engine, [batchOf([putOf(rowCount - 1, 'ingested', 6n)])])
   t.ok((await check(t, bed, 'after the next listing')) > 0.9)
+})
+
+void t.test('storage.direct-scans = false leaves all files to RocksDB', async t => {
+  const shareWith = async (keys: Record<string, string>): Promise<number> => {
+    const { caches } = storeSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))
+    return check(t, await loaded(t, { caches }), 'the same rows')
+  }
+  t.ok((await shareWith({})) > 0.9)
+  t.equal(await shareWith({ 'storage.direct-scans': 'false' }), 0)
 })
 
 void t.test('a reverse scan and a scan of one batch use RocksDB', async t => {
