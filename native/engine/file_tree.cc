@@ -82,6 +82,7 @@ void FileTrees::Refresh(Family& family) {
   if (family.tree != nullptr && version == family.listedVersion) return;
   std::shared_ptr<const FileTree> tree = ListFiles(db_, family.handle);
   family.listedVersion = version;
+  family.listedAt = std::chrono::steady_clock::now();
   family.files = family.filesAddedSince = family.lookupsSince = 0;
   for (const auto& level : tree->levels) family.files += level.size();
   const std::lock_guard<std::mutex> lock(mutex_);
@@ -95,13 +96,21 @@ std::shared_ptr<const FileTree> FileTrees::Current(size_t family) {
   return families_[family].tree;
 }
 
-std::shared_ptr<const FileTree> FileTrees::CurrentIfCheaper(size_t family, size_t lookups) {
+std::shared_ptr<const FileTree> FileTrees::CurrentAfterLookups(size_t family, size_t lookups) {
   const std::lock_guard<std::mutex> listing(listingMutex_);
   Family& listed = families_[family];
   if (NumberOf(listed, rocksdb::DB::Properties::kCurrentSuperVersionNumber) == listed.listedVersion) return listed.tree;
   listed.lookupsSince += lookups;
   if (listed.lookupsSince < listed.files) return nullptr;
   Refresh(listed);
+  return listed.tree;
+}
+
+std::shared_ptr<const FileTree> FileTrees::CurrentAfterPause(size_t family, std::chrono::microseconds pausePerFile) {
+  const std::lock_guard<std::mutex> listing(listingMutex_);
+  Family& listed = families_[family];
+  if (std::chrono::steady_clock::now() - listed.listedAt >= pausePerFile * static_cast<int64_t>(listed.files)) Refresh(listed);
+  else if (NumberOf(listed, rocksdb::DB::Properties::kCurrentSuperVersionNumber) != listed.listedVersion) return nullptr;
   return listed.tree;
 }
 

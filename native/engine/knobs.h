@@ -19,6 +19,7 @@ struct EngineKnobs {
   uint64_t scanLocks = 0;
   uint64_t scanLockBytes = 0;
   uint64_t cachedRangesMax = 0;
+  uint64_t listingPauseMicros = 0;
   uint64_t deliveredReads = 0;
   uint64_t deliveredBytes = 0;
 
@@ -63,6 +64,7 @@ struct EngineCaches {
   bool newestVersions = true;
   bool liveLocks = true;
   bool emptyRanges = true;
+  bool directScans = true;
 };
 
 /** Each reads the properties of a JavaScript object. @returns false if one is missing, or has another type */

@@ -351,7 +351,7 @@ Failure EstimateHidden(Engine& engine, const std::string& batch, size_t first, c
   if (allowance.size() != sizeof(double)) return Failure::Of(Code::invalid, "not an allowance");
   const double allowed = Load<double>(allowance.data());
   double spent = 0;
-  const std::shared_ptr<const FileTree> current = engine.files().CurrentIfCheaper(kFamilyDefault, kHiddenLookupsMax);
+  const std::shared_ptr<const FileTree> current = engine.files().CurrentAfterLookups(kFamilyDefault, kHiddenLookupsMax);
   const std::shared_ptr<const FileTree> values = current != nullptr ? current : engine.files().Recent(kFamilyDefault);
   std::vector<double> numbers{0, 0};
   Reader reader;

@@ -21,6 +21,8 @@ export const engineKnobs = {
   scanLockBytes: knob('engine.scan.lock-bytes', { usual: mib, least: 1 }),
   /** A push-down scan of more ranges bypasses the column cache. Such scans are index look-ups, which rarely repeat. */
   cachedRangesMax: knob('engine.scan.cached-ranges', { usual: 16, least: 1 }),
+  /** A direct scan lists the table files again only after this long for each file, because RocksDB holds its mutex meanwhile. */
+  listingPauseMicros: knob('engine.scan.listing-pause-micros', { usual: 100, least: 0 }),
   /** The results of read threads that the event loop takes in one call. */
   deliveredReads: knob('engine.read.delivered-reads', { usual: 64, least: 1 }),
   deliveredBytes: knob('engine.read.delivered-bytes', { usual: mib, least: 1 }),
@@ -94,6 +96,14 @@ export interface EngineCaches {
   readonly liveLocks: boolean
   /** The ranges in which scans have found nothing (native/mvcc/empty_ranges.h). */
   readonly emptyRanges: boolean
+  /** The blocks that long push-down scans parse themselves (native/mvcc/direct_rows.h). */
+  readonly directScans: boolean
 }
 
-export const allCaches: EngineCaches = { rows: true, newestVersions: true, liveLocks: true, emptyRanges: true }
+export const allCaches: EngineCaches = {
+  rows: true,
+  newestVersions: true,
+  liveLocks: true,
+  emptyRanges: true,
+  directScans: true,
+}

@@ -9,6 +9,8 @@ import type { Random } from '../../../src/common/env.js'
 import { ts } from '../../../src/common/ids.js'
 import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import type { Knobs } from '../../../src/common/knobs.js'
+import { mustLoadConfig } from '../../../src/config/load.js'
+import { storeSchema, storeSettings } from '../../../src/config/store-schema.js'
 import { normalizeRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { BlockedError } from '../../../src/coprocessor/scan/row-source.js'
 import { bytesOf } from '../../../src/coprocessor/types/values.js'
@@ -25,7 +27,7 @@ import { scanKeys } from '../../../src/mvcc/reader.js'
 import { describeKeyError } from '../../../src/mvcc/text.js'
 import { encodeWrite, newRollback, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { waitFor } from '../../../src/verify/waiting.js'
-import { flushed, ingested } from '../../engine/helpers.js'
+import { flushed, ingested, nextTurn } from '../../engine/helpers.js'
 import { testRing } from '../../engine/test-keys.js'
 import { rounds } from '../../long.js'
 import { randomHistory, randomReadAt, recordsOf } from '../../mvcc/random-mvcc.js'
@@ -65,8 +67,12 @@ function batchOf(records: readonly HistoryRecord[]): Uint8Array {
   return batch.finish()
 }
 
-/** With these at their least, a small ingest is a file, a short deleted range is a range tombstone, and an index has many partitions. */
+/**
+ * With these at their least, a small ingest is a file, a short deleted range is a range tombstone, an index has many
+ * partitions, and a scan always lists the files.
+ */
 const least = [
+  engineKnobs.listingPauseMicros,
   engineKnobs.stagedBatchBytes,
   engineKnobs.smallIngestBytes,
   engineKnobs.pointDeletesMax,
@@ -237,6 +243,36 @@ for (const [name, [batch, share]] of Object.entries(changes)) {
   })
 }
 
+void t.test('a range tombstone in a memtable that is being flushed', async t => {
+  const bed = await loaded(t, { memtableBytes: 1 << 27 })
+  const { engine } = bed
+  // The families are flushed together, so these values delay the end of the flush.
+  const batch = new BatchWriter().deleteRange(Cf.Write, engineKeyOf(100), engineKeyOf(200))
+  for (const row of rowsIn(0, 256)) batch.put(Cf.Default, engineKeyOf(row), new Uint8Array(1 << 16))
+  engine.write(batch.finish())
+  const counts: number[] = []
+  const flush = { isDone: false }
+  engine.flush(() => (flush.isDone = true))
+  while (!flush.isDone) {
+    counts.push(linesOf(await scan(bed)).length)
+    await nextTurn()
+  }
+  t.same(new Set(counts), new Set([rowCount - 100]))
+})
+
+void t.test('the entries of one record fill several blocks', async t => {
+  const bed = await loaded(t)
+  const snapshots = rowsIn(0, 80).map(round => {
+    bed.engine.write(batchOf(some.map(row => putOf(row, `round ${round}`.padEnd(100), 4n))))
+    return bed.engine.snapshot()
+  })
+  for (const move of [() => flushed(bed.engine), () => compacted(bed)]) {
+    await move()
+    for (const round of [0, 30, 78, 79]) await check(t, bed, `round ${round}`, snapshots[round])
+  }
+  for (const snapshot of snapshots) snapshot.release()
+})
+
 void t.test('a record that was overwritten within one file', async t => {
   const bed = await loaded(t)
   bed.engine.write(batchOf(everyFifth.map(row => putOf(row, 'older', 4n))))
@@ -256,6 +292,28 @@ void t.test('an earlier snapshot does not see an ingested file', async t => {
   await check(t, bed, 'before', before)
   t.ok((await check(t, bed, 'after')) > 0.9)
   before.release()
+})
+
+void t.test('after a recent listing, a scan leaves changed files to RocksDB', async t => {
+  const knobs: Knobs = { of: knob => (knob === engineKnobs.listingPauseMicros ? 3_600e6 : blocksOf(512).of(knob)) }
+  const bed = await loaded(t, { knobs })
+  bed.engine.write(batchOf(everyFifth.map(row => putOf(row, 'newer', 4n))))
+  await flushed(bed.engine)
+  const { fileListings } = bed.engine.stats()
+  t.equal(await check(t, bed, 'after a flush'), 0)
+  t.equal(bed.engine.stats().fileListings, fileListings)
+  // An ingest of this share of the files lists them.
+  await ingested(bed.engine, [batchOf([putOf(rowCount - 1, 'ingested', 6n)])])
+  t.ok((await check(t, bed, 'after the next listing')) > 0.9)
+})
+
+void t.test('storage.direct-scans = false leaves all files to RocksDB', async t => {
+  const shareWith = async (keys: Record<string, string>): Promise<number> => {
+    const { caches } = storeSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))
+    return check(t, await loaded(t, { caches }), 'the same rows')
+  }
+  t.ok((await shareWith({})) > 0.9)
+  t.equal(await shareWith({ 'storage.direct-scans': 'false' }), 0)
 })
 
 void t.test('a reverse scan and a scan of one batch use RocksDB', async t => {
