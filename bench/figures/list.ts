@@ -77,7 +77,6 @@ export const figures: readonly Figure[] = [
     args: ['client-go', 'put', 'get', 'txn-2', 'txn-10', 'put-tls', 'get-tls', 'txn-2-tls', ...rounds],
     tableOf: alone,
   },
-  { name: 'spread', page: benchmarks, args: ['client-go', ...spreadRows, ...rounds], tableOf: alone },
   { name: 'failover', page: benchmarks, args: ['failover', ...rounds], tableOf: failover },
   { name: 'regions', page: 'docs/evaluate/scale.md', args: ['regions', '--regions', '10000'], tableOf: manyRegions },
   {

@@ -86,7 +86,6 @@ t.test('every figure has its markers in the manual, and makes its table', async 
     '| raw puts | 64 | 4,000 / 2,000 | 2.00 (2.00–2.00) | 20.0 / 20.0 | 250 / 500 | 0.50 (0.50–0.50) |'
   const cases: Record<string, readonly [object, ...string[]]> = {
     throughput: [alone, aloneRow],
-    spread: [alone, aloneRow, 'client-go put-spread get-spread txn-2-spread'],
     failover: [kills, '| karst | 900 |', '<!-- end -->\n\n## Migration'],
     regions: [cost, 'splits | 250 MiB', 'restart | 210 MiB', '4.5% of a core', '3,300 regions', '| 2.5 s', '| 9.0 s'],
     'tikv-spread': [compared, comparedRow, 'beside TiKV 8.0.0'],
