@@ -52,7 +52,10 @@ export async function ingestDirectly(direct: DirectRestore, file: DataFile, comm
     }
     const outcome = await ingestRange(direct, leader, range)
     if ('resume' in outcome) {
-      if (outcome.resume === undefined) return true
+      if (outcome.resume === undefined) {
+        await direct.attempts.finish()
+        return true
+      }
       start = outcome.resume
       untilMs = undefined
     } else if (outcome.isPassing && link.router.nowMs < (untilMs ??= link.router.nowMs + link.timeoutMs)) {

@@ -98,14 +98,15 @@ export async function ingestFile(
       // A store of an earlier release has no staged files. A resumed restore writes old versions under its own deletes, which an ingest
       // refuses once GC has passed them: it is safe here, because the deletes are written again.
       if (error.code === 'Unsupported' || code === 'UnderCollectedDelete') {
-        await attempts.checkRepetition()
-        return await writeThroughLog(ingest, kind, sorted, first)
+        await writeThroughLog(ingest, kind, sorted, first, attempts)
+        break
       }
       untilMs ??= router.nowMs + timeoutMs
       if (!(error instanceof StartAgain || code === 'FileNotStaged') || router.nowMs >= untilMs) throw error
       await router.sleep(error instanceof StartAgain ? error.pauseMs : retryMs, undefined)
     }
   }
+  await attempts.finish()
 }
 
 /** The store may have lost the file that was being staged, so its rows have to be sent again. */
@@ -177,9 +178,11 @@ async function writeThroughLog(
   kind: FileKind,
   sorted: SortedRows,
   from: number,
+  attempts?: IngestAttempts,
 ): Promise<void> {
   let rows = noRows
   for (let first = from; first < sorted.length; first += rows.length) {
+    await attempts?.beforeLogWrite()
     const key = sorted.engineKey(first)
     // A retry may find another region, so each attempt cuts its own batch.
     const batch = ({ region }: Route): PackedRows => (rows = sorted.batch(first, region))

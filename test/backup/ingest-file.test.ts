@@ -1,11 +1,13 @@
 /** `ingestFile` with slow stores, lost responses and splits. */
 import t from 'tap'
+import type { Test } from 'tap'
 import { ingestFile } from '../../src/backup/ingest-file.js'
 import { Tasks } from '../../src/backup/tasks.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { ServerError } from '../../src/common/errors.js'
+import type { Ts } from '../../src/common/ids.js'
 import { err } from '../../src/common/result.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Requests } from '../../src/wire/messages.js'
@@ -147,4 +149,65 @@ await t.test('an ingest is not repeated once GC may have collected a later delet
   })
   await t.rejects(load('gc', 2, fault), { code: 'TargetMismatch', message: /safe point \d+ has passed that attempt/ })
   t.same(await rowsOf('gc'), ['gc/1001=old'])
+})
+
+const barriers = async (): Promise<readonly { readonly owner: string; readonly ts: Ts }[]> =>
+  (await client.pd.getGcStatus()).barriers.filter(({ owner }) => owner.startsWith('restore-'))
+
+/** Raises the safe point as far as the barriers allow. */
+async function collect(): Promise<void> {
+  const ts = await client.pd.tso(1)
+  const allowed = (await barriers())[0]?.ts ?? ts
+  while ((await client.pd.raiseSafePoint(ts)).safePoint < allowed) await sleep(50)
+}
+
+/** Stores collect at their own pace, so the rows alone would not always show that the delete was at risk. */
+async function deleteAndCollect(t: Test, key: string): Promise<void> {
+  const beforeTs = await client.pd.tso(1)
+  await client.transact(txn => txn.delete(key))
+  await collect()
+  t.ok((await client.pd.getGcStatus()).safePoint < beforeTs, 'the safe point stays below the delete')
+  await sleep(2_000)
+}
+
+/** Loses the response to the first ingest, and runs `between` just before a store gets the next file's. */
+function beforeRepetition(between: () => Promise<void>): Fault {
+  const files = new Set<string>()
+  return async sent => {
+    if (sent.name !== 'IngestFiles') return undefined
+    const file = String((sent.request as Requests['IngestFiles']).fileIds)
+    if (files.has(file)) return undefined
+    if (files.add(file).size === 1) return await losingResponse(sent)
+    await between()
+    return undefined
+  }
+}
+
+await t.test('GC spares a delete while an ingest is repeated', async t => {
+  const fault = beforeRepetition(() => deleteAndCollect(t, 'race/1000'))
+  await load('race', 2, fault)
+  t.same([await rowsOf('race'), await barriers()], [['race/1001=old'], []])
+})
+
+await t.test('GC spares a delete while rows are repeated through the log', async t => {
+  const lose = atFirst('KvIngest', async ({ deliver }) => {
+    await deliver()
+    await deleteAndCollect(t, 'log/1000')
+    return noResponse
+  })
+  const unsupported = refusal({ kind: 'Unimplemented', what: 'StageRows' })
+  await load('log', 2, sent => {
+    if (sent.name === 'StageRows') return unsupported
+    // A request without rows only finds the leader.
+    return (sent.request as Partial<Requests['KvIngest']>).isRangeUnused === true ? lose(sent) : undefined
+  })
+  t.same([await rowsOf('log'), await barriers()], [['log/1001=old'], []])
+})
+
+await t.test('a repetition that has lost its barrier is reported', async t => {
+  const fault = beforeRepetition(async () => {
+    for (const { owner } of await barriers()) await client.pd.dropGcBarrier(owner)
+    await collect()
+  })
+  await t.rejects(load('lost', 2, fault), { code: 'TargetMismatch', message: /may have returned/ })
 })
