@@ -262,8 +262,10 @@ void t.test('a range tombstone in a memtable that is being flushed', async t => 
 
 void t.test('the entries of one record fill several blocks', async t => {
   const bed = await loaded(t)
+  // So many newer versions make the scan seek to the record at its own timestamp.
+  bed.engine.write(batchOf(some.flatMap(row => rowsIn(1, 12).map(at => putOf(row, 'later', latest.ts + BigInt(at))))))
   const snapshots = rowsIn(0, 80).map(round => {
-    bed.engine.write(batchOf(some.map(row => putOf(row, `round ${round}`.padEnd(100), 4n))))
+    bed.engine.write(batchOf(some.map(row => putOf(row, `round ${round}`.padEnd(100), latest.ts))))
     return bed.engine.snapshot()
   })
   for (const move of [() => flushed(bed.engine), () => compacted(bed)]) {
