@@ -6,7 +6,7 @@ import { sumOf } from '../harness/figures.js'
 import { peakMibDuring } from '../harness/memory-watch.js'
 import { cpuSecondsOf, untilQuiet } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
-import { printSection, saveFigures, type Section } from '../harness/section.js'
+import type { Section } from '../harness/section.js'
 import { openCpuCaps, pinToCores, type CpuCaps } from '../scale-out/cpu-caps.js'
 import { buildGoProgram } from '../systems/go-load.js'
 import { KarstCluster, patientElections, unsplit } from '../systems/karst-cluster.js'
@@ -17,9 +17,8 @@ import { cacheSettings } from '../tikv/servers.js'
 import { besideSectionOf } from './beside-report.js'
 import { Loader } from './loader.js'
 import { rateOf, type RowResult } from './measures.js'
-import { lineOf } from './report.js'
+import { runAndReport } from './reported-rounds.js'
 import { capacitySeconds, loadGateways, offer, warmUpCapFactor, type Rig } from './rig.js'
-import { runRounds } from './rounds.js'
 import { besideTikvRows } from './rows.js'
 
 const systems = ['karst', 'TiKV'] as const
@@ -84,19 +83,7 @@ export async function runBesideTikv(bench: Bench, names: readonly string[]): Pro
       rounds,
       method,
     )
-  say('running the rounds')
-  await runRounds(results, {
-    rounds,
-    seconds,
-    parallel,
-    signal,
-    rigOf: row => rigs.get(row)!,
-    onRound(result, round) {
-      say(lineOf(result, round))
-      saveFigures(bench, section().figures)
-    },
-  })
-  printSection(bench, section())
+  await runAndReport(bench, results, { rigs, parallel, section })
 }
 
 async function startKarst(bench: Bench): Promise<Servers> {

@@ -1,14 +1,14 @@
 /** `karst bench overload --open-loop`: stores under four times their capacity. bench/README.md describes the method. */
 import { withDefaults, type Bench } from '../harness/bench.js'
 import { say } from '../harness/progress.js'
-import { printSection, saveFigures, type Section } from '../harness/section.js'
+import type { Section } from '../harness/section.js'
 import { openCpuCaps } from '../scale-out/cpu-caps.js'
 import { buildGoProgram } from '../systems/go-load.js'
 import { startLightRig } from './light-rig.js'
 import type { RowResult } from './measures.js'
-import { lineOf, sectionOf } from './report.js'
+import { sectionOf } from './report.js'
+import { runAndReport } from './reported-rounds.js'
 import { startRig, type Rig } from './rig.js'
-import { runRounds } from './rounds.js'
 import { overloadRows } from './rows.js'
 
 const lightDefaults = { seconds: 10, warmUp: 3 }
@@ -17,7 +17,7 @@ export async function runOpenLoop(given: Bench, names: readonly string[]): Promi
   const isLight = given.options.client.includes('light')
   const bench = isLight ? withDefaults(given, lightDefaults) : given
   const { options, signal } = bench
-  const { rounds, seconds, parallel = 1 } = options
+  const { rounds, parallel = 1 } = options
   const rows = overloadRows.filter(({ name }) => names.includes(name) && (!isLight || name === 'put' || name === 'get'))
   const clients = (['TypeScript', 'Go', 'light'] as const).filter(name =>
     options.client.length === 0 ? name !== 'light' : options.client.includes(name),
@@ -42,17 +42,5 @@ export async function runOpenLoop(given: Bench, names: readonly string[]): Promi
         : startRig(bench, { row, clients, caps, goProgram, firstCore })
     rigs.set(row.name, await rig)
   }
-  say('running the rounds')
-  await runRounds(results, {
-    rounds,
-    seconds,
-    parallel,
-    signal,
-    rigOf: row => rigs.get(row)!,
-    onRound(result, round) {
-      say(lineOf(result, round))
-      saveFigures(bench, section().figures)
-    },
-  })
-  printSection(bench, section())
+  await runAndReport(bench, results, { rigs, parallel, section })
 }
