@@ -113,12 +113,10 @@ function rigOf(
   }
   return {
     async capacity(_client, isCold) {
-      const { leadIn, measured } = capacitySeconds
-      // After a change of the workload karst compiles code, which would take its whole share for seconds.
-      if (isCold) {
-        caps.set(stores, warmUpCapFactor * storeCpu)
-        await loader.run({ kind: 'closed', inFlight, seconds: leadIn })
-      }
+      const { leadIn, coldLeadIn, measured } = capacitySeconds
+      // After an overload or another workload karst compiles code, which would take its whole share for seconds.
+      caps.set(stores, warmUpCapFactor * storeCpu)
+      await loader.run({ kind: 'closed', inFlight, seconds: isCold ? coldLeadIn : leadIn })
       caps.set(stores, storeCpu)
       const account = await loader.run({ kind: 'closed', inFlight, seconds: leadIn + measured })
       return { perSecond: rateOf(account, leadIn, leadIn + measured) }

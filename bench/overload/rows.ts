@@ -13,8 +13,8 @@ export type OverloadRow = (typeof overloadRows)[number]
 
 /** Beside TiKV. Gets run first, because they share a cluster with the puts, whose flushes would take from their CPU time. */
 export const besideTikvRows = [
-  { name: 'get', about: 'raw gets', inFlight: 256, storeCpu: 0.025 },
-  { name: 'put', about: 'raw puts', inFlight: 256, storeCpu: 0.025 },
+  { name: 'get', about: 'raw gets', inFlight: 256, storeCpu: 0.04 },
+  { name: 'put', about: 'raw puts', inFlight: 256, storeCpu: 0.04 },
 ] as const
 
 /** The time limit of a call, and the unit of time in an account. */
