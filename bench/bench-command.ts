@@ -28,6 +28,7 @@ const allOptions = (): Option[] => [
   option('--rate <n>', 'open loop: operations per second', parse.rate, 0),
   option('--seconds <n>', 'duration of each run', parse.seconds, 5),
   option('--rounds <n>', 'runs of each configuration', parse.rounds, 3),
+  option('--short', "only each row's highest --in-flight, in shorter rounds"),
   option('--warm-up <n>', 'seconds of unmeasured load', parse.warmUp, 1),
   option('--warm-up-ops <n>', 'unmeasured operations before each workload, for at most 120 s', parse.warmUpOps),
   option('--records <n>', 'number of keys to preload', parse.records, 100_000),

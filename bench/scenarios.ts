@@ -61,7 +61,7 @@ const existing = 'pd api keyspace ca-path cert-path key-path'
 const moving = { takes: 'in-flight seconds records value-bytes theta seed', defaults: { inFlight: [16] } }
 const judged = 'It exits with 1 if a measure is invalid or misses its required value.'
 const goDefaults = { mib: largeDefaults.mib, warmUp: 4, rounds: 5, records: 50_000, regions: 16 }
-const trial = `${loop} warm-up-ops regions mib cache-mib profile`
+const trial = `${loop} short warm-up-ops regions mib cache-mib profile`
 const largeHelp = `The -large rows have --mib of data, and ${largeDefaults.cacheMib} MiB of caches unless you give --cache-mib.`
 
 const atLeast = (name: string, flag: string, value: number, min: number): string | false =>

@@ -29,6 +29,8 @@ export interface BenchOptions {
   readonly regions: number
   /** `shape full` and `shape miniature` keep their load in `dir`, and reuse it. */
   readonly keep?: true
+  /** The rows of `--vs tikv` run only at their highest concurrency, in shorter rounds. */
+  readonly short?: true
   readonly randomOrder?: true
   readonly openLoop?: true
   /** How many rows of the open loop run at once. */

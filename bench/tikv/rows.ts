@@ -11,6 +11,8 @@ export interface TikvRow {
   /** The defaults of `--in-flight` and `--seconds`. */
   readonly inFlight: readonly number[]
   readonly seconds: number
+  /** The default of `--seconds` with `--short`, if it differs. */
+  readonly shortSeconds?: number
   /** The default of `--records`, if the row has its own. */
   readonly records?: number
   /** Those of `--regions` and `--scan-rows`. */
@@ -24,6 +26,13 @@ export interface TikvRow {
   readonly hasTls?: true
 }
 
+/** A row's defaults of `--in-flight` and `--seconds`. A short run has only the highest concurrency, and shorter rounds. */
+export const loadOf = (
+  { inFlight, seconds, shortSeconds = seconds }: TikvRow,
+  isShort: boolean,
+): Pick<TikvRow, 'inFlight' | 'seconds'> =>
+  isShort ? { inFlight: inFlight.slice(-1), seconds: shortSeconds } : { inFlight, seconds }
+
 function goRow(work: Workload): TikvRow {
   const { name, about } = work
   return {
@@ -33,7 +42,8 @@ function goRow(work: Workload): TikvRow {
     client: 'client-go',
     work,
     inFlight: [1, 64],
-    seconds: 2,
+    seconds: 3,
+    shortSeconds: 2,
   }
 }
 
@@ -55,7 +65,6 @@ const spreadRow = (name: string, work: Workload): TikvRow => ({
   about: `client-go: ${work.about}, over 10,000 regions`,
   title: `client-go ${name}`,
   inFlight: [64],
-  seconds: 3,
   size: 'spread',
   regions: 10_000,
   records: 100_000,
@@ -71,7 +80,7 @@ const largeRow = (row: TikvRow): TikvRow => ({
   ...row,
   name: `${row.name}-large`,
   about: `${row.about}, with much more data than cache`,
-  inFlight: row.inFlight.slice(-1),
+  ...loadOf(row, true),
   size: 'large',
 })
 
@@ -96,7 +105,8 @@ function sysbenchRow(name: string, warmUpOperations: number): TikvRow {
     client: 'sysbench',
     work: sqlWorkload(script),
     inFlight: [16],
-    seconds: 3,
+    seconds: 5,
+    shortSeconds: 3,
     warmUpOperations,
   }
 }
@@ -130,7 +140,8 @@ export const tikvRows: readonly TikvRow[] = [
     client: 'go-tpc',
     work: sqlWorkload('tpcc'),
     inFlight: [8],
-    seconds: 6,
+    seconds: 10,
+    shortSeconds: 6,
     warmUpOperations: 800,
   },
   ...statementRows,

@@ -22,7 +22,7 @@ import { usualCacheMib } from '../systems/tikv-cluster.js'
 import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
 import { isTxn, warmUpOperationsOf } from '../workloads/workloads.js'
 import { spreadLeaders } from './leaders.js'
-import { allTikvRows, findTikvRow, largeDefaults, type TikvRow } from './rows.js'
+import { allTikvRows, findTikvRow, largeDefaults, loadOf, type TikvRow } from './rows.js'
 import { startServers, type Servers, type SystemName } from './servers.js'
 import { goSide, sqlSide, type Side } from './sides.js'
 import { watchUsage } from './usage.js'
@@ -151,13 +151,13 @@ export class Trial<Outcome> {
     return this
   }
 
-  /** With the row's own defaults. Beside TiKV, it has only its highest concurrency. */
-  #benchOf({ client, size, inFlight, seconds, records, regions, scanRows }: TikvRow): Bench {
-    const { mib, valueBytes } = this.bench.options
+  /** With the row's own defaults. */
+  #benchOf(row: TikvRow): Bench {
+    const { client, size, records, regions, scanRows } = row
+    const { mib, valueBytes, short } = this.bench.options
     const recordBytes = client === 'client-go' ? keyBytes + valueBytes : tableRowBytes
     return withDefaults(this.bench, {
-      inFlight: this.#hasTikv ? inFlight.slice(-1) : inFlight,
-      seconds,
+      ...loadOf(row, short === true),
       ...(records && { records }),
       ...(regions && { regions }),
       ...(scanRows && { scanRows }),

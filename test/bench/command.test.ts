@@ -62,6 +62,7 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/unknown row import; choose from gc jobs/, 'shape', 'full', 'import'],
     [/shape miniature needs --regions 40 or more, not 39/, 'shape', 'miniature', '--regions', '39'],
     [/--keep needs shape full/, 'shape', '--keep'],
+    [/--short needs --vs tikv or client-go or sql/, 'put', '--short'],
     [/shape starts its own clusters and clients; remove --set/, 'shape', '--set', 'a=b'],
     [/starts its own clusters and clients; remove --pd/, 'startup', '--pd', '127.0.0.1:1'],
     [/--vs tikv and --tikv-dir need each other/, 'put', '--vs', 'tikv'],

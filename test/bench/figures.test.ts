@@ -93,7 +93,7 @@ t.test('every figure has its markers in the manual, and makes its table', async 
     tikv: [
       compared,
       comparedRow,
-      'txn-10 point-select write-only read-write tpcc --vs tikv --rounds 9 --tikv-dir FOLDER',
+      'txn-10 point-select write-only read-write tpcc --vs tikv --rounds 9 --short --tikv-dir FOLDER',
     ],
   }
   for (const figure of figures) {

@@ -13,7 +13,7 @@ import { prefixOf } from '../../bench/systems/grpc-system.js'
 import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
 import { redraw } from '../../bench/tikv/chart-files.js'
 import { evenOut } from '../../bench/tikv/leaders.js'
-import { findTikvRow } from '../../bench/tikv/rows.js'
+import { findTikvRow, loadOf } from '../../bench/tikv/rows.js'
 import { cacheSettings } from '../../bench/tikv/servers.js'
 import { besideTableOf, checkoutOutcomeOf, checkoutTableOf, outcomeOf } from '../../bench/tikv/table.js'
 import { watchUsage } from '../../bench/tikv/usage.js'
@@ -124,6 +124,16 @@ t.test(
     t.equal(next.tableMib, undefined)
   },
 )
+
+t.test('the rows keep the defaults of 0.7.0, and --short shortens them', async t => {
+  const loadsOf = (isShort: boolean): string[] =>
+    ['put', 'put-tls', 'put-spread', 'read-write', 'tpcc', 'get-large', 'read-write-large'].map(name => {
+      const { inFlight, seconds } = loadOf(findTikvRow(name)!, isShort)
+      return `${inFlight.join()} for ${seconds}`
+    })
+  t.strictSame(loadsOf(false), ['1,64 for 3', '64 for 3', '64 for 3', '16 for 5', '8 for 10', '64 for 2', '16 for 3'])
+  t.strictSame(loadsOf(true), ['64 for 2', '64 for 2', '64 for 2', '16 for 3', '8 for 6', '64 for 2', '16 for 3'])
+})
 
 t.test('a run on many records has more operations than a client can finish', async t => {
   const { work, scanRows } = findTikvRow('scan-large')!
