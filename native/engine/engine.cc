@@ -25,6 +25,7 @@
 #include "range_tombstones.h"
 #include "stager.h"
 #include "table_files.h"
+#include "table_format.h"
 #include "../common/bytes.h"
 #include "../common/thread_priority.h"
 #include "../encryption/encrypted_files.h"
@@ -128,8 +129,8 @@ rocksdb::BlockBasedTableOptions TableOptions(const EngineOptions& options, size_
   table.cache_index_and_filter_blocks = true;
   table.cache_index_and_filter_blocks_with_high_priority = true;
   table.pin_top_level_index_and_filter = false;
-  // Tables travel to nodes with RocksDB 7.8, and table_check.cc parses them. Later versions have other defaults.
-  table.format_version = 5;
+  // Tables travel to nodes with RocksDB 7.8, and karst parses them (table_format.h). Later versions have other defaults.
+  table.format_version = kTableFormatVersion;
   table.checksum = rocksdb::kXXH3;
 #if KARST_ROCKS_VERSION >= 1101
   table.uniform_cv_threshold = -1;  // otherwise index blocks get a flag that earlier versions take for damage

@@ -1,18 +1,12 @@
 #include "table_check.h"
 
-#include <rocksdb/table.h>
-
 #include <memory>
 #include <optional>
 #include <string_view>
 
 #include "../common/bytes.h"
 #include "../common/varint.h"
-
-namespace rocksdb {
-/** Exported since 6.27, but declared only in an internal header. It is weak, so that a library without it still loads. */
-__attribute__((weak)) uint32_t ComputeBuiltinChecksum(ChecksumType type, const char* data, size_t size);
-}  // namespace rocksdb
+#include "table_format.h"
 
 namespace karst {
 namespace table_check {
@@ -20,14 +14,6 @@ namespace {
 
 using rocksdb::IOStatus;
 
-/** The checksum type (1 byte), the positions of the metaindex and the index (40), the format version (4) and the magic number (8). */
-constexpr size_t kFooterBytes = 53;
-constexpr size_t kVersionAt = 41;
-constexpr size_t kMagicAt = 45;
-constexpr uint64_t kMagic = 0x88e241b785f4cff7;
-constexpr uint32_t kVersionMax = 5;
-/** After each block: the compression type, and the checksum of the block with that byte. */
-constexpr size_t kTrailerBytes = 5;
 constexpr uint64_t kMetaBlockBytesMax = uint64_t{64} << 20U;
 
 struct BlockPosition {
@@ -37,11 +23,8 @@ struct BlockPosition {
 
 /** @param block  uncompressed, with its trailer; it may be damaged */
 std::optional<std::string_view> FindValue(std::string_view block, std::string_view wanted) {
-  block.remove_suffix(kTrailerBytes);
-  if (block.size() < sizeof(uint32_t)) return std::nullopt;
-  const uint64_t restartBytes = (uint64_t{Load<uint32_t>(block.data() + block.size() - sizeof(uint32_t))} + 1) * sizeof(uint32_t);
-  if (restartBytes > block.size()) return std::nullopt;
-  block.remove_suffix(restartBytes);
+  block.remove_suffix(kBlockTrailerBytes);
+  block = EntriesOfBlock(block).value_or(std::string_view());
   std::string key;
   uint64_t shared = 0;
   uint64_t own = 0;
@@ -55,37 +38,33 @@ std::optional<std::string_view> FindValue(std::string_view block, std::string_vi
   return std::nullopt;
 }
 
-bool IsIntact(const std::string& block, rocksdb::ChecksumType type) {
-  const size_t covered = block.size() - sizeof(uint32_t);
-  return rocksdb::ComputeBuiltinChecksum(type, block.data(), covered) == Load<uint32_t>(block.data() + covered);
-}
-
 class Table {
  public:
   Table(const std::string& path, const rocksdb::FSRandomAccessFile& file, uint64_t bytes) : path_(path), file_(file), bytes_(bytes) {}
 
   IOStatus Check() const {
-    std::string footer;
-    if (IOStatus status = Read(bytes_ - kFooterBytes, kFooterBytes, &footer); !status.ok()) return status;
-    if (Load<uint64_t>(&footer[kMagicAt]) != kMagic || Load<uint32_t>(&footer[kVersionAt]) > kVersionMax) return IOStatus::OK();
-    const auto type = static_cast<rocksdb::ChecksumType>(footer[0]);
+    std::string tail;
+    if (IOStatus status = Read(bytes_ - kTableFooterBytes, kTableFooterBytes, &tail); !status.ok()) return status;
+    const std::optional<TableFooter> footer = ParseTableFooter(tail);
+    if (!footer.has_value()) return IOStatus::OK();
+    const rocksdb::ChecksumType type = footer->checksum;
 
-    std::string_view positions = std::string_view(footer).substr(1);
+    std::string_view positions = footer->positions;
     std::string metaindex;
     if (IOStatus status = ReadBlock(&positions, &metaindex); !status.ok()) return status;
     // The footer has no checksum, and RocksDB would allocate and read whatever it states for the index.
     if (!TakePosition(&positions).has_value()) return Damaged();
     auto position = FindValue(metaindex, "rocksdb.properties");
-    if (!IsIntact(metaindex, type) || !position.has_value()) return Damaged();
+    if (!IsBlockIntact(metaindex, type) || !position.has_value()) return Damaged();
 
     std::string properties;
     if (IOStatus status = ReadBlock(&*position, &properties); !status.ok()) return status;
-    if (IsIntact(properties, type)) return IOStatus::OK();
+    if (IsBlockIntact(properties, type)) return IOStatus::OK();
     // An ingest of data format 1 wrote this number into the finished file, whose checksum covers zeros in its place.
     if (const auto number = FindValue(properties, "rocksdb.external_sst_file.global_seqno"); number && number->size() == sizeof(uint64_t)) {
       Store<uint64_t>(&properties[number->data() - properties.data()], 0);
     }
-    if (!IsIntact(properties, type)) return Damaged();
+    if (!IsBlockIntact(properties, type)) return Damaged();
     return IOStatus::OK();
   }
 
@@ -112,7 +91,7 @@ class Table {
   IOStatus ReadBlock(std::string_view* positions, std::string* to) const {
     const auto position = TakePosition(positions);
     if (!position.has_value() || position->size > kMetaBlockBytesMax) return Damaged();
-    return Read(position->offset, position->size + kTrailerBytes, to);
+    return Read(position->offset, position->size + kBlockTrailerBytes, to);
   }
 
   const std::string& path_;
@@ -126,7 +105,7 @@ class Table {
 rocksdb::IOStatus CheckTableProperties(rocksdb::FileSystem& system, const std::string& path, const rocksdb::FSRandomAccessFile& file) {
   uint64_t bytes = 0;
   rocksdb::IOStatus status = system.GetFileSize(path, {}, &bytes, nullptr);
-  if (!status.ok() || bytes < table_check::kFooterBytes || &rocksdb::ComputeBuiltinChecksum == nullptr) return status;
+  if (!status.ok() || bytes < kTableFooterBytes || !CanVerifyBlocks()) return status;
   return table_check::Table(path, file, bytes).Check();
 }
 

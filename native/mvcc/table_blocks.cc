@@ -8,16 +8,14 @@
 
 #include "../common/bytes.h"
 #include "../common/varint.h"
+#include "../engine/table_format.h"
 #include "empty_ranges.h"
 
 #if KARST_ROCKS_VERSION >= 800
 #include <rocksdb/advanced_cache.h>
 #endif
 
-// RocksDB's library brings both. They are weak, so that the addon loads without them, and then leaves the files to RocksDB.
-namespace rocksdb {
-__attribute__((weak)) uint32_t ComputeBuiltinChecksum(ChecksumType type, const char* data, size_t size);  // NOLINT(readability-redundant-declaration)
-}  // namespace rocksdb
+// RocksDB's library brings it. It is weak, so that the addon loads without it, and then leaves such blocks to RocksDB.
 extern "C" __attribute__((weak)) int LZ4_decompress_safe(const char* from, char* to, int size, int capacity);  // NOLINT(readability-identifier-naming)
 
 namespace karst {
@@ -27,13 +25,6 @@ namespace {
 using rocksdb::Slice;
 using SharedBlock = std::shared_ptr<const TableBlock>;
 
-/** The checksum type (1 byte), the positions of the metaindex and the index (40), the format version (4) and the magic number (8). */
-constexpr size_t kTableFooterBytes = 53;
-constexpr size_t kFormatAt = 41;
-constexpr uint32_t kFormat = 5;
-constexpr uint64_t kTableMagic = 0x88e241b785f4cff7;
-/** After each block: the compression type, and the checksum of the block with that byte. */
-constexpr size_t kBlockTrailerBytes = 5;
 constexpr uint64_t kBlockBytesMax = uint64_t{16} << 20U;
 /** In the cache, the root of a file's index has this in place of its offset. */
 constexpr uint64_t kRootOffset = UINT64_MAX;
@@ -110,14 +101,12 @@ bool Uncompress(Slice stored, char type, TableBlock* block) {
          LZ4_decompress_safe(stored.data(), to, static_cast<int>(stored.size()), static_cast<int>(size)) == static_cast<int>(size);
 }
 
-/** RocksDB flags other layouts in the high bits of the count, which then exceeds the block. */
 bool FindRestarts(TableBlock* block) {
-  if (block->size < sizeof(uint32_t)) return false;
-  const char* const countAt = block->bytes.get() + block->size - sizeof(uint32_t);
-  block->restarts = Load<uint32_t>(countAt);
-  if (block->restarts == 0 || block->restarts >= block->size / sizeof(uint32_t)) return false;
-  block->entriesEnd = countAt - block->restarts * sizeof(uint32_t);
-  return true;
+  const std::optional<std::string_view> entries = EntriesOfBlock({block->bytes.get(), block->size});
+  if (!entries.has_value()) return false;
+  block->entriesEnd = entries->data() + entries->size();
+  block->restarts = (block->size - entries->size()) / sizeof(uint32_t) - 1;
+  return block->restarts > 0;
 }
 
 }  // namespace
@@ -129,7 +118,7 @@ TableBlocks::TableBlocks(const Engine& engine, const TableFile& file, bool fills
 
 bool TableBlocks::CanRead(const TableFile& file) {
   return table_blocks::IndexLevelsOf(file) > 0 && file.properties->num_range_deletions == 0 &&
-         file.properties->index_value_is_delta_encoded != 0 && &rocksdb::ComputeBuiltinChecksum != nullptr;
+         file.properties->index_value_is_delta_encoded != 0 && CanVerifyBlocks();
 }
 
 bool TableBlocks::Seek(const rocksdb::Slice& target) {
@@ -167,16 +156,15 @@ TableBlocks::Shared TableBlocks::Root() {
   using namespace table_blocks;
   const BlockKey key(file_, kRootOffset);
   if (Shared cached = key.Find(cache_)) return cached;
-  rocksdb::Slice footer;
-  if (file_.bytes < kTableFooterBytes || !Read(file_.bytes - kTableFooterBytes, kTableFooterBytes, &footer)) return nullptr;
-  const char* const format = footer.data() + kFormatAt;
-  if (Load<uint32_t>(format) != kFormat || Load<uint64_t>(format + sizeof kFormat) != kTableMagic) return nullptr;
-  const auto checksum = static_cast<rocksdb::ChecksumType>(footer[0]);
+  rocksdb::Slice tail;
+  if (file_.bytes < kTableFooterBytes || !Read(file_.bytes - kTableFooterBytes, kTableFooterBytes, &tail)) return nullptr;
+  const std::optional<TableFooter> footer = ParseTableFooter(tail.ToStringView());
+  if (!footer.has_value() || footer->version != kTableFormatVersion) return nullptr;
+  const rocksdb::ChecksumType checksum = footer->checksum;
   if (checksum != rocksdb::kXXH3 && checksum != rocksdb::kCRC32c) return nullptr;
-  footer.remove_prefix(1);
-  // The offset and the size of the metaindex, and then of the index.
+  std::string_view positions = footer->positions;
   std::array<uint64_t, 4> numbers{};
-  if (!std::all_of(numbers.begin(), numbers.end(), [&footer](uint64_t& number) { return TakeVarint(&footer, &number); })) return nullptr;
+  if (!std::all_of(numbers.begin(), numbers.end(), [&positions](uint64_t& number) { return TakeVarint(&positions, &number); })) return nullptr;
   Shared root = ReadBlock(numbers[2], numbers[3], checksum, true);
   if (root != nullptr) key.Insert(cache_, root, rocksdb::Cache::Priority::HIGH);
   return root;
@@ -195,7 +183,7 @@ std::shared_ptr<TableBlock> TableBlocks::ReadBlock(uint64_t offset, uint64_t byt
   using namespace table_blocks;
   rocksdb::Slice stored;
   if (offset > file_.bytes || bytes > kBlockBytesMax || !Read(offset, bytes + kBlockTrailerBytes, &stored)) return nullptr;
-  if (rocksdb::ComputeBuiltinChecksum(checksum, stored.data(), bytes + 1) != Load<uint32_t>(stored.data() + bytes + 1)) return nullptr;
+  if (!IsBlockIntact(stored.ToStringView(), checksum)) return nullptr;
   auto block = std::make_shared<TableBlock>();
   block->checksum = checksum;
   if (!Uncompress({stored.data(), bytes}, stored[bytes], block.get()) || !FindRestarts(block.get())) return nullptr;
