@@ -77,6 +77,8 @@ class FileTrees : public rocksdb::EventListener {
   std::shared_ptr<const FileTree> CurrentAfterLookups(size_t family, size_t lookups);
   /**
    * Like `Current`, for frequent callers that can do without. A listing delays every new snapshot, and so the event loop.
+   * Scans cannot use the rule of `CurrentAfterLookups`: a count would not limit the listings under heavy load, and on a quiet store it
+   * would keep the next scans without one. Upkeep cannot use this rule: it would list all files to save a few lookups.
    * @returns nullptr if the files have changed, and the last listing is less than `pausePerFile` old for each of its files
    */
   std::shared_ptr<const FileTree> CurrentAfterPause(size_t family, std::chrono::microseconds pausePerFile);
