@@ -5,6 +5,7 @@ import { storeSchema, storeSettings } from '../../config/store-schema.js'
 import { tlsSettings } from '../../config/security-fields.js'
 import { memoryOptionsOf, tuningOf } from '../../config/tuning-fields.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
+import { missingNodeFlags } from '../../server/process/nodejs-flags.js'
 import type { NodeLink } from '../../supervisor/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
@@ -45,15 +46,17 @@ export function register(program: Command): void {
       const values = await readNodeOptions(command, storeSchema)
       if (values === undefined) return
       const { restartWithNodeFlags } = await import('../../server/process/restart.js')
-      const warnings = restartWithNodeFlags(
-        values,
-        memoryOptionsOf(values).semiSpaceBytes,
-        options.inPlayground === true,
-      )
+      const { semiSpaceBytes } = memoryOptionsOf(values)
+      const reason = restartWithNodeFlags(values, semiSpaceBytes, options.inPlayground === true)
+      const warnings = reason === undefined ? [] : [semiSpaceWarning(reason, semiSpaceBytes)]
       // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
       process.exit(await run(liveConfig(values, command, storeSchema), options, warnings))
     })
 }
+
+const semiSpaceWarning = (reason: string, semiSpaceBytes: number): string =>
+  `server.semi-space-size has no effect, because ${reason}. ` +
+  `Start the store with NODE_OPTIONS=${missingNodeFlags(semiSpaceBytes).join(' ')}`
 
 /** Runs the store as a child of `karst node`. A startup error is sent to the node, which reports it. */
 async function runInNode(): Promise<number> {

@@ -16,20 +16,20 @@ const canBeReadAgain = (values: ConfigValues): boolean =>
  * Starts this command again if Node lacks a flag, and then does not return. The new program replaces this one, so systemd, container
  * runtimes and shells see one process with one id. Call it before the server has opened or printed anything.
  * @param isInPlayground  the playground sends nothing before the server is ready, and uses Node's default serialization
- * @returns warnings, if the store has to run without the flag
+ * @returns why the server has to run without a flag; undefined if it lacks none
  */
-export function restartWithNodeFlags(values: ConfigValues, semiSpaceBytes: number, isInPlayground: boolean): string[] {
+export function restartWithNodeFlags(
+  values: ConfigValues,
+  semiSpaceBytes: number,
+  isInPlayground: boolean,
+): string | undefined {
   const flags = missingNodeFlags(semiSpaceBytes)
-  if (flags.length === 0 || !isMainThread) return []
-  const warning = (reason: string): string[] => [
-    `server.semi-space-size has no effect, because ${reason}. Start the store with NODE_OPTIONS=${flags.join(' ')}`,
-  ]
-  if (!canBeReadAgain(values)) return warning('the configuration names a pipe or a file descriptor')
+  if (flags.length === 0 || !isMainThread) return undefined
+  if (!canBeReadAgain(values)) return 'the configuration names a pipe or a file descriptor'
   // Node has already consumed the channel's settings, and perhaps its first messages.
-  if (process.channel !== undefined && !isInPlayground)
-    return warning('the parent process has an IPC channel to the store')
+  if (process.channel !== undefined && !isInPlayground) return 'the parent process has an IPC channel to the server'
   if ([...process.execArgv, process.env['NODE_OPTIONS']].join(' ').includes('--inspect'))
-    return warning('a restart would disconnect the debugger')
+    return 'a restart would disconnect the debugger'
   const words = [process.execPath, ...flags, ...process.execArgv, ...process.argv.slice(1)]
   // Node removes the variable that names the channel to the parent process.
   const channel = (process.channel as { readonly fd?: number } | undefined)?.fd
@@ -38,7 +38,7 @@ export function restartWithNodeFlags(values: ConfigValues, semiSpaceBytes: numbe
     return addon.replaceProcess(words.map(word => `${word}\0`).join(''), channel ?? -1)
   } catch (error) {
     delete process.env['NODE_CHANNEL_FD']
-    return warning(`the store cannot start Node again (${(error as Error).message})`)
+    return `the server cannot start Node again (${(error as Error).message})`
   }
 }
 
