@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 
 /** Signs that a file measures or changes its whole process. */
-const needsOwnProcess = /memoryUsage|setFlagsFromString|useSockets\(|\nt\.(before|after)Each|process\.(on\(|env(\.\w+|\[[^\]]+\]) = )/
+const needsOwnProcess = /memoryUsage|liveBytes|setFlagsFromString|useSockets\(|\nt\.(before|after)Each|process\.(on\(|env(\.\w+|\[[^\]]+\]) = )/
 /**
  * The first entry that matches a file gives its family. The files of a family run the same code, and are dealt to this many processes.
  * @type {readonly { path: RegExp, isSteady?: true, processes: number }[]}

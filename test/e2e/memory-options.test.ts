@@ -42,11 +42,13 @@ void t.test('real processes', async t => {
 
   await t.test('karst pd limits its young generation too', async t => {
     const urls = ['--client-urls', 'http://127.0.0.1:0', '--peer-urls', 'http://127.0.0.1:0']
-    const pd = cluster.serve(['pd', ...urls, '--data-dir', 'other-pd'])
+    // On Node 20 the limit is the default, and PD would not need the flag.
+    const asNode24 = cluster.path('node-24.cjs')
+    writeFileSync(asNode24, "Object.defineProperty(process, 'version', { value: 'v24.0.0' })")
+    const env = { NODE_OPTIONS: `${process.env.NODE_OPTIONS} --require ${JSON.stringify(asNode24)}` }
+    const pd = cluster.serve(['pd', ...urls, '--data-dir', 'other-pd'], env)
     const { pid } = await pd.line
-    // That is Node 20's own default.
-    const needsFlag = !process.version.startsWith('v20.') && usableMemoryBytes() >= 4 * 2 ** 30
-    t.equal(commandOf(Number(pid)).includes('--max-semi-space-size=16'), needsFlag)
+    t.equal(commandOf(Number(pid)).includes('--max-semi-space-size=16'), usableMemoryBytes() >= 4 * 2 ** 30)
     pd.signal('SIGKILL')
   })
 
