@@ -323,6 +323,10 @@ export interface RegionView {
   ended(readTs?: Ts): ServerError | undefined
   /** Records the size of a client's read, for the heat map. */
   countRead(bytes: number): void
+  /** Whether a client's read should go straight to a read thread, because the region's reads keep missing the caches. Call it once. */
+  skipsCaches(): boolean
+  /** Call it when a read thread has served a read. */
+  countColdRead(blocksRead: number | undefined): void
   /** Returns `visibleIndex` for a follower read. From then on the leader sends new commit indexes to followers without delay. */
   indexForReplica(): LogIndex
   readonly region: Region
@@ -397,7 +401,7 @@ export function readLater<T>(
   fail: (result: Result<never, ServerError>) => void,
 ): void {
   const pending = start((result, blocks) => {
-    view.trace?.addBlocks(blocks)
+    view.countColdRead(blocks)
     const ended = view.ended()
     if (ended !== undefined) fail(err(ended))
     else if (result.ok) take(result.value)

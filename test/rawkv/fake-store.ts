@@ -209,6 +209,8 @@ export class FakeStore implements RegionStore {
         nowMs,
         failed: this.#failed,
         countRead: () => {},
+        skipsCaches: () => false,
+        countColdRead: () => {},
       }),
     )
   }

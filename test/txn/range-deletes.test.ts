@@ -158,6 +158,8 @@ class SlowDisk {
       ended: at => view.ended(at),
       failed: (...failure) => view.failed(...failure),
       countRead: () => {},
+      skipsCaches: () => false,
+      countColdRead: () => {},
       pin: pinRequest => {
         const pinned = view.pin(pinRequest)
         if (!pinned.ok) return pinned

@@ -105,6 +105,8 @@ export class Peer extends PeerStatus implements Locality {
   awaitsGroup = false
   /** LoadSplits: the region's request load; undefined if it had no recent requests. */
   load: RegionLoad | undefined
+  /** PeerView: the state of read/cache-misses.ts. */
+  cacheMisses = 0
   /** LazyFollowers: which followers get new entries at once. */
   followers: FollowerChoice | undefined
   /** CatchUp: the members that have been catching up for a second or more. */

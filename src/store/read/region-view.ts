@@ -6,14 +6,15 @@ import type { Result } from '../../common/result.js'
 import type { TrafficMeter } from '../../common/cluster/traffic.js'
 import type { EngineReader } from '../../engine/api.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { Pin, PinRequest, RegionView } from '../api.js'
+import type { Pin, PinRequest, RegionView, TtlClock } from '../api.js'
 import type { Peer } from '../peer/peer.js'
+import { maySkipTry, missesAfter } from './cache-misses.js'
 import type { Pins } from './pins.js'
 
 /** The store's state that all region views share. */
 export interface ViewSource {
   readonly reader: EngineReader
-  readonly shared: { readonly pins: Pins; readonly traffic: TrafficMeter }
+  readonly shared: { readonly pins: Pins; readonly traffic: TrafficMeter; readonly ttlClock: TtlClock }
   readonly markDirty: (peer: Peer) => void
   readonly failed: (regionId: RegionId, error: StorageError) => ServerError
 }
@@ -77,6 +78,18 @@ export class PeerView implements RegionView {
 
   countRead(bytes: number): void {
     this.#source.shared.traffic.read(this.region.regionId, bytes)
+  }
+
+  skipsCaches(): boolean {
+    if (!maySkipTry(this.#peer.cacheMisses)) return false
+    this.#peer.cacheMisses--
+    return true
+  }
+
+  countColdRead(blocksRead = 0): void {
+    this.trace?.addBlocks(blocksRead)
+    const tookMs = this.#source.shared.ttlClock.nowMs() - this.nowMs
+    this.#peer.cacheMisses = missesAfter(this.#peer.cacheMisses, blocksRead, tookMs)
   }
 
   failed(regionId: RegionId, error: StorageError): ServerError {

@@ -127,21 +127,25 @@ export function readRecords<T>(
   })
 }
 
-/** Runs a batch get, scan or prefetch on one snapshot, in a single native call if the engine supports that. */
+/**
+ * Runs a batch get, scan or prefetch on one snapshot, in a single native call if the engine supports that.
+ * @param skipsCaches  it goes straight to a read thread
+ */
 // Hot path: measure changes with bench txn.
 export function readPacked<T>(
   view: RegionView,
   read: PackedRead<T>,
   done: (result: Result<T, ServerError>) => void,
+  skipsCaches = false,
 ): void {
   const { records } = view.reader
   // An engine without a record reader is in memory, so no other thread writes during the read.
   if (records === undefined) return readRecords(view, false, read.reference, done, read.readTs)
   const request = read.request()
-  const found = decoded(() => records.tryRead(request), read)
+  const found = skipsCaches ? 'cold' : decoded(() => records.tryRead(request), read)
   if (found !== 'cold') return done(settle(view, found))
   const pending = records.readLater(request, (output, blocks) => {
-    view.trace?.addBlocks(blocks)
+    view.countColdRead(blocks)
     const ended = view.ended(read.readTs)
     if (ended !== undefined) return done(err(ended))
     done(settle(view, output.ok ? (decoded(() => output.value, read) as Found<T>) : { thrown: output.error }))
@@ -158,7 +162,7 @@ export function readValues(
   done: (result: Result<ValuesPage, ServerError>) => void,
 ): void {
   const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (output, blocks) => {
-    view.trace?.addBlocks(blocks)
+    view.countColdRead(blocks)
     const ended = view.ended()
     done(ended !== undefined ? err(ended) : settle(view, output.ok ? output : { thrown: output.error }))
   })
@@ -171,10 +175,11 @@ export function serveRows<T extends { readonly rows: PackedRows }>(
   read: PackedRead<T>,
   done: (result: Result<T, ServerError>) => void,
 ): void {
-  readPacked(view, read, result => {
+  const count = (result: Result<T, ServerError>): void => {
     if (result.ok) view.countRead(result.value.rows.bytes.length)
     done(result)
-  })
+  }
+  readPacked(view, read, count, view.skipsCaches())
 }
 
 /** Like serveRows, for a page of a scan. It fails the request if the next page would repeat rows. */

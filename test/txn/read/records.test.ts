@@ -53,6 +53,8 @@ function viewOf(
       nowMs: 0,
       pin: pinRequest => pins.take(region, logIndex(9), pinRequest),
       countRead: () => {},
+      skipsCaches: () => false,
+      countColdRead: () => {},
       ended: readTs => pins.endedSince(0, region, readTs),
       failed: (_, error) => {
         failures.push(error)
