@@ -12,7 +12,7 @@ import type { FileKind } from './format.js'
 export interface RepetitionRules {
   /** Fails if this command may no longer write. */
   readonly confirm?: () => Promise<unknown>
-  /** No client can write or delete the keys. */
+  /** No client can write or delete the keys, and the stores refuse a command that has lost the restore. */
   readonly isClosed?: boolean | undefined
 }
 
@@ -77,10 +77,10 @@ export class IngestAttempts {
   }
 
   async #prepare(mayRepeat: boolean): Promise<void> {
-    if (this.#isRepeating) await this.#rules.confirm?.()
-    if (!this.#canUndoDeletes) return
-    if (!this.#isApplied) this.#sentTs = await this.#link.pd.tso(1)
-    if (mayRepeat)
+    if (this.#canUndoDeletes && !this.#isApplied) this.#sentTs = await this.#link.pd.tso(1)
+    // Even a first attempt repeats the rows of another command, if that one has taken over while this one staged the file.
+    if (this.#isRepeating || this.#rules.isClosed !== true) await this.#rules.confirm?.()
+    if (this.#canUndoDeletes && mayRepeat)
       await this.#holdGc(
         'They were not sent again, because that could bring back rows that were deleted since. Raise gc.life-time if this happens again',
       )

@@ -13,7 +13,7 @@ export interface Writing {
   readonly link: ClusterLink
   readonly tasks: Tasks
   readonly access: StoreAccess | undefined
-  /** Called just before a file is written, and before its rows are written again. It fails if another command has the restore. */
+  /** Called before a file is staged, and as `confirm` of `RepetitionRules`. It fails if another command has the restore. */
   readonly commitTs: () => Promise<Ts>
   /** See `RepetitionRules`. */
   readonly isClosed?: boolean

@@ -17,7 +17,9 @@ import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
+import { err } from '../../src/common/result.js'
 import { startCluster } from '../../src/server/cluster.js'
+import type { Requests } from '../../src/wire/messages.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { losingResponse, noResponse, onFaultyLink } from './faulty-link.js'
@@ -243,6 +245,34 @@ await t.test('a command that has lost its restore does not repeat an ingest', as
     )
     await t.rejects(restoring, { code: 'TargetMismatch', message: /has taken over or ended this restore/ })
     t.same(await to.raw.get('a').then(value => Buffer.from(value!).toString()), 'later')
+    await reset()
+  }
+})
+
+await t.test('a command that loses its restore while it stages a file does not write it', async t => {
+  const unsupported = { answered: true, result: err({ kind: 'Unimplemented', what: 'StageRows' }) } as const
+  for (const path of ['downloaded', 'staged', 'through the log']) {
+    let isOvertaken = false
+    const restoring = onFaultyLink(
+      target,
+      async ({ name, request }) => {
+        if (name !== 'StageRows' && name !== 'StageBackup') return undefined
+        const staging = request as Requests['StageRows'] | Requests['StageBackup']
+        const isRaw = ('range' in staging ? staging.range : staging)?.commitTs === 0n
+        if (isRaw && !isOvertaken) {
+          isOvertaken = true
+          await restore(new Watched(), { name: full.name })
+          await to.raw.put('a', 'later')
+        }
+        return path === 'through the log' ? unsupported : undefined
+      },
+      link => {
+        const isDirect = path === 'downloaded'
+        return restoreBackup(link, new Watched(), { ...work, withMetadata: false, name: full.name, isDirect })
+      },
+    )
+    await t.rejects(restoring, { code: 'TargetMismatch', message: /has taken over or ended this restore/ }, path)
+    t.equal(await to.raw.get('a').then(value => Buffer.from(value!).toString()), 'later', path)
     await reset()
   }
 })
