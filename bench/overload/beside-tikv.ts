@@ -11,9 +11,9 @@ import { openCpuCaps, pinToCores, type CpuCaps } from '../scale-out/cpu-caps.js'
 import { buildGoProgram } from '../systems/go-load.js'
 import { KarstCluster, patientElections, unsplit } from '../systems/karst-cluster.js'
 import { callPd } from '../systems/pd-http.js'
-import { TikvCluster } from '../systems/tikv-cluster.js'
+import { TikvCluster, tikvSettings, usualCacheMib } from '../systems/tikv-cluster.js'
 import { spreadLeaders } from '../tikv/leaders.js'
-import { cacheSettings } from '../tikv/servers.js'
+import { cacheSettings, settingsText } from '../tikv/servers.js'
 import { besideSectionOf } from './beside-report.js'
 import { Loader } from './loader.js'
 import { rateOf, type RowResult } from './measures.js'
@@ -22,13 +22,19 @@ import { capacitySeconds, loadGateways, offer, warmUpCapFactor, type Rig } from 
 import { besideTikvRows } from './rows.js'
 
 const systems = ['karst', 'TiKV'] as const
-/** What systems/tikv-cluster.ts sets for TiKV. */
-const likeTikv = [...cacheSettings(1_024), 'storage.reserve-space=0']
+/** The last ones match what systems/tikv-cluster.ts sets for TiKV. */
+const karstSettings = [patientElections, unsplit, ...cacheSettings(usualCacheMib), 'storage.reserve-space=0']
 const pausedSeconds = 86_400
 const drained = { coreShareMax: 0.15, msMax: 15_000 }
 
 /** Even a store without admission finishes calls in time for the first 4 s of an overload. */
 const leadInOf = (seconds: number): number => Math.min(5, seconds / 2)
+
+/** @param set  the settings in `--set` */
+export const settingNotesOf = (set: readonly string[] = []): string[] => [
+  `changed settings of karst: ${settingsText([...karstSettings, ...set])}`,
+  `changed settings of TiKV: ${settingsText(tikvSettings(usualCacheMib))}`,
+]
 
 interface Servers {
   readonly pd: string
@@ -75,7 +81,8 @@ export async function runBesideTikv(bench: Bench, names: readonly string[]): Pro
   const method = [
     `each store's share of a core, for all its threads: ${rows.map(row => `${row.name} ${row.storeCpu}`).join(', ')} (${caps.method})`,
     `an overload lasts ${seconds} s, and its first ${leadInOf(seconds)} s count only for p99 and memory; ` +
-      `API V1, block caches of 1 GiB; the systems run ${parallel > 1 ? 'at the same time' : 'in turn'}`,
+      `API V1, PD's schedulers paused; the systems run ${parallel > 1 ? 'at the same time' : 'in turn'}`,
+    ...settingNotesOf(options.set),
   ]
   const section = (): Section =>
     besideSectionOf(
@@ -87,7 +94,7 @@ export async function runBesideTikv(bench: Bench, names: readonly string[]): Pro
 }
 
 async function startKarst(bench: Bench): Promise<Servers> {
-  const cluster = await KarstCluster.start(bench, { settings: [patientElections, unsplit, ...likeTikv] })
+  const cluster = await KarstCluster.start(bench, { settings: karstSettings })
   await loadGateways(cluster)
   return { pd: cluster.pd[0]!, pids: cluster.pids, folder: cluster.processes.folder }
 }

@@ -12,7 +12,9 @@ import { Trial } from './trial.js'
 /** What has been measured is reported even if a later row fails or is interrupted. */
 function report<Outcome>(bench: Bench, trial: Trial<Outcome>, more: readonly string[], figures: object): void {
   const { outcomes, measurements, problems, plan, profiles } = trial
-  const method = `Medians of ${bench.options.rounds} rounds. CPU and resident memory are the sums over PD and three stores.`
+  const method =
+    `Medians of ${bench.options.rounds} rounds. CPU and resident memory are the sums over PD and three stores. ` +
+    "Disk is the stores' allocated space. Rounds have equal times, so a faster system has written more."
   const remarks = [...trial.remarks]
   const shares = profiles.map(
     ({ row, inFlight, system, busy, transport, files }) =>

@@ -34,6 +34,8 @@ export interface Servers {
   compact(): Promise<void>
 }
 
+export const settingsText = (settings: readonly string[]): string => settings.map(one => `\`${one}\``).join(', ')
+
 /** The block cache includes the caches of rows and of newest versions. The column cache gets a sixteenth, as with the defaults. */
 export function cacheSettings(cacheMib: number): string[] {
   const columnMib = Math.ceil(cacheMib / 16)

@@ -23,7 +23,7 @@ import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
 import { isTxn, warmUpOperationsOf } from '../workloads/workloads.js'
 import { spreadLeaders } from './leaders.js'
 import { allTikvRows, findTikvRow, largeDefaults, type TikvRow } from './rows.js'
-import { startServers, type Servers, type SystemName } from './servers.js'
+import { settingsText, startServers, type Servers, type SystemName } from './servers.js'
 import { goSide, sqlSide, type Side } from './sides.js'
 import { watchUsage } from './usage.js'
 
@@ -190,7 +190,7 @@ export class Trial<Outcome> {
   }
 
   #remarkOnSettings(name: string, { size }: TikvRow, settings: readonly string[]): void {
-    const list = settings.map(setting => `\`${setting}\``).join(', ')
+    const list = settingsText(settings)
     this.remarks.add(
       `Changed settings of ${name === 'tikv' ? 'TiKV' : name}${size ? ` in the ${size} rows` : ''}: ${list}`,
     )

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { besideSectionOf } from '../../bench/overload/beside-report.js'
+import { settingNotesOf } from '../../bench/overload/beside-tikv.js'
 import type { Account } from '../../bench/overload/loader.js'
 import { measuresOf, missesOf } from '../../bench/overload/measures.js'
 import type { Round, RowResult } from '../../bench/overload/measures.js'
@@ -95,6 +96,14 @@ t.test('beside TiKV, CPU time is for each success after the lead-in, and a row w
     ['get', '1 of 1', '100', '0.00', '>6', '–', '–', '700', '90', '0', '0'],
   ])
   t.strictSame([isMet, besideSectionOf(results, 2, []).isMet], [true, false])
+})
+
+t.test('the overload beside TiKV names the changed settings of both systems', t => {
+  t.match(settingNotesOf(['raft-engine.cache-size=8MiB']), [
+    /karst: .*raft-election-timeout-ticks=50.*block-cache\.capacity=960MiB.*raft-engine\.cache-size=8MiB/,
+    /TiKV: .*block-cache\.capacity="1024MiB"/,
+  ])
+  t.end()
 })
 
 /** Runs two workloads with both clients on rigs that take no time. `roundFor` gets the name of the row, and its number of rounds. */
