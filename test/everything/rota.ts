@@ -39,9 +39,11 @@ export class Rota {
   async turn(): Promise<void> {
     const isScan = this.#turns++ % 4 < 2
     const rivals = [0, 1].map(() => this.client.begin({ isolation: this.isolation }))
+    const counts: number[] = []
     try {
       for (const [at, txn] of rivals.entries()) {
         const onDuty = await checkRota('a transaction', txn, isScan)
+        counts.push(onDuty.length)
         if (onDuty.length === 2) txn.delete(onDuty[at]!)
         else txn.put(doctors.filter(key => !onDuty.includes(key))[at]!, 'on duty')
       }
@@ -53,6 +55,8 @@ export class Rota {
     const errors = outcomes.flatMap((outcome): unknown[] => (outcome.status === 'rejected' ? [outcome.reason] : []))
     for (const error of errors) if (!(error instanceof RetryableTxnError)) throw error
     if (errors.length === 1 && errors[0] instanceof WriteConflictError) this.preventedSkews++
-    await checkRota('after a turn', this.client.snapshot())
+    const after = await checkRota('after a turn', this.client.snapshot())
+    const winner = outcomes.findIndex(({ status }) => status === 'fulfilled')
+    assert.ok(errors.length !== 1 || after.length !== counts[winner], 'an acknowledged commit was lost')
   }
 }
