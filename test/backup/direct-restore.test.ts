@@ -250,7 +250,7 @@ await t.test('a command that has lost its restore does not repeat an ingest', as
 })
 
 await t.test('a command that loses its restore while it stages a file does not write it', async t => {
-  const unsupported = { answered: true, result: err({ kind: 'Unimplemented', what: 'StageRows' }) } as const
+  const unsupported = { answered: true, result: err({ kind: 'Unimplemented', what: 'StageRows' } as const) } as const
   for (const path of ['downloaded', 'staged', 'through the log']) {
     let isOvertaken = false
     const restoring = onFaultyLink(
