@@ -35,6 +35,13 @@ function reloadText(schema: Schema, { key, isLive }: Field): string {
   return [...(isOnline ? ['online'] : []), ...(isLive ? ['SIGHUP'] : [])].join(', ')
 }
 
+/** PD has many of a store's keys, some without `server.`. Their rows refer to the store's description if it is the same. */
+function description(schema: Schema, { key, doc }: Field): string {
+  const twin = storeSchema.fields.find(field => field.doc === doc && [key, `server.${key}`].includes(field.key))
+  if (schema !== pdSchema || twin === undefined) return doc.replace(/[|~]/g, '\\$&')
+  return `[As for a store](#store-${twin.key.split('.')[0]}).`
+}
+
 /** One table per TOML table, in the order of the schema. */
 function section(title: string, schema: Schema): string[] {
   const tableOf = ({ key }: Field): string => (key.includes('.') ? code(`[${key.split('.')[0]}]`) : 'top-level keys')
@@ -45,7 +52,7 @@ function section(title: string, schema: Schema): string[] {
       code(valueText(field, field.default)),
       rangeText(field),
       reloadText(schema, field),
-      field.doc.replace(/[|~]/g, '\\$&'),
+      description(schema, field),
     ].join(' | ')} |`
   return [
     `## ${title}`,

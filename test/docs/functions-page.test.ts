@@ -16,18 +16,18 @@ const page = `# Functions that TiDB pushes down
 
 TiDB 8.5 can send ${pushedSignatures.length} scalar function signatures to a store, and its master branch ${newerSignatures.length} more.
 karst evaluates ${pushed.length - missing.length} of them.
-The names and numbers are those of tipb's \`ScalarFuncSig\`. A plan with an unknown signature fails before it reads a row.
+The names are those of tipb's \`ScalarFuncSig\`. A plan with an unknown signature fails before it reads a row.
 
 The aggregates are COUNT, SUM, SUM_INT, AVG, MIN, MAX, FIRST_ROW, BIT_AND, BIT_OR and BIT_XOR.
 
 \`node dist/test/docs/functions-page.test.js --rewrite\` generates this page from the function registry.
 
-| number | signature | result | restriction |
-|--:|---|---|---|
+| signature | result | restriction |
+|---|---|---|
 ${pushed
-  .map(([number, name]) => {
+  .map(([, name]) => {
     const signature = signatures.get(name)
-    return `| ${number} | ${name} | ${signature?.result ?? 'not supported'} | ${signature?.note ?? ''} |`
+    return `| ${name} | ${signature?.result ?? 'not supported'} | ${signature?.note ?? ''} |`
   })
   .join('\n')}
 `

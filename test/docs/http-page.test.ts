@@ -3,7 +3,6 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
-import { runtimeFields } from '../../src/config/runtime-keys.js'
 import { absent } from '../../src/http/pd-api/handlers.js'
 import { pageRoutes, pdRoutes } from '../../src/http/routes.js'
 import type { PageRoute, PdRoute } from '../../src/http/routes.js'
@@ -36,10 +35,6 @@ const cellsOf = (route: PageRoute | PdRoute): string[] => [
 
 const page = `${[
   written,
-  table(
-    ['key', 'meaning'],
-    runtimeFields.map(({ key, doc }) => [`\`${key}\``, doc]),
-  ),
   ...[...new Set(pdRoutes.map(({ topic }) => topic))].flatMap(topic => [
     `## ${topic}`,
     table(

@@ -6,7 +6,6 @@ import { logicalMax } from '../../src/pd/core/tso.js'
 import { defaultPdConfig } from '../../src/pd/config.js'
 import { ttlSecondsMax } from '../../src/rawkv/limits.js'
 import { splitKeysMax } from '../../src/server/store/store-handlers.js'
-import { rpcCodecs } from '../../src/wire/generated/codec.js'
 import type { Sender, Server } from '../../src/wire/request-row.js'
 import { requestRows } from '../../src/wire/requests.js'
 import { examples } from './examples.js'
@@ -40,22 +39,9 @@ function kinds(): string {
       Object.entries(keys)
         .flatMap(([field, use]) => (use === 'noKey' ? [] : [`\`${snakeCase(field)}\``]))
         .join(', '),
-      `\`${rpcCodecs[name].requestLayout.name}\``,
-      `\`${rpcCodecs[name].responseLayout.name}\``,
     ])
   return markdownTable(
-    [
-      'kind',
-      'name',
-      'served by',
-      'allowed roles',
-      'TLS role',
-      'writes',
-      'response',
-      'keys in',
-      'request table',
-      'response table',
-    ],
+    ['kind', 'name', 'served by', 'allowed roles', 'TLS role', 'writes', 'response', 'keys in'],
     rows,
   )
 }
