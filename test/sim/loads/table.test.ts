@@ -1,11 +1,7 @@
-// Runs every load of the table. With --rewrite, it also writes their results into README.md.
-import { readFileSync, writeFileSync } from 'node:fs'
+// Runs every load of the table.
 import t from 'tap'
 import { holds } from './load.js'
 import { table } from './table.js'
-
-const page = new URL('../../../../test/sim/loads/README.md', import.meta.url)
-const rows = ['| Sender | Load | Results, with their bounds |', '|---|---|---|']
 
 for (const [sender, loads] of Object.entries(table))
   for (const [name, run] of Object.entries(loads))
@@ -16,17 +12,8 @@ for (const [sender, loads] of Object.entries(table))
       const figures = await Promise.resolve()
         .then(run)
         .finally(() => (Error.stackTraceLimit = stackTraceLimit))
-      const results = Object.entries(figures).map(([what, figure]) => {
+      for (const [what, figure] of Object.entries(figures)) {
         const [value, relation, bound] = figure
-        const text = `${what}: ${Number(value.toFixed(value < 100 ? 2 : 0))} (${relation} ${bound})`
-        t.ok(holds(figure), text)
-        return text
-      })
-      rows.push(`| ${sender} | ${name} | ${results.join('; ')} |`)
+        t.ok(holds(figure), `${what}: ${Number(value.toFixed(value < 100 ? 2 : 0))} (${relation} ${bound})`)
+      }
     })
-
-if (process.argv.includes('--rewrite'))
-  t.teardown(() => {
-    const [head] = readFileSync(page, 'utf8').split(/(?<=--rewrite -->)/)
-    writeFileSync(page, `${head}\n\n${rows.join('\n')}\n`)
-  })
