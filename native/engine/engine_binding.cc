@@ -252,7 +252,7 @@ napi_value ReadLater(napi_env env, napi_callback_info info) {
   read->limits.bytesMax = args.U64(9);
   read->limits.tailBytes = TailBytes(args.Int(10));
   read->limits.hiddenMax = static_cast<uint64_t>(std::max(1, args.Int(11)));
-  read->snapshot = reader.snapshot != nullptr ? reader.snapshot : std::make_shared<EngineSnapshot>(reader.engine->db(), *reader.engine->writes());
+  read->snapshot = reader.snapshot != nullptr ? reader.snapshot : reader.session->reads->PresentState();
   return Int(env, static_cast<int32_t>(reader.session->reads->Add(std::move(read))));
 }
 

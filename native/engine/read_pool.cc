@@ -19,6 +19,11 @@ constexpr size_t kQueuedBytesMax = 16u << 20;
 constexpr size_t kDoneBytesMax = 16u << 20;
 /** The threads start on a long burst of reads before it ends. */
 constexpr int kUnannouncedMax = 32;
+/** A result up to this size is built in a buffer of its thread, and then allocated once. */
+constexpr size_t kScratchBytes = 64u << 10;
+/** Small results of gets share ArrayBuffers. The sizes are those of ByteSlab, from which the same reads are served on the event loop. */
+constexpr size_t kSharedPieceBytesMax = 2u << 10;
+constexpr size_t kSharedBytesMax = 16u << 10;
 /** Like kMany, for the rows of a committed entry. It counts as upkeep, and JS sends one at a time for each region. */
 constexpr int32_t kManyForApply = ColdRead::kPersisted + 1;
 
@@ -43,6 +48,43 @@ Failure ReadPersisted(const Engine& engine, rocksdb::ColumnFamilyHandle* family,
   return failure;
 }
 
+bool SharesBuffer(const ColdRead& read) {
+  return (read.kind == ColdRead::kOne || read.kind == ColdRead::kRecords) && read.answer.size() <= kSharedPieceBytesMax;
+}
+
+/** Copies the results of one delivery to JavaScript. An ArrayBuffer costs much more than a view of one. */
+class Results {
+ public:
+  Results(napi_env env, const std::vector<std::shared_ptr<ColdRead>>& reads) : env_(env) {
+    for (const auto& read : reads) sharedLeft_ += SharesBuffer(*read) ? read->answer.size() : 0;
+  }
+
+  napi_value Of(const ColdRead& read) {
+    const std::string& answer = read.answer;
+    if (!SharesBuffer(read) || answer.empty()) return Bytes(env_, answer.data(), answer.size());
+    if (used_ + answer.size() > size_) {
+      const size_t size = std::min(sharedLeft_, kSharedBytesMax);
+      if (napi_create_arraybuffer(env_, size, &data_, &buffer_) != napi_ok) return nullptr;
+      size_ = size;
+      used_ = 0;
+    }
+    answer.copy(static_cast<char*>(data_) + used_, answer.size());
+    napi_value view = nullptr;
+    napi_create_typedarray(env_, napi_uint8_array, answer.size(), buffer_, used_, &view);
+    used_ += answer.size();
+    sharedLeft_ -= answer.size();
+    return view;
+  }
+
+ private:
+  const napi_env env_;
+  napi_value buffer_ = nullptr;
+  void* data_ = nullptr;
+  size_t size_ = 0;
+  size_t used_ = 0;
+  size_t sharedLeft_ = 0;
+};
+
 }  // namespace
 
 ReadPool::~ReadPool() {
@@ -53,6 +95,16 @@ ReadPool::~ReadPool() {
 bool ReadPool::Open(napi_env env, napi_value onRead) {
   return completion_.Open(
       env, onRead, "karst.reads", [this](napi_env turnEnv, napi_value callback) { Tell(turnEnv, callback); }, [this] { Stop(); });
+}
+
+std::shared_ptr<EngineSnapshot> ReadPool::PresentState() {
+  rocksdb::DB* db = engine_->db();
+  const WriteTracker& writes = *engine_->writes();
+  std::shared_ptr<EngineSnapshot> last = present_.lock();
+  const bool isPresent =
+      last != nullptr && last->finishedWrites == writes.finished() && last->snapshot->GetSequenceNumber() == db->GetLatestSequenceNumber();
+  if (!isPresent) present_ = last = std::make_shared<EngineSnapshot>(db, writes);
+  return last;
 }
 
 uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
@@ -82,6 +134,7 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
 }
 
 void ReadPool::Wake() {
+  present_.reset();
   const int reads = std::exchange(unannounced_, 0);
   if (reads >= threadsMax_) return wake_.notify_all();
   for (int i = 0; i < reads; i++) wake_.notify_one();
@@ -103,6 +156,7 @@ size_t ReadPool::waiting() {
 
 void ReadPool::Loop() {
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
+  std::vector<uint8_t> scratch(kScratchBytes);
   std::unique_lock<std::mutex> lock(mutex_);
   for (;;) {
     wake_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
@@ -114,7 +168,7 @@ void ReadPool::Loop() {
     drained_.wait(lock, [this] { return stopping_ || doneBytes_ < kDoneBytesMax; });
     if (stopping_) return;
     lock.unlock();
-    Run(*read);
+    Run(*read, scratch);
     lock.lock();
     doneBytes_ += read->answer.size();
     done_.push_back(read);
@@ -122,12 +176,12 @@ void ReadPool::Loop() {
   }
 }
 
-void ReadPool::Run(ColdRead& read) {
+void ReadPool::Run(ColdRead& read, std::vector<uint8_t>& scratch) {
   rocksdb::ReadOptions options;
   options.fill_cache = !read.once;
   if (read.snapshot != nullptr) options.snapshot = read.snapshot->snapshot;
   rocksdb::ColumnFamilyHandle* family = engine_->Family(read.cf);
-  const Sink sink{nullptr, 0, &read.answer};
+  const Sink sink{scratch.data(), scratch.size(), &read.answer};
   uint64_t& blocksRead = rocksdb::get_perf_context()->block_read_count;  // of this thread
   blocksRead = 0;
   try {
@@ -158,6 +212,7 @@ void ReadPool::Run(ColdRead& read) {
       range.Place(*engine_, family, options);
       read.failure = ReadPage(range, read.limits, &read.cancelled, sink, &read.length);
     }
+    if (read.failure.ok() && read.length > 0) read.answer.assign(reinterpret_cast<const char*>(scratch.data()), static_cast<size_t>(read.length));
   } catch (const std::exception& error) {
     read.failure = Failure::Of(Code::io, error.what());
   }
@@ -185,15 +240,14 @@ void ReadPool::Tell(napi_env env, napi_value callback) {
   drained_.notify_all();
   if (told.empty()) return;
   napi_value list = nullptr;
-  napi_value none = nullptr;
-  napi_get_undefined(env, &none);
+  Results results(env, told);
   napi_create_array_with_length(env, told.size() * 4, &list);
   for (uint32_t i = 0; i < told.size(); i++) {
     const ColdRead& read = *told[i];
     const bool found = read.failure.ok() && read.length != kNone;
     napi_set_element(env, list, i * 4, Int(env, static_cast<int32_t>(read.id)));
-    napi_set_element(env, list, i * 4 + 1, found ? Bytes(env, read.answer.data(), read.answer.size()) : none);
-    napi_set_element(env, list, i * 4 + 2, read.failure.ok() ? none : MakeError(env, read.failure));
+    if (found) napi_set_element(env, list, i * 4 + 1, results.Of(read));
+    if (!read.failure.ok()) napi_set_element(env, list, i * 4 + 2, MakeError(env, read.failure));
     napi_set_element(env, list, i * 4 + 3, Int(env, read.blocksRead));
   }
   told.clear();

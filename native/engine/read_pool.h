@@ -54,6 +54,8 @@ class ReadPool {
 
   /** JS thread. @param onRead ([id, answer | undefined, error | undefined, blocks read, …]), in a later turn than the reads came in */
   bool Open(napi_env env, napi_value onRead);
+  /** JS thread. A snapshot for a new read. Reads share one until the next write or Wake. */
+  std::shared_ptr<EngineSnapshot> PresentState();
   /** JS thread. The read may not start before the next Wake. @returns its number, or 0 when the queue is full */
   uint32_t Add(std::unique_ptr<ColdRead> read);
   /** JS thread. Wakes threads for the reads added since the last call. A wake-up costs about as much as a read from the page cache. */
@@ -67,7 +69,7 @@ class ReadPool {
 
  private:
   void Loop();
-  void Run(ColdRead& read);
+  void Run(ColdRead& read, std::vector<uint8_t>& scratch);
   void Tell(napi_env env, napi_value callback);
 
   Engine* const engine_;
@@ -85,6 +87,8 @@ class ReadPool {
   uint32_t lastId_ = 0;
   /** JS thread: the reads added since the last Wake. */
   int unannounced_ = 0;
+  /** JS thread: the last result of PresentState. */
+  std::weak_ptr<EngineSnapshot> present_;
   bool stopping_ = false;
   std::vector<std::thread> threads_;
 };
