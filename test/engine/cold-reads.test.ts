@@ -171,6 +171,30 @@ t.test('an uncached read reports a cache miss until a read thread has loaded the
   folder.remove()
 })
 
+t.test('each read of a batch sees the writes before it, and none after it', async t => {
+  const { engine, end } = rocks()
+  const reads = ['1', '2', '3'].flatMap(value => {
+    engine.write(put(`a=${value}`))
+    return [getLater(engine, 'a'), getLater(engine, 'a')]
+  })
+  t.same((await Promise.all(reads)).map(text), ['1', '1', '2', '2', '3', '3'])
+  await end()
+})
+
+t.test('results of all sizes arrive whole, and a small one keeps at most 16 KiB alive', async t => {
+  const { engine, end } = rocks()
+  const sizes = [0, 1, 2_047, 2_048, 2_049, 65_535, 65_536, 65_537, ...Array.from({ length: 200 }, (_, at) => 10 * at)]
+  const values = sizes.map((size, at) => new Uint8Array(size).fill(at))
+  engine.write(rows(values.length, at => values[at]!))
+  const reads = values.map((_, at) => getLater(engine, String(at).padStart(8, '0')))
+  // The threads finish meanwhile, so that the results are delivered together.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)
+  const found = await Promise.all(reads)
+  t.ok(found.every((value, at) => Buffer.compare(value!, values[at]!) === 0))
+  t.ok(found.every(value => value!.buffer.byteLength <= Math.max(value!.length, 16 << 10)))
+  await end()
+})
+
 t.test('a read from the memtable is never a cache miss', async t => {
   const { engine, end } = rocks()
   engine.write(put('a=1'))

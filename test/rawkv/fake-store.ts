@@ -182,6 +182,8 @@ export class FakeStore implements RegionStore {
 
   /** What reads that left the loop hear instead of their answer. */
   ended: ServerError | undefined
+  skipsCaches = false
+  coldReads = 0
   readonly readFailures: StorageError[] = []
   readonly #failed = (_region: RegionId, error: StorageError): ServerError => {
     this.readFailures.push(error)
@@ -209,8 +211,8 @@ export class FakeStore implements RegionStore {
         nowMs,
         failed: this.#failed,
         countRead: () => {},
-        skipsCaches: () => false,
-        countColdRead: () => {},
+        skipsCaches: () => this.skipsCaches,
+        countColdRead: () => void this.coldReads++,
       }),
     )
   }

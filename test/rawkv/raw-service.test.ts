@@ -266,6 +266,19 @@ t.test('an uncached read runs on a read thread, on the same view, and returns th
   t.equal(await rows('a', 'z', { region: 2 }), 'RegionNotFound')
 })
 
+t.test('in a region whose reads keep missing, reads go straight to a read thread', async t => {
+  const { call, put, rows, store } = setUp()
+  const context = contextOf(1)
+  await put('a', 'A')
+  store.skipsCaches = true
+  t.match(await call('RawGet', { context, key: k('a') }), { value: { value: utf8('A') } })
+  t.match(await call('RawBatchGet', { context, keys: packed([k('a')]), prefixWelcome: false }), {
+    value: { values: [utf8('A')] },
+  })
+  t.equal(await rows('a', 'z', { region: 1 }), 'a=A')
+  t.equal(store.coldReads, 3)
+})
+
 t.test('too many concurrent reads get a busy error; damage is reported to the store and fails the request', async t => {
   const { call, put, rows, store } = setUp()
   const context = contextOf(1)

@@ -19,7 +19,7 @@ import { parseRead } from '../../../src/mvcc/read-text.js'
 import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import type { RegionView } from '../../../src/store/api.js'
 import { Pins } from '../../../src/store/read/pins.js'
-import { readPacked, readRecords, serveScan } from '../../../src/txn/read/records.js'
+import { readPacked, readRecords, serveRows, serveScan } from '../../../src/txn/read/records.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { TestEnv } from '../../world.js'
 
@@ -99,6 +99,24 @@ t.test('from caches at once, from the disk later, and the same', async t => {
   engine.write(put(record.subarray(1)))
   t.match(await ask(view, get), ['at once', { ok: false, error: { reason: 'badRecord' } }])
   t.match(failures, [{ code: 'badRecord' }])
+  await engine.close()
+  folder.remove()
+})
+
+t.test('a read that skips the caches reports the blocks that it has read', async t => {
+  const folder = temporaryFolder()
+  const first = openRocksEngine({ path: folder.path })
+  first.write(put(record))
+  await first.close()
+  const engine = openRocksEngine({ path: folder.path })
+  const hasReadBlocks: boolean[] = []
+  const view: RegionView = {
+    ...viewOf(engine).view,
+    skipsCaches: () => true,
+    countColdRead: blocks => void hasReadBlocks.push(blocks! > 0),
+  }
+  for (let round = 0; round < 2; round++) t.match(await new Promise(done => serveRows(view, get, done)), found)
+  t.strictSame(hasReadBlocks, [true, false])
   await engine.close()
   folder.remove()
 })
