@@ -8,7 +8,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { rows } from '../compat/tidb/kit.js'
 import { gcProbe } from './load.js'
 import type { Load, Point } from './load.js'
-import { assertCleanLog, assertNoPlaintext } from './oracles.js'
+import { assertCleanLog, assertNoPlaintext, restoredTenantText } from './oracles.js'
 import { twoPointsOf } from './plan.js'
 import type { CheckName } from './plan.js'
 import { checkRota } from './rota.js'
@@ -76,8 +76,15 @@ async function restore(load: Load, own: Own): Promise<string> {
   const { files } = await site.karst<{ files: number }>(['backup', 'verify', ...load.location])
   const points = twoPointsOf(load.points, load.options.seed)
   for (const point of points) await restorePoint(load, point, own)
-  const numbers = points.map(point => load.points.indexOf(point) + 1).join(' and ')
-  return `verified the location, whose newest base has ${files} files; the restores equal audits ${numbers} of ${load.points.length}`
+  const audits = points.map(point => ({
+    number: load.points.indexOf(point) + 1,
+    hasTenant: point.counts.has(load.restored!.ledger),
+  }))
+  const numbers = audits.map(({ number }) => number).join(' and ')
+  return (
+    `verified the location, whose newest base has ${files} files; ` +
+    `the restores equal audits ${numbers} of ${load.points.length}; ${restoredTenantText(audits)}`
+  )
 }
 
 async function gc({ site, gcProbeTs, movesSafePoint }: Load): Promise<string> {

@@ -9,7 +9,7 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
 import { documentOf, Ledger, md5, openingBalance, receiptsKept } from './ledger.js'
 import type { Rows } from './ledger.js'
-import { assertCleanLog, assertNoPlaintext, Copy, missedWrites, Registers } from './oracles.js'
+import { assertCleanLog, assertNoPlaintext, Copy, keptEntriesText, missedWrites, Registers, restoredTenantText } from './oracles.js'
 import { optionsOf, partNames, roundsOf, stepNames, twoPointsOf } from './plan.js'
 import { bankRange, storedSecretText } from './tenant.js'
 import { diskMib, memoryMib, openFiles, trendsOf } from './usage.js'
@@ -201,4 +201,17 @@ t.test('a worker outlasts the errors of faults, and reports wrong results', asyn
   await workers.progress()
   await workers.stop()
   t.strictSame([calls, [...workers.errors], failures], [3, [['Error: error N', 2]], ['audit: wrong balance']])
+})
+
+t.test('a check that had nothing to check says so', t => {
+  t.match(keptEntriesText(0), /^NOT EXERCISED/)
+  t.match(keptEntriesText(5), /^a log of 5 bytes kept/)
+  t.throws(() => keptEntriesText(NaN), /does not report/)
+  const audits = (hasTenant: boolean): Parameters<typeof restoredTenantText>[0] => [
+    { number: 3, hasTenant: true },
+    { number: 8, hasTenant },
+  ]
+  t.match(restoredTenantText(audits(false)), /^NOT EXERCISED: the restored tenant in audit 8,/)
+  t.match(restoredTenantText(audits(true)), /^both include/)
+  t.end()
 })

@@ -9,10 +9,12 @@ import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
 import { compareReplicas } from './checks.js'
 import type { Load } from './load.js'
-import { missedWrites } from './oracles.js'
+import { keptEntriesText, missedWrites } from './oracles.js'
 import type { Step } from './plan.js'
 import { nameOf } from './site.js'
 import type { Site } from './site.js'
+
+const keptMetric = 'karst_raft_log_kept_bytes'
 
 function replicasOn(site: Site, node: NodeProcess): Promise<PeerInfo[]> {
   const list = async (): Promise<PeerInfo[]> => {
@@ -57,9 +59,18 @@ async function snapshotsOf(site: Site, node: NodeProcess, offset: number): Promi
   return await waitFor(`the snapshots of ${nameOf(node)}`, patienceMs, poll, 200)
 }
 
+/** The largest size of a log that keeps entries, among the stores that are up. */
+async function keptWithout(site: Site, absent: NodeProcess): Promise<number> {
+  const sizes: number[] = []
+  for (const node of site.nodes.filter(one => one !== absent))
+    for (const store of await site.storesOf(node))
+      sizes.push(metric(await site.page(store, '/metrics'), keptMetric, '') ?? NaN)
+  return Math.max(...sizes)
+}
+
 async function untilNothingKept(site: Site): Promise<void> {
   const poll = async (): Promise<true> => {
-    const kept = await site.metrics('karst_raft_log_kept_bytes')
+    const kept = await site.metrics(keptMetric)
     assert.ok(Math.max(...kept) === 0, `the stores keep ${kept.join(', ')} bytes`)
     return true
   }
@@ -72,11 +83,13 @@ export async function reboot({ site, workers, spread }: Load, { host, forMs }: S
   const before = await replicasOn(site, node)
   let goal: PeerInfo[]
   let offset: number
+  let kept: string
   try {
     for (const one of [node, member]) assert.equal(await site.processes.stop(one), 0, `the exit code of ${nameOf(one)}`)
     await Promise.all([sleep(forMs), workers.progress().then(() => spread?.visit())])
     await workers.progress()
     goal = await replicasOn(site, site.nodes[0]!)
+    kept = keptEntriesText(await keptWithout(site, node))
     offset = readFileSync(site.processes.logPath(node)).length
   } finally {
     for (const one of [member, node]) site.launch(one)
@@ -91,6 +104,6 @@ export async function reboot({ site, workers, spread }: Load, { host, forMs }: S
   await untilNothingKept(site)
   return (
     `host ${host} was down for ${Math.round(forMs / 1_000)} s; ${missed.length} replicas caught up from the log ` +
-    `within ${seconds} s of its start, and ${await compareReplicas({ site })}`
+    `within ${seconds} s of its start, and ${await compareReplicas({ site })}; ${kept}`
   )
 }
