@@ -154,9 +154,8 @@ export class LockIndex {
     this.#goneRanges = []
   }
 
-  /** Removes a transaction after a scan found none of its locks in the engine, and none was applied during the scan. */
+  /** Removes a transaction without tracked locks, after a scan found none in the engine, and none was applied during the scan. */
   isOver(txn: OpenTxn): void {
-    if (txn.locks > 0) for (const [name, holder] of this.#byKey) if (holder === txn) this.#untrack(name)
     this.#remove(txn)
   }
 
@@ -189,15 +188,11 @@ export class LockIndex {
     txn.isLarge = txn.locks >= this.largeLocksMin || (this.#budget.left <= 0 && txn.locks >= scarceLargeLocksMin)
   }
 
-  #untrack(name: string): void {
-    this.#byKey.delete(name)
-    this.#budget.left++
-  }
-
   #forget(name: string): void {
     const txn = this.#byKey.get(name)
     if (txn === undefined) return
-    this.#untrack(name)
+    this.#byKey.delete(name)
+    this.#budget.left++
     if (--txn.locks === 0 && !txn.isLarge) this.#remove(txn)
   }
 

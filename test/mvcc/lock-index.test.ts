@@ -116,7 +116,7 @@ t.test("a store's indexes share a budget, beyond which they keep 64 keys of a tr
   small.apply(lock('other', two))
   small.apply(unlock('other'))
   t.equal(small.open.length, 1, 'a small transaction still ends with its last lock')
-  for (let at = 0; at < 1_000; at++) whole.apply(unlock(`k${at}`))
+  for (const index of [whole, cut, small]) for (let at = 0; at < 1_000; at++) index.apply(unlock(`k${at}`))
   for (const index of [cut, small]) index.isOver(index.large[0]!)
   left.leaveBudget()
   left.apply(lock('late', two))
