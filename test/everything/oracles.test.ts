@@ -9,7 +9,15 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
 import { documentOf, Ledger, md5, openingBalance, receiptsKept } from './ledger.js'
 import type { Rows } from './ledger.js'
-import { assertCleanLog, assertNoPlaintext, Copy, keptEntriesText, missedWrites, Registers, restoredTenantText } from './oracles.js'
+import {
+  assertCleanLog,
+  assertNoPlaintext,
+  Copy,
+  keptEntriesText,
+  missedWrites,
+  Registers,
+  restoredTenantText,
+} from './oracles.js'
 import { optionsOf, partNames, roundsOf, stepNames, twoPointsOf } from './plan.js'
 import { bankRange, storedSecretText } from './tenant.js'
 import { diskMib, memoryMib, openFiles, trendsOf } from './usage.js'

@@ -136,7 +136,9 @@ export function keptEntriesText(keptBytes: number): string {
 }
 
 /** @param audits  the restored ones, each with whether it has the rows of the restored tenant */
-export function restoredTenantText(audits: readonly { readonly number: number; readonly hasTenant: boolean }[]): string {
+export function restoredTenantText(
+  audits: readonly { readonly number: number; readonly hasTenant: boolean }[],
+): string {
   const skipped = audits.filter(({ hasTenant }) => !hasTenant).map(({ number }) => `audit ${number}`)
   return skipped.length === 0
     ? 'both include the restored tenant'
