@@ -261,7 +261,21 @@ export class Restore {
     this.#hasNeighbours = this.#options.keyspace !== undefined || (await this.#hasAnyRow(['txn']))
     if (this.#hasNeighbours) await checkHistory(this.#link, this.registry.keyspaces)
     await this.claim(await this.#newTimestamps())
+    if (earlier === undefined) await this.checkStillEmpty()
     return false
+  }
+
+  /**
+   * Call it after claiming a target that had no mark. While this command was paused, another may have begun and finished a restore, which
+   * the claim cannot detect. It removes the mark if it finds rows.
+   */
+  async checkStillEmpty(withAllTxn = false): Promise<void> {
+    try {
+      await this.checkEmpty(undefined, withAllTxn)
+    } catch (error) {
+      if (error instanceof BackupError) await this.state.clear()
+      throw error
+    }
   }
 
   /** Writes the rows that the target lacks, and compares it with the backup. `writtenTs` is a timestamp between the two. */

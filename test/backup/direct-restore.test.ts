@@ -277,6 +277,25 @@ await t.test('a command that loses its restore while it stages a file does not w
   }
 })
 
+await t.test('a command that is paused before its claim does not overwrite a restore that has finished', async t => {
+  let isOvertaken = false
+  const restoring = onFaultyLink(
+    target,
+    async ({ name }) => {
+      if (name !== 'RawCas' || isOvertaken) return undefined
+      isOvertaken = true
+      await restore(new Watched(), { name: full.name })
+      await to.raw.put('a', 'later')
+      return undefined
+    },
+    link => restoreBackup(link, new Watched(), { ...work, withMetadata: false, name: full.name }),
+  )
+  await t.rejects(restoring, { code: 'TargetNotEmpty' })
+  t.equal(await to.raw.get('a').then(value => Buffer.from(value!).toString()), 'later')
+  t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
+  await reset()
+})
+
 await t.test('a file that is not staged has a code', async t => {
   const failure = await onCluster(target, link =>
     link

@@ -28,6 +28,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { sharedKarst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
+import { onFaultyLink } from './faulty-link.js'
 import { checksumOf, onCluster } from './kit.js'
 import { LogMaker } from './log-kit.js'
 import { bucket, isolateProcess, S3Server } from './s3-server.js'
@@ -274,6 +275,22 @@ await t.test('a row that a client writes while the log is being checked is not d
   })
   await t.rejects(restore(at(middle.ts), {}, slow), { code: 'TargetNotEmpty' })
   t.ok(await to.transact(txn => txn.get('mine')))
+  await reset()
+})
+
+await t.test('a row that a client writes just before the claim is not destroyed', async t => {
+  let written: Promise<unknown> | undefined
+  const restoring = onFaultyLink(
+    target,
+    async ({ name }) => {
+      if (name === 'RawCas') await (written ??= to.transact(txn => txn.put('mine', 'v')))
+      return undefined
+    },
+    link => restorePoint(link, storage, { ...work, withMetadata: true, to: at(middle.ts) }),
+  )
+  await t.rejects(restoring, { code: 'TargetNotEmpty' })
+  t.ok(await to.transact(txn => txn.get('mine')))
+  t.same(await problems(), [])
   await reset()
 })
 
