@@ -321,7 +321,7 @@ export interface RegionView {
    * @returns the error to send instead of the result
    */
   ended(readTs?: Ts): ServerError | undefined
-  /** Records the size of a client's read, for the heat map. */
+  /** Records the size of a client's read, for the heat map. A read that tried the caches and needed no read thread counts as a hit. */
   countRead(bytes: number): void
   /** Whether a client's read should go straight to a read thread, because the region's reads keep missing the caches. Call it once. */
   skipsCaches(): boolean

@@ -8,7 +8,7 @@ import type { EngineReader } from '../../engine/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { Pin, PinRequest, RegionView, TtlClock } from '../api.js'
 import type { Peer } from '../peer/peer.js'
-import { maySkipTry, missesAfter } from './cache-misses.js'
+import { maySkipTry, missesAfter, missesAfterHit } from './cache-misses.js'
 import type { Pins } from './pins.js'
 
 /** The store's state that all region views share. */
@@ -26,6 +26,8 @@ export class PeerView implements RegionView {
   readonly #peer: Peer
   readonly #era: number
   readonly #timeoutMs: number
+  /** The read has tried the caches, and no read thread has served it. */
+  #isTrying = false
   readonly region: Region
   readonly term: Term
   readonly nowMs: number
@@ -78,15 +80,18 @@ export class PeerView implements RegionView {
 
   countRead(bytes: number): void {
     this.#source.shared.traffic.read(this.region.regionId, bytes)
+    if (this.#isTrying) this.#peer.cacheMisses = missesAfterHit(this.#peer.cacheMisses)
   }
 
   skipsCaches(): boolean {
-    if (!maySkipTry(this.#peer.cacheMisses)) return false
+    this.#isTrying = !maySkipTry(this.#peer.cacheMisses)
+    if (this.#isTrying) return false
     this.#peer.cacheMisses--
     return true
   }
 
   countColdRead(blocksRead = 0): void {
+    this.#isTrying = false
     this.trace?.addBlocks(blocksRead)
     const tookMs = this.#source.shared.ttlClock.nowMs() - this.nowMs
     this.#peer.cacheMisses = missesAfter(this.#peer.cacheMisses, blocksRead, tookMs)

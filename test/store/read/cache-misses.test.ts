@@ -57,3 +57,42 @@ t.test('so does a slow read', async t => {
   }
   t.strictSame([skipsAfter(10), skipsAfter(11)], [32, 0])
 })
+
+/** Starts the reads together, and then completes those on a read thread. @returns how many skipped their try */
+function readTogether(viewOf: (id: number) => RegionView, areCached: readonly boolean[]): number {
+  const reads = areCached.map(isCached => {
+    const view = viewOf(1)
+    const isSkipped = view.skipsCaches()
+    const isHit = isCached && !isSkipped
+    if (isHit) view.countRead(100)
+    return { view, isSkipped, isHit }
+  })
+  for (const { view } of reads.filter(({ isHit }) => !isHit)) {
+    // A read thread does not use the row cache, so it reads a block even for a cached row.
+    view.countColdRead(2)
+    view.countRead(100)
+  }
+  return reads.filter(({ isSkipped }) => isSkipped).length
+}
+
+t.test('a region whose rows are cached, but not their blocks, keeps trying', async t => {
+  const skipsOf = (inFlight: number, missEvery: number): number => {
+    const { viewOf } = setUp()
+    let skipped = 0
+    for (let first = 0; first < 640; first += inFlight) {
+      const areCached = Array.from({ length: inFlight }, (_, at) => (first + at) % missEvery !== 0)
+      skipped += readTogether(viewOf, areCached)
+    }
+    return skipped
+  }
+  t.equal(skipsOf(1, 10), 0)
+  t.equal(skipsOf(64, 2), 0, 'misses that complete together are not in a row')
+  t.equal(skipsOf(1, 1), 640 - 17, 'a try that fails is no hit')
+})
+
+t.test('a region that turns cold soon skips, however many hits it had', async t => {
+  const { viewOf, miss, skips } = setUp()
+  readTogether(viewOf, new Array<boolean>(1_000).fill(true))
+  miss(256 + 17)
+  t.equal(skips(), 1)
+})
