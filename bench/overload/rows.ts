@@ -13,7 +13,7 @@ export type OverloadRow = (typeof overloadRows)[number]
 
 /** Beside TiKV. Gets run first, because they share a cluster with the puts, whose flushes would take from their CPU time. */
 export const besideTikvRows = [
-  { name: 'get', about: 'raw gets', inFlight: 256, storeCpu: 0.04 },
+  { name: 'get', about: 'raw gets', inFlight: 256, storeCpu: 0.035 },
   { name: 'put', about: 'raw puts', inFlight: 256, storeCpu: 0.04 },
 ] as const
 
