@@ -90,7 +90,7 @@ export async function restorePoint(
   const pauseTs = await restore.state.pauseTs()
   const isIntact = isResumed && pauseTs !== undefined && earlier!.point!.pauseTs === String(pauseTs)
   await steps.record(isIntact ? earlier!.point! : {})
-  if (earlier === undefined) await restore.checkStillEmpty(true)
+  if (!isResumed) await restore.checkStillEmpty(true)
   return await restore.whileUnfinished(async () => {
     if (isResumed) await steps.checkUnchanged('the restore was interrupted', isIntact ? pauseTs : undefined)
     if (!isIntact) await steps.prepare()

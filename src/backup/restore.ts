@@ -261,19 +261,20 @@ export class Restore {
     this.#hasNeighbours = this.#options.keyspace !== undefined || (await this.#hasAnyRow(['txn']))
     if (this.#hasNeighbours) await checkHistory(this.#link, this.registry.keyspaces)
     await this.claim(await this.#newTimestamps())
-    if (earlier === undefined) await this.checkStillEmpty()
+    await this.checkStillEmpty()
     return false
   }
 
   /**
-   * Call it after claiming a target that had no mark. While this command was paused, another may have begun and finished a restore, which
+   * Call it after claiming a target that was empty. While this command was paused, another may have begun and finished a restore, which
    * the claim cannot detect. It removes the mark if it finds rows.
    */
   async checkStillEmpty(withAllTxn = false): Promise<void> {
     try {
       await this.checkEmpty(undefined, withAllTxn)
     } catch (error) {
-      if (error instanceof BackupError) await this.state.clear()
+      if (!(error instanceof BackupError)) return await this.whileUnfinished(() => Promise.reject(error as Error))
+      await this.state.clear()
       throw error
     }
   }

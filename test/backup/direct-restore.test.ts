@@ -278,22 +278,29 @@ await t.test('a command that loses its restore while it stages a file does not w
 })
 
 await t.test('a command that is paused before its claim does not overwrite a restore that has finished', async t => {
-  let isOvertaken = false
-  const restoring = onFaultyLink(
-    target,
-    async ({ name }) => {
-      if (name !== 'RawCas' || isOvertaken) return undefined
-      isOvertaken = true
-      await restore(new Watched(), { name: full.name })
-      await to.raw.put('a', 'later')
-      return undefined
-    },
-    link => restoreBackup(link, new Watched(), { ...work, withMetadata: false, name: full.name }),
-  )
-  await t.rejects(restoring, { code: 'TargetNotEmpty' })
-  t.equal(await to.raw.get('a').then(value => Buffer.from(value!).toString()), 'later')
-  t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
-  await reset()
+  for (const hasMarkInPd of [false, true]) {
+    if (hasMarkInPd)
+      await onCluster(target, async link => {
+        await new RestoreState(link).claim({ clusterId: '1', ts: '1', name: 'other', location: '', firstTs: '1' })
+        await link.metadata.delete('karst-restore/record')
+      })
+    let isOvertaken = false
+    const restoring = onFaultyLink(
+      target,
+      async ({ name }) => {
+        if (name !== 'RawCas' || isOvertaken) return undefined
+        isOvertaken = true
+        await restore(new Watched(), { name: full.name })
+        await to.raw.put('a', 'later')
+        return undefined
+      },
+      link => restoreBackup(link, new Watched(), { ...work, withMetadata: false, name: full.name }),
+    )
+    await t.rejects(restoring, { code: 'TargetNotEmpty' })
+    t.equal(await to.raw.get('a').then(value => Buffer.from(value!).toString()), 'later')
+    t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
+    await reset()
+  }
 })
 
 await t.test('a file that is not staged has a code', async t => {
