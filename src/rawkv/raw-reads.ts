@@ -84,7 +84,7 @@ export function readBatch(
   }
   let page: Hot<ValuesPage> = 'cold'
   try {
-    if (keys.length <= turn.keysMax && !view.skipsCaches()) page = view.reader.tryMultiGet(Cf.Default, keys, bytesMax)
+    if (keys.length <= turn.keysMax) page = view.tryCaches(() => view.reader.tryMultiGet(Cf.Default, keys, bytesMax))
   } catch (error) {
     return respond(err(readFailure(view, error)))
   }
@@ -104,7 +104,7 @@ function tryStored(
   respond: Respond<never>,
 ): Hot<Stored> | 'failed' {
   try {
-    return view.skipsCaches() ? 'cold' : view.reader.tryGet(Cf.Default, key, tailBytes)
+    return view.tryCaches(() => view.reader.tryGet(Cf.Default, key, tailBytes))
   } catch (error) {
     respond(err(readFailure(view, error)))
     return 'failed'

@@ -91,7 +91,7 @@ export class RawScanJob {
     }
     let page: Hot<ScanPage> = 'cold'
     try {
-      if (options.rowsMax <= turn.rowsMax && !view.skipsCaches()) page = view.reader.tryScan(options)
+      if (options.rowsMax <= turn.rowsMax) page = view.tryCaches(() => view.reader.tryScan(options))
     } catch (error) {
       return this.#respond(err(readFailure(view, error)))
     }

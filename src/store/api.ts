@@ -14,7 +14,17 @@ import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { TrafficMeter } from '../common/cluster/traffic.js'
 import type { RateBorrower } from '../common/flow/shared-rate.js'
-import type { Cf, Engine, EngineReader, PendingRead, RaftLog, ReadDone, Row, SharedSnapshot } from '../engine/api.js'
+import type {
+  Cf,
+  Engine,
+  EngineReader,
+  Hot,
+  PendingRead,
+  RaftLog,
+  ReadDone,
+  Row,
+  SharedSnapshot,
+} from '../engine/api.js'
 import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Feature } from '../wire/features.js'
 import type {
@@ -321,10 +331,10 @@ export interface RegionView {
    * @returns the error to send instead of the result
    */
   ended(readTs?: Ts): ServerError | undefined
-  /** Records the size of a client's read, for the heat map. A read that tried the caches and needed no read thread counts as a hit. */
+  /** Records the size of a client's read, for the heat map. */
   countRead(bytes: number): void
-  /** Whether a client's read should go straight to a read thread, because the region's reads keep missing the caches. Call it once. */
-  skipsCaches(): boolean
+  /** Runs a client's read on the caches. While the region's reads keep missing them, it may return `cold` without running it. */
+  tryCaches<T>(read: () => Hot<T>): Hot<T>
   /** Call it when a read thread has served a read. */
   countColdRead(blocksRead: number | undefined): void
   /** Returns `visibleIndex` for a follower read. From then on the leader sends new commit indexes to followers without delay. */

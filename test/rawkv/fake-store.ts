@@ -211,7 +211,7 @@ export class FakeStore implements RegionStore {
         nowMs,
         failed: this.#failed,
         countRead: () => {},
-        skipsCaches: () => this.skipsCaches,
+        tryCaches: read => (this.skipsCaches ? 'cold' : read()),
         countColdRead: () => void this.coldReads++,
       }),
     )

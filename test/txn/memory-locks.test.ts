@@ -31,7 +31,11 @@ t.test('other keys of the request are read, and none counts as absent', t => {
     const lock = newLock({ type: LockType.Put, primary: keys[1]!, startTs: ts(5), ttl: 3n, minCommitTs: ts(6) })
     concurrency.lock({ key, engineKey: encodeBytes(key), lock })
   }
-  const view = { reader: engine, countRead: () => {}, skipsCaches: () => false } as unknown as RegionView
+  const view = {
+    reader: engine,
+    countRead: () => {},
+    tryCaches: (read: () => unknown) => read(),
+  } as unknown as RegionView
   const reads = new TxnReads(
     {
       readAt: (_context, _range, _times, done) => {

@@ -158,7 +158,7 @@ class SlowDisk {
       ended: at => view.ended(at),
       failed: (...failure) => view.failed(...failure),
       countRead: () => {},
-      skipsCaches: () => false,
+      tryCaches: (read: () => unknown) => read(),
       countColdRead: () => {},
       pin: pinRequest => {
         const pinned = view.pin(pinRequest)

@@ -4,7 +4,7 @@ import type { Region } from '../../common/cluster/region.js'
 import type { RequestTrace } from '../../common/metrics/request-trace.js'
 import type { Result } from '../../common/result.js'
 import type { TrafficMeter } from '../../common/cluster/traffic.js'
-import type { EngineReader } from '../../engine/api.js'
+import type { EngineReader, Hot } from '../../engine/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { Pin, PinRequest, RegionView, TtlClock } from '../api.js'
 import type { Peer } from '../peer/peer.js'
@@ -26,8 +26,6 @@ export class PeerView implements RegionView {
   readonly #peer: Peer
   readonly #era: number
   readonly #timeoutMs: number
-  /** The read has tried the caches, and no read thread has served it. */
-  #isTrying = false
   readonly region: Region
   readonly term: Term
   readonly nowMs: number
@@ -80,18 +78,20 @@ export class PeerView implements RegionView {
 
   countRead(bytes: number): void {
     this.#source.shared.traffic.read(this.region.regionId, bytes)
-    if (this.#isTrying) this.#peer.cacheMisses = missesAfterHit(this.#peer.cacheMisses)
   }
 
-  skipsCaches(): boolean {
-    this.#isTrying = !maySkipTry(this.#peer.cacheMisses)
-    if (this.#isTrying) return false
-    this.#peer.cacheMisses--
-    return true
+  tryCaches<T>(read: () => Hot<T>): Hot<T> {
+    const peer = this.#peer
+    if (maySkipTry(peer.cacheMisses)) {
+      peer.cacheMisses--
+      return 'cold'
+    }
+    const found = read()
+    if (found !== 'cold') peer.cacheMisses = missesAfterHit(peer.cacheMisses)
+    return found
   }
 
   countColdRead(blocksRead = 0): void {
-    this.#isTrying = false
     this.trace?.addBlocks(blocksRead)
     const tookMs = this.#source.shared.ttlClock.nowMs() - this.nowMs
     this.#peer.cacheMisses = missesAfter(this.#peer.cacheMisses, blocksRead, tookMs)

@@ -129,20 +129,21 @@ export function readRecords<T>(
 
 /**
  * Runs a batch get, scan or prefetch on one snapshot, in a single native call if the engine supports that.
- * @param skipsCaches  it goes straight to a read thread
+ * @param isClientRead  it may skip the caches (`RegionView.tryCaches`)
  */
 // Hot path: measure changes with bench txn.
 export function readPacked<T>(
   view: RegionView,
   read: PackedRead<T>,
   done: (result: Result<T, ServerError>) => void,
-  skipsCaches = false,
+  isClientRead = false,
 ): void {
   const { records } = view.reader
   // An engine without a record reader is in memory, so no other thread writes during the read.
   if (records === undefined) return readRecords(view, false, read.reference, done, read.readTs)
   const request = read.request()
-  const found = skipsCaches ? 'cold' : decoded(() => records.tryRead(request), read)
+  const tryRead = (): Hot<Uint8Array> => records.tryRead(request)
+  const found = decoded(isClientRead ? () => view.tryCaches(tryRead) : tryRead, read)
   if (found !== 'cold') return done(settle(view, found))
   const pending = records.readLater(request, (output, blocks) => {
     view.countColdRead(blocks)
@@ -179,7 +180,7 @@ export function serveRows<T extends { readonly rows: PackedRows }>(
     if (result.ok) view.countRead(result.value.rows.bytes.length)
     done(result)
   }
-  readPacked(view, read, count, view.skipsCaches())
+  readPacked(view, read, count, true)
 }
 
 /** Like serveRows, for a page of a scan. It fails the request if the next page would repeat rows. */

@@ -4,6 +4,16 @@ import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import type { RegionView } from '../../../src/store/api.js'
 import { Stores } from '../situation-kit.js'
 
+/** Whether a client's read skips its try. */
+function isSkipped(view: RegionView, isCached: boolean): boolean {
+  let tries = 0
+  view.tryCaches(() => {
+    tries++
+    return isCached ? emptyBytes : 'cold'
+  })
+  return tries === 0
+}
+
 function setUp() {
   const stores = new Stores(3)
   const left = stores.splitOff('m')
@@ -23,7 +33,8 @@ function setUp() {
     for (let at = 0; at < count; at++) viewOf(1).countColdRead(2)
   }
   /** How many of 100 reads skip their try, if none of them completes. */
-  const skips = (id = 1): number => Array.from({ length: 100 }, () => viewOf(id).skipsCaches()).filter(Boolean).length
+  const skips = (id = 1): number =>
+    Array.from({ length: 100 }, () => isSkipped(viewOf(id), false)).filter(Boolean).length
   return { stores, left, viewOf, miss, skips }
 }
 
@@ -62,17 +73,11 @@ t.test('so does a slow read', async t => {
 function readTogether(viewOf: (id: number) => RegionView, areCached: readonly boolean[]): number {
   const reads = areCached.map(isCached => {
     const view = viewOf(1)
-    const isSkipped = view.skipsCaches()
-    const isHit = isCached && !isSkipped
-    if (isHit) view.countRead(100)
-    return { view, isSkipped, isHit }
+    return { view, isCached, hasSkipped: isSkipped(view, isCached) }
   })
-  for (const { view } of reads.filter(({ isHit }) => !isHit)) {
-    // A read thread does not use the row cache, so it reads a block even for a cached row.
-    view.countColdRead(2)
-    view.countRead(100)
-  }
-  return reads.filter(({ isSkipped }) => isSkipped).length
+  // A read thread does not use the row cache, so it reads a block even for a cached row.
+  for (const { view, isCached, hasSkipped } of reads) if (hasSkipped || !isCached) view.countColdRead(2)
+  return reads.filter(({ hasSkipped }) => hasSkipped).length
 }
 
 t.test('a region whose rows are cached, but not their blocks, keeps trying', async t => {

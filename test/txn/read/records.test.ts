@@ -53,7 +53,7 @@ function viewOf(
       nowMs: 0,
       pin: pinRequest => pins.take(region, logIndex(9), pinRequest),
       countRead: () => {},
-      skipsCaches: () => false,
+      tryCaches: (read: () => unknown) => read(),
       countColdRead: () => {},
       ended: readTs => pins.endedSince(0, region, readTs),
       failed: (_, error) => {
@@ -112,7 +112,7 @@ t.test('a read that skips the caches reports the blocks that it has read', async
   const hasReadBlocks: boolean[] = []
   const view: RegionView = {
     ...viewOf(engine).view,
-    skipsCaches: () => true,
+    tryCaches: () => 'cold',
     countColdRead: blocks => void hasReadBlocks.push(blocks! > 0),
   }
   for (let round = 0; round < 2; round++) t.match(await new Promise(done => serveRows(view, get, done)), found)
