@@ -60,9 +60,12 @@ Failure LogOf(napi_env env, int32_t handle, LogSession** session) {
   return *session == nullptr ? Failure::Of(Code::closed, "raft log is closed") : Failure{};
 }
 
-/** logOpen(dir, segmentBytes, idleMarkMs, onDurable(sequence, error?), reportsFailure, keyRing?): handle. Reads the whole log. */
+/**
+ * logOpen(dir, segmentBytes, idleMarkMs, onDurable(sequence, error?), reportsFailure, keyRing?, sparesMax?, spareMs?): handle.
+ * Reads the whole log.
+ */
 napi_value LogOpen(napi_env env, napi_callback_info info) {
-  const Args<6> args(env, info);
+  const Args<8> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   LogOptions options;
@@ -70,6 +73,8 @@ napi_value LogOpen(napi_env env, napi_callback_info info) {
   options.segmentBytes = AlignUp(args.U64(1), kAlign);
   options.idleMarkMs = static_cast<uint32_t>(args.Int(2));
   options.reportsFailure = args.Int(4) != 0;
+  if (args.Int(6) > 0) options.sparesMax = static_cast<size_t>(args.Int(6));
+  if (args.Int(7) > 0) options.spareMs = static_cast<uint32_t>(args.Int(7));
   if (const auto files = EncryptedFilesOf(env, args.Raw(5)); files != nullptr) options.keys = files->keys();
   if (options.dir.empty() || options.segmentBytes < 4096 || options.segmentBytes > kSegmentBytesMax) {
     return Throw(env, Failure::Of(Code::invalid, "raft log needs a folder and segments of 4 KiB to 1 GiB"));

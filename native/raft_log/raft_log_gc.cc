@@ -12,6 +12,11 @@ namespace {
 constexpr size_t kYoungSegments = 2;
 /** A segment with more than a quarter of it alive is not worth copying. */
 constexpr uint64_t kAliveShare = 4;
+/**
+ * Unless it pins this many times as many dead bytes. No truncation frees the small records of idle or destroyed regions, and those of
+ * many regions can fill a segment.
+ */
+constexpr uint64_t kPinnedFactor = 32;
 /** A region whose whole log is longer than this pins its segments; the store compacts it (oldestRegions). */
 constexpr uint64_t kRegionBytesMax = 256 << 10;
 constexpr uint64_t kGroupBytesMax = 1 << 20;
@@ -53,7 +58,9 @@ void RaftLog::Collect() {
   }
   if (!collectLater_ || segments.size() <= kYoungSegments || rewriteSequence_ > durable) return;
   const auto oldest = segments.begin();
-  if (oldest->first >= active || oldest->second.liveBytes > options_.segmentBytes / kAliveShare) return;
+  const uint64_t allBytes = segments.size() * options_.segmentBytes;
+  const uint64_t deadBytes = allBytes - std::min(allBytes, index_.liveBytes());
+  if (oldest->first >= active || oldest->second.liveBytes > std::max(options_.segmentBytes / kAliveShare, deadBytes / kPinnedFactor)) return;
   const RegionState* pinning = index_.Find(pinningRegion_);
   if (pinning != nullptr && Pins(*pinning, oldest->first, kRegionBytesMax, rewritesOnce_)) return;
   if (pinning != nullptr && WaitsForWriter(*pinning, oldest->first)) return;

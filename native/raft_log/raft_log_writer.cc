@@ -303,8 +303,8 @@ void LogWriter::OpenSegment(uint32_t segment) {
       if (const Failure failure = Reopen(segment, &known->second); !failure.ok()) Die(failure.text, errno);
       file = known->second;
     } else if (!spares_.empty()) {
-      spare = spares_.front();
-      spares_.pop_front();
+      spare = spares_.back();
+      spares_.pop_back();
     }
   }
   if (file == nullptr) {
@@ -353,20 +353,30 @@ uint64_t LogWriter::SpareStep() const { return std::min(kSpareStepBytes, options
 
 void LogWriter::PrepareLoop() {
   std::unique_lock<std::mutex> lock(mutex_);
-  for (;;) {
-    wakePreparer_.wait(lock, [this] {
-      return preparerStops_ || !toFree_.empty() || (spares_.empty() && spareCredit_ >= SpareStep());
-    });
-    if (preparerStops_) break;
+  while (!preparerStops_) {
     if (!toFree_.empty()) {
       const uint32_t segment = toFree_.front();
       toFree_.pop_front();
       FreeSegment(lock, segment);
+    } else if (spares_.size() > 1) {
+      const auto expiry = spares_.front().since + std::chrono::milliseconds(options_.spareMs);
+      if (std::chrono::steady_clock::now() >= expiry) DeleteOldestSpare(lock);
+      else wakePreparer_.wait_until(lock, expiry);
+    } else if (!spares_.empty() || spareCredit_ < SpareStep()) {
+      wakePreparer_.wait(lock);
     } else if (!ExtendSpare(lock)) {
       wakePreparer_.wait_for(lock, std::chrono::seconds(5), [this] { return preparerStops_; });
     }
   }
   if (!making_.empty()) unlink((options_.dir + "/" + making_).c_str());
+}
+
+void LogWriter::DeleteOldestSpare(std::unique_lock<std::mutex>& lock) {
+  const std::string path = options_.dir + "/" + spares_.front().name;
+  spares_.pop_front();
+  lock.unlock();
+  unlink(path.c_str());
+  lock.lock();
 }
 
 /** Best effort: without a spare the writer makes its own file. Small synced steps leave the disk to the writer. */
@@ -404,7 +414,7 @@ void LogWriter::FreeSegment(std::unique_lock<std::mutex>& lock, uint32_t segment
   const uint64_t bytes = found->second->bytes;
   files_.erase(found);
   freeing_ = {segment, bytes};
-  const bool recycle = spares_.size() < 2 && bytes == options_.segmentBytes && segment >= firstRecycled_;
+  const bool recycle = spares_.size() < options_.sparesMax && bytes == options_.segmentBytes && segment >= firstRecycled_;
   const std::string name = SpareName(++spareNumber_);
   lock.unlock();
   const std::string path = options_.dir + "/" + SegmentName(segment);

@@ -22,6 +22,9 @@ namespace karst {
 struct LogOptions {
   std::string dir;
   uint64_t segmentBytes = 64u << 20;
+  /** The most freed segments that are kept for reuse. All but one are deleted when they have been unused for `spareMs`. */
+  size_t sparesMax = 2;
+  uint32_t spareMs = 60'000;
   /** After this long without writes the durable end is marked in the log; 0 = never. */
   uint32_t idleMarkMs = 50;
   /** A failed write or sync is passed to the JS thread before the process exits. */
@@ -137,6 +140,7 @@ class LogWriter {
   void Sync();
   void PrepareLoop();
   bool ExtendSpare(std::unique_lock<std::mutex>& lock);
+  void DeleteOldestSpare(std::unique_lock<std::mutex>& lock);
   void PaceSpare(uint64_t written);
   uint64_t SpareStep() const;
   void FreeSegment(std::unique_lock<std::mutex>& lock, uint32_t segment);
@@ -178,7 +182,9 @@ class LogWriter {
   struct Spare {
     std::string name;
     uint64_t bytes;
+    std::chrono::steady_clock::time_point since = std::chrono::steady_clock::now();
   };
+  /** The newest is used first, so that those which the log does not need grow old. */
   std::deque<Spare> spares_;
   std::deque<uint32_t> toFree_;
   /** The spare that is being made, and how much more of it may be written: it grows with the log, so that a trickle

@@ -273,7 +273,7 @@ const storageFields: readonly Field[] = [
   {
     key: 'raft-engine.target-file-size',
     kind: 'size',
-    default: 64 * mib,
+    default: 16 * mib,
     min: mib,
     max: gib,
     doc: 'Size of a Raft log segment file.',

@@ -128,7 +128,7 @@ export async function openLogOnDisk(
       dir,
       keys: keys.isNeeded ? keys.ring : undefined,
       onError: onDiskError,
-      ...(sizes.logSegmentBytes !== undefined && { segmentBytes: sizes.logSegmentBytes }),
+      ...(sizes.logSegmentBytes !== undefined && segmentOptions(sizes.logSegmentBytes)),
       ...(sizes.logCacheBytes !== undefined && { cacheBytesMax: sizes.logCacheBytes }),
     })
     closers.add(() => raftLog.close())
@@ -295,4 +295,11 @@ export class MemoryStoreDisk {
     this.#engine?.crash()
     this.#log.crash()
   }
+}
+
+/** A flush of full memtables frees about this much of the Raft log at once. A segment that is not kept must be written as zeros again. */
+const spareBytes = 128 << 20
+
+function segmentOptions(segmentBytes: number): { segmentBytes: number; sparesMax: number } {
+  return { segmentBytes, sparesMax: Math.min(Math.max(Math.floor(spareBytes / segmentBytes), 2), 8) }
 }

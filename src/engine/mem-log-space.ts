@@ -34,6 +34,7 @@ interface SegmentUse {
 /** Live records are moved out of old segments only if the log has more segments than this, as in native/raft_log/raft_log_gc.cc. */
 const youngSegments = 2
 const aliveShare = 4
+const pinnedFactor = 32
 const movableBytesMax = 256 << 10
 
 /**
@@ -215,7 +216,9 @@ export class MemLogSpace {
   /** Rewrites the few live records of the oldest segment, so that it can be freed. A region's entries move together. */
   #moveStragglers(): boolean {
     const oldest = this.#oldest
-    if (this.#segments.get(oldest)!.live * aliveShare > this.#segmentBytes) return false
+    const deadBytes = this.#segments.size * this.#segmentBytes - this.#liveBytes
+    if (this.#segments.get(oldest)!.live > Math.max(this.#segmentBytes / aliveShare, deadBytes / pinnedFactor))
+      return false
     const isHere = (record: LiveRecord | undefined): boolean => record !== undefined && record.segment === oldest
     const regions = [...this.#regions.values()]
     const pins = ({ entries, isRewritten }: RegionSpace): boolean =>

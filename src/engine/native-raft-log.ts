@@ -18,6 +18,10 @@ export interface NativeRaftLogOptions {
   readonly dir: string
   /** The segment size. Segment files grow in steps up to it and are then recycled. Default 64 MiB. */
   readonly segmentBytes?: number
+  /** The most freed segments that are kept for reuse. Default 2. */
+  readonly sparesMax?: number
+  /** All but one of them are deleted when they have been unused for this long. Default 60 s. */
+  readonly spareMs?: number
   /** The size of the cache of recent entries, over all regions. Default 32 MiB. */
   readonly cacheBytesMax?: number
   /**
@@ -92,6 +96,8 @@ export class NativeRaftLog implements RaftLog {
         },
         Number(options.onError !== undefined),
         options.keys?.handle,
+        options.sparesMax,
+        options.spareMs,
       )
       this.#index.load(decodeDump(addon.logDump(this.#handle)))
     } catch (error) {

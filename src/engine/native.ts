@@ -181,6 +181,8 @@ export interface Addon {
     onDurable: (sequence: number, error?: Error) => void,
     reportsFailure?: number,
     keyRing?: object,
+    sparesMax?: number,
+    spareMs?: number,
   ): number
   logClose(log: number): void
   logAppend(log: number, records: Uint8Array, length: number, sync: number, gap?: Uint8Array, gapAt?: number): number

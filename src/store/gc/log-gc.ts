@@ -23,6 +23,11 @@ export const logGcKnobs = {
 /** A large store truncates 1/n of its regions per run. Under spread writes, a segment is freed only after all of them. */
 const oldestShare = 8
 const truncatedBytesMax = 128 << 20
+/**
+ * A smaller log is truncated only after the store's own flushes, because visits at other times would find little. The runs suffice to
+ * visit every region once, and to sync the truncations.
+ */
+const afterFlush = { truncatedBytesMax: 32 << 20, runs: oldestShare + 2 } as const
 const fullDiskMemtableBytes = 32 << 20
 /** What one slice rewrites, by `KeptEntries.rewriteCost`. */
 const sliceRewrittenBytes = 1 << 20
@@ -86,6 +91,7 @@ export class LogGc {
   #isSliceDue = false
   #appendedAtRun = 0
   #flushes = 0
+  #runsSinceFlush = Infinity
   #entriesAtFlush = 0
   #appendedAtFlush = 0
   #flushedAtMs: number
@@ -105,6 +111,7 @@ export class LogGc {
   }
 
   run(): void {
+    this.#runsSinceFlush++
     const { space } = this.#shared.log
     const isOversized = this.#isOversized(space)
     this.#kept.measure(space)
@@ -128,7 +135,8 @@ export class LogGc {
 
   /** A larger size limit only saves flushes. What is flushed already is truncated from this size on. */
   get #truncatedBytes(): number {
-    return Math.min(this.#kept.healthyBytesMax, truncatedBytesMax)
+    const bytesMax = this.#runsSinceFlush <= afterFlush.runs ? afterFlush.truncatedBytesMax : truncatedBytesMax
+    return Math.min(this.#kept.healthyBytesMax, bytesMax)
   }
 
   /** Regions with kept entries stay the oldest, and must not hide the others. */
@@ -373,6 +381,7 @@ export class LogGc {
     engine.flush(() => {
       this.#isFlushing = false
       this.#flushes++
+      this.#runsSinceFlush = 0
       this.#flushedAtMs = env.clock.monotonicMs()
     })
   }

@@ -94,6 +94,23 @@ t.test('flushed entries are truncated long before the log is large enough for a 
   t.end()
 })
 
+t.test('a smaller log is truncated after a flush, and a small one not at all', t => {
+  const leftOf = (pinnedBytes: number, seconds: number): number[] => {
+    const cluster = new StoreCluster(3, 4, { logGcBytesLimit: 512 * mebibyte, logGcTickMs: 1_000, idleFlushMs: 30_000 })
+    for (const machine of cluster.machines) withSpace(machine, { diskBytes: 64 * mebibyte, pinnedBytes })
+    cluster.bootstrap(3)
+    cluster.mustPut('first', '1')
+    cluster.world.runFor(1_000)
+    for (const { engine } of cluster.machines) engine!.flush(() => {})
+    cluster.world.runFor(seconds * 1_000)
+    return cluster.machines.map(({ log }) => log!.regions()[0]!.lastIndex - log!.regions()[0]!.truncatedIndex)
+  }
+  t.notOk(leftOf(33 * mebibyte, 20).includes(0), 'not before the store has flushed')
+  t.strictSame(leftOf(33 * mebibyte, 40), [0, 0, 0])
+  t.notOk(leftOf(32 * mebibyte, 40).includes(0))
+  t.end()
+})
+
 /** Log GC alone with very many regions, of which the engine has everything but the last few entries. */
 function manyRegions(
   count: number,
