@@ -115,3 +115,23 @@ void t.test("the flag limits each heap's young generation, and leaves the old ge
     [main, worker].map(bytes => bytes - youngMib * mib),
   )
 })
+
+void t.test("a store's workers get a small young generation, unless the operator has sized it", async t => {
+  const module = JSON.stringify(new URL('../../src/server/process/store-memory.js', import.meta.url).href)
+  const script = `
+    const report = 'require("node:v8").getHeapStatistics().heap_size_limit'
+    import(${module}).then(({ limitStoreMemory }) => {
+      limitStoreMemory({ limitBytes: 0, semiSpaceBytes: ${8 * mib}, mallocTrimBytes: 0, releaseMs: 0 })
+      const body = 'require("node:worker_threads").parentPort.postMessage(' + report + ')'
+      new (require('node:worker_threads').Worker)(body, { eval: true, execArgv: [] }).on('message', worker => {
+        console.log(JSON.stringify([eval(report), worker]))
+      })
+    })`
+  const semiSpacesMib = async (flagMib: number): Promise<number[]> => {
+    const flags = ['--max-old-space-size=512', `--max-semi-space-size=${flagMib}`]
+    const { stdout } = await promisify(execFile)(process.execPath, [...flags, '-e', script])
+    return (JSON.parse(stdout) as number[]).map(bytes => (bytes / mib - 512) / 3)
+  }
+  t.same(await semiSpacesMib(8), [8, 2])
+  t.same(await semiSpacesMib(32), [32, 32])
+})

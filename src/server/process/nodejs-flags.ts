@@ -1,12 +1,13 @@
 /** The flags that Node needs on its command line to run a store. */
 import { defaultMemoryOptions } from '../../config/tuning-fields.js'
 
+const workerSemiSpaceBytes = 2 << 20
+
 type Runtime = Pick<NodeJS.Process, 'execArgv' | 'env' | 'version'>
 
 /**
- * V8 sizes the main heap's young generation before any program runs, so only a flag can limit it. The flag holds for the heaps of worker
- * threads too. It is not a limit that a request can exceed, because a full young generation is merely collected. The limit of the old
- * generation, at which V8 aborts, stays as Node chose it.
+ * V8 sizes the main heap's young generation before any program runs, so only a flag can limit it. It is not a limit that a request can
+ * exceed, because a full young generation is merely collected. The limit of the old generation, at which V8 aborts, stays as Node chose it.
  * @returns the flags that are missing; none if the operator has given Node a flag that sizes the young generation
  */
 export function missingNodeFlags(semiSpaceBytes: number, { execArgv, env, version }: Runtime = process): string[] {
@@ -15,7 +16,16 @@ export function missingNodeFlags(semiSpaceBytes: number, { execArgv, env, versio
   )
   // Node 20 never exceeds the default by itself.
   const isInEffect = version.startsWith('v20.') && semiSpaceBytes === defaultMemoryOptions.semiSpaceBytes
-  return semiSpaceBytes === 0 || isSized || isInEffect
-    ? []
-    : [`--max-semi-space-size=${Math.floor(semiSpaceBytes / 2 ** 20)}`]
+  return semiSpaceBytes === 0 || isSized || isInEffect ? [] : [flagOf(semiSpaceBytes)]
+}
+
+const flagOf = (semiSpaceBytes: number): string => `--max-semi-space-size=${Math.floor(semiSpaceBytes / 2 ** 20)}`
+
+/**
+ * The flags to set in a running store. V8 reads them when it creates a heap, so they hold only for the push-down workers, whose own
+ * `resourceLimits` the command line would override. A worker keeps its rows in reused buffers, and needs only a small young generation.
+ */
+export function workerNodeFlags(semiSpaceBytes: number, { execArgv, env, version }: Runtime = process): string[] {
+  const operators = execArgv.filter(flag => flag !== flagOf(semiSpaceBytes))
+  return missingNodeFlags(Math.min(semiSpaceBytes, workerSemiSpaceBytes), { execArgv: operators, env, version })
 }

@@ -7,9 +7,11 @@ import type { MemoryOptions } from '../../config/tuning-fields.js'
 import { usableMemoryBytes } from '../../runtime/process/memory-limit.js'
 import { MemoryRelease, releaseCheckMs } from '../../runtime/process/memory-release.js'
 import type { ReleasePort } from '../../runtime/process/memory-release.js'
+import { workerNodeFlags } from './nodejs-flags.js'
 
-/** Sets malloc's thresholds unless glibc's own variables do, and returns unused memory from now on. */
-export function limitStoreMemory({ limitBytes, mallocTrimBytes, releaseMs }: MemoryOptions): void {
+/** Sizes the workers' heaps, sets malloc's thresholds unless glibc's own variables do, and returns unused memory from now on. */
+export function limitStoreMemory({ limitBytes, semiSpaceBytes, mallocTrimBytes, releaseMs }: MemoryOptions): void {
+  for (const flag of workerNodeFlags(semiSpaceBytes)) setFlagsFromString(flag)
   const { MALLOC_TRIM_THRESHOLD_: trim, MALLOC_MMAP_THRESHOLD_: mmap, GLIBC_TUNABLES: tunables = '' } = process.env
   const isTuned = trim !== undefined || mmap !== undefined || /malloc\.(trim|mmap)_threshold/.test(tunables)
   // The same ratio as between glibc's own thresholds. With a lower one, freeing a single block would shrink the arena each time.
