@@ -1,4 +1,4 @@
-// Cases that have gone wrong in similar databases. `show` also runs each in whole plans. Numbers refer to SITUATIONS.md.
+// Cases that have gone wrong in similar databases. `show` also runs each in whole plans.
 import t from 'tap'
 import { firstRows } from '../../src/coprocessor/expr/vector.js'
 import { Compiler } from '../../src/coprocessor/expr/compile.js'
@@ -31,7 +31,7 @@ const toDecimal = (signature: string, ...args: Expression[]): Expression => call
 const cast = (signature: string, length: number, decimals: number, arg: Expression): Expression =>
   call(signature, { ...types.decimal, length, decimals }, arg)
 
-void t.test('integers keep their sign in IN, subtraction and ordering (1, 2)', async t => {
+void t.test('integers keep their sign in IN, subtraction and ordering', async t => {
   t.equal(show(toInt('InInt', int(-1), uint(uint64Max), int(1))), '0')
   t.equal(show(toInt('InInt', uint(uint64Max), int(-1))), '0')
   t.equal(show(call('MinusInt', types.uint, int(12), uint(15))), 'error 1690')
@@ -42,7 +42,7 @@ void t.test('integers keep their sign in IN, subtraction and ordering (1, 2)', a
   t.equal(show(toInt('GTInt', uint(uint64Max), int(int64Max))), '1')
 })
 
-void t.test('decimal quotients, remainders and casts (6, 9, 12)', async t => {
+void t.test('decimal quotients, remainders and casts', async t => {
   t.equal(show(toDecimal('DivideDecimal', decimal('0.1'), decimal('7'))), '0.01429')
   t.equal(show(toDecimal('DivideDecimal', decimal(`0.${'9'.repeat(29)}5`), decimal('6'))), `0.1${'6'.repeat(29)}`)
   t.equal(show(toDecimal('ModDecimal', decimal('0.0000000001'), decimal('1.0'))), '0.0000000001')
@@ -62,7 +62,7 @@ void t.test('a product of more than 81 digits keeps its integer digits', async t
   )
 })
 
-void t.test('the kind of statement decides between a warning and an error (14, 15, 16, 18)', async t => {
+void t.test('the kind of statement decides between a warning and an error', async t => {
   t.equal(show(call('CastStringAsInt', types.uint, text('-123'))), '18446744073709551493 warning 8031')
   t.equal(show(call('CastStringAsInt', types.uint, text(String(int64Min)))), '9223372036854775808 warning 8031')
   const division = toInt('GTDecimal', toDecimal('DivideDecimal', decimal('100'), decimal('0')), decimal('0'))
@@ -98,7 +98,7 @@ void t.test('a cast to BINARY(n) pads under any collation of the call', async t 
   t.same(evaluator.rows(padded, [], [[]]).values, ['63\0\0'])
 })
 
-void t.test('NULL is neither true nor false (21, 22)', async t => {
+void t.test('NULL is neither true nor false', async t => {
   const unknown = toInt('InInt', int(20), int(null), int(5))
   t.same(
     [show(unknown), show(toInt('UnaryNotInt', unknown)), show(toInt('InInt', int(20), int(null), int(20)))],
@@ -108,7 +108,7 @@ void t.test('NULL is neither true nor false (21, 22)', async t => {
   t.equal(show(toInt('UnaryNotInt', toInt('GEInt', int(null), int(1)))), 'NULL')
 })
 
-void t.test('a branch that is not taken neither fails nor warns (24)', async t => {
+void t.test('a branch that is not taken neither fails nor warns', async t => {
   const failing = toInt('IntDivideInt', int(1), int(0))
   for (const [signature, ...args] of [
     ['CaseWhenInt', int(1), int(1), failing],

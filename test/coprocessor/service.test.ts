@@ -93,7 +93,7 @@ void t.test('an unknown function, a corrupt plan and deep nesting get errors, an
   t.equal(await regions.metric('coprocessor_worker_crashes_total'), 0)
 })
 
-void t.test('a satisfied limit ends the task although paging is on (62)', async t => {
+void t.test('a satisfied limit ends the task although paging is on', async t => {
   const response = await send({
     data: numbersPlan({ step: 'limit', limit: 1, partitionBy: [] }),
     pagingSize: 1n,
@@ -102,7 +102,7 @@ void t.test('a satisfied limit ends the task although paging is on (62)', async 
   t.same([numbersOf(response), response.range], [[0], undefined])
 })
 
-void t.test('ranges that are unordered, overlapping, empty or outside the region (65)', async t => {
+void t.test('ranges that are unordered, overlapping, empty or outside the region', async t => {
   const odd = await send({
     pagingSize: 1n,
     ranges: [
@@ -126,7 +126,7 @@ void t.test('ranges that are unordered, overlapping, empty or outside the region
   )
 })
 
-void t.test('a lock in the middle of paging repeats no row (80)', async t => {
+void t.test('a lock in the middle of paging repeats no row', async t => {
   const [startVersion, key] = [await timestamp(), keyOf(1, 600)]
   const { errors } = await tikv.call('KvPrewrite', {
     context,
@@ -145,7 +145,7 @@ void t.test('a lock in the middle of paging repeats no row (80)', async t => {
   t.ok(pages.length >= 8)
 })
 
-void t.test('batched tasks get their own results and region errors (81)', async t => {
+void t.test('batched tasks get their own results and region errors', async t => {
   await writeRows(client, 2, [5, 6])
   const { regionId, regionEpoch, peer } = await endpoint.contextOf(keyOf(2, 0))
   const task = { regionId, regionEpoch, peer, ranges: [spanOf(2, 0, 9)] }
@@ -159,7 +159,7 @@ void t.test('batched tasks get their own results and region errors (81)', async 
   t.ok(second!.regionError?.epochNotMatch)
 })
 
-void t.test("TiDB's cache hits only if nothing is newer than the reader (77)", async t => {
+void t.test("TiDB's cache hits only if nothing is newer than the reader", async t => {
   const old = await timestamp()
   // Other tests read the rows below 1,000, and all even rows.
   await writeRows(client, 1, [1_001])
@@ -185,7 +185,7 @@ void t.test("TiDB's cache hits only if nothing is newer than the reader (77)", a
   await tikv.call('KvBatchRollback', { context, keys: [key], startVersion })
 })
 
-void t.test('rows beyond the memory limit are paged, or get four times the memory in turn (76)', async t => {
+void t.test('rows beyond the memory limit are paged, or get four times the memory in turn', async t => {
   await writeRows(client, 3, range(0, 20), 'x'.repeat(500_000))
   const fields = {
     context: await endpoint.contextOf(keyOf(3, 0)),
@@ -231,7 +231,7 @@ const endless: Step = {
   ],
 }
 
-void t.test("running and queued tasks end at the caller's deadline, and a full queue is busy (84)", async t => {
+void t.test("running and queued tasks end at the caller's deadline, and a full queue is busy", async t => {
   const request = await requestOf({ data: numbersPlan(endless), context: { ...context, maxExecutionDurationMs: 500n } })
   const responses = await Promise.all(range(0, 24).map(() => tikv.call('Coprocessor', request)))
   const reasons = responses.map(({ regionError }) => regionError?.serverIsBusy?.reason)
@@ -249,7 +249,7 @@ void t.test('each request ends at its own deadline', async t => {
   await eventually(async () => (await tasks()) === 0)
 })
 
-void t.test('running and queued tasks stop when the client cancels its calls (85)', async t => {
+void t.test('running and queued tasks stop when the client cancels its calls', async t => {
   const request = await requestOf({
     data: numbersPlan(endless),
     context: { ...context, maxExecutionDurationMs: 600_000n },

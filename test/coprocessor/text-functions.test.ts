@@ -1,4 +1,4 @@
-// `show` also runs each case in whole plans. Numbers refer to SITUATIONS.md.
+// `show` also runs each case in whole plans.
 import tap from 'tap'
 import { Compiler } from '../../src/coprocessor/expr/compile.js'
 import { firstRows } from '../../src/coprocessor/expr/vector.js'
@@ -37,7 +37,7 @@ const under = (collation: number, name: string, ...args: Expression[]): Expressi
 const like = (value: string, pattern: string, collation = bin, escape = '\\'): Expression =>
   under(collation, 'LikeSig', text(value), text(pattern), int(escape.charCodeAt(0)))
 
-void tap.test('padding belongs to the collation, and LIKE never pads (43)', t => {
+void tap.test('padding belongs to the collation, and LIKE never pads', t => {
   for (const [collation, pads] of [
     [bin, true],
     [general, true],
@@ -83,7 +83,7 @@ void tap.test('sort keys are those of TiDB, and comparison agrees with them', t 
   t.end()
 })
 
-void tap.test('any character can be the escape of LIKE (47)', t => {
+void tap.test('any character can be the escape of LIKE', t => {
   t.same(
     [
       like('1234', '1234', bin, '2'),
@@ -103,7 +103,7 @@ void tap.test('any character can be the escape of LIKE (47)', t => {
   t.end()
 })
 
-void tap.test('REGEXP, STRCMP and FIELD follow the collation, and REPLACE does not (50)', t => {
+void tap.test('REGEXP, STRCMP and FIELD follow the collation, and REPLACE does not', t => {
   for (const [collation, expected] of [
     [general, ['1', '0', '1', 'A']],
     [bin, ['0', '-1', '2', 'A']],
@@ -137,7 +137,7 @@ void tap.test('REGEXP, STRCMP and FIELD follow the collation, and REPLACE does n
   t.end()
 })
 
-void tap.test('JSON values order by type first (38)', t => {
+void tap.test('JSON values order by type first', t => {
   const time = (type: number): Json => jsonTime(new Time(2020, 1, 1, 0, 0, 0, 0, type, 0))
   const ascending = [
     ...['null', '-1', '1.5', '18446744073709551615', '"a"', '{"a": 1}', '[]', '[1]', 'false', 'true'].map(source =>
@@ -153,7 +153,7 @@ void tap.test('JSON values order by type first (38)', t => {
   t.end()
 })
 
-void tap.test('JSON_ARRAY_APPEND ignores a path that selects nothing, and appends an array whole (41)', t => {
+void tap.test('JSON_ARRAY_APPEND ignores a path that selects nothing, and appends an array whole', t => {
   const append = (document: string | null, path: string, value: string): string =>
     show(call('JsonArrayAppendSig', jsonType, json(document), text(path), json(value)))
   t.same(

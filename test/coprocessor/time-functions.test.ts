@@ -1,4 +1,4 @@
-// `show` also runs each case in whole plans. Numbers refer to SITUATIONS.md.
+// `show` also runs each case in whole plans.
 import t from 'tap'
 import { families } from '../../src/coprocessor/functions/time/index.js'
 import type { Expression } from '../../src/coprocessor/plan/expression.js'
@@ -26,7 +26,7 @@ const clock = (value: string, decimals = 0): Expression =>
 const add = (value: string, amount: Expression, unit: string, name = 'AddDateStringInt'): Expression =>
   call(name, types.text, text(value), amount, text(unit))
 
-await t.test('a TIMESTAMP follows the history of a named zone, but not of an offset (27)', async t => {
+await t.test('a TIMESTAMP follows the history of a named zone, but not of an offset', async t => {
   const stored = new Time(1991, 5, 6, 4, 59, 28, 0, MysqlType.timestamp, 0)
   const shanghai = zoneOf(inZone('Asia/Shanghai', 28_800))
   t.equal(String(shanghai.fromUtc(stored)), '1991-05-06 13:59:28')
@@ -43,12 +43,12 @@ await t.test('both binary forms match TiDB', async t => {
   t.same([Time.fromPacked(time.toPacked(), MysqlType.datetime, 6), Time.fromCore(time.toCore())], [time, time])
 })
 
-await t.test('a DATETIME is not affected by gaps and overlaps of the zone (29)', async t => {
+await t.test('a DATETIME is not affected by gaps and overlaps of the zone', async t => {
   t.equal(show(datetime('2010-11-07 01:00:08'), inZone('America/Los_Angeles')), '2010-11-07 01:00:08')
   t.equal(show(add('1987-04-12 02:00:00', int(1), 'HOUR'), inZone('Asia/Shanghai')), '1987-04-12 03:00:00')
 })
 
-await t.test('a zero month or day is a value (30)', async t => {
+await t.test('a zero month or day is a value', async t => {
   const value = new Time(2010, 0, 1, 0, 0, 0, 0, MysqlType.date, 0)
   t.same(
     ['Year', 'Month', 'DayOfMonth', 'DayOfWeek'].map(name => show(call(name, types.int, literal(dateType, value)))),
@@ -61,14 +61,14 @@ await t.test('a zero month or day is a value (30)', async t => {
   )
 })
 
-await t.test('adding months stops at the end of the month (33)', async t => {
+await t.test('adding months stops at the end of the month', async t => {
   t.equal(show(add('2018-08-31', int(1), 'MONTH')), '2018-09-30')
   t.equal(show(add('2024-01-31', int(1), 'MONTH')), '2024-02-29')
   t.equal(show(add('2024-02-29', int(1), 'YEAR')), '2025-02-28')
   t.equal(show(add('2024-03-31', int(1), 'MONTH', 'SubDateStringInt')), '2024-02-29')
 })
 
-await t.test('a sum out of range is NULL with a warning, or an error in strict DML (35)', async t => {
+await t.test('a sum out of range is NULL with a warning, or an error in strict DML', async t => {
   for (const years of [8000, -2001]) {
     t.equal(show(add('2000-01-01', int(years), 'YEAR')), 'NULL warning 1441')
     t.equal(show(add('2000-01-01', int(years), 'YEAR'), strictDml), 'error 1441')
@@ -77,13 +77,13 @@ await t.test('a sum out of range is NULL with a warning, or an error in strict D
   t.equal(show(add('1000-01-01', uint(2n ** 63n), 'DAY'), strictDml), 'error 1292')
 })
 
-await t.test('rounding a fraction carries (36)', async t => {
+await t.test('rounding a fraction carries', async t => {
   t.equal(show(call('CastTimeAsInt', types.int, datetime('2017-12-12 12:59:59.999999', 6))), '20171212130000')
   t.equal(show(call('CastTimeAsInt', types.int, datetime('2017-12-31 23:59:59.999999', 6))), '20180101000000')
   t.equal(show(clock('0.1234567', 7)), '00:00:00.123457')
 })
 
-await t.test('a TIME is clipped to the precision of a decimal (12)', async t => {
+await t.test('a TIME is clipped to the precision of a decimal', async t => {
   const narrow = fieldType(MysqlType.decimal, { length: 7, decimals: 2 })
   t.equal(show(call('CastDurationAsDecimal', narrow, clock('11:11:11'))), '99999.99 warning 1690')
 })
@@ -109,7 +109,7 @@ await t.test('SYSDATE reads the clock in the zone of the session', async t => {
   )
 })
 
-await t.test('WEEK without a mode uses mode 0 (96)', async t => {
+await t.test('WEEK without a mode uses mode 0', async t => {
   t.equal(show(call('WeekWithoutMode', types.int, date('2024-01-01'))), '0')
   t.equal(show(call('WeekWithMode', types.int, date('2024-01-01'), int(3))), '1')
 })

@@ -94,7 +94,7 @@ void t.test('one table is cached, written, locked and split', async t => {
     t.equal(await total(old), before)
   })
 
-  await t.test('a lock is resolved although the range was cached (80)', async t => {
+  await t.test('a lock is resolved although the range was cached', async t => {
     await warm()
     const connection = cluster.connection()
     const channel = connection.channel(cluster.stores[0]!.address)
@@ -149,7 +149,7 @@ void t.test('one table is cached, written, locked and split', async t => {
     expected += 2_500n
   })
 
-  await t.test('no row is lost or counted twice when regions split and merge between pages (81)', async t => {
+  await t.test('no row is lost or counted twice when regions split and merge between pages', async t => {
     t.teardown(() => {
       observed.reset()
     })
@@ -280,7 +280,7 @@ void t.test('a large region is divided among the workers if the result is small'
   t.same(await sums.toArray(), wanted, 'the parts are paged, and the region splits after it was divided')
 })
 
-void t.test('an abort or a disconnect stops the work on the store (85)', async t => {
+void t.test('an abort or a disconnect stops the work on the store', async t => {
   const definition = { name: 'texts', columns: { text: 'text', id: 'integer' }, primaryKey: ['id'] } as const
   await client.transact(
     async txn => await (await openTable(client, definition)).insert(txn, { id: 1, text: 'a'.repeat(1_000_000) }),

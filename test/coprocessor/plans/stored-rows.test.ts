@@ -1,4 +1,4 @@
-// Whole plans over rows in RocksDB, for the situations in which the stored form matters. Numbers refer to ../SITUATIONS.md.
+// Whole plans over rows in RocksDB, for the situations in which the stored form matters.
 import t from 'tap'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import type { Expression } from '../../../src/coprocessor/plan/expression.js'
@@ -137,7 +137,7 @@ const packed = (time: Time): Cell => ({ unsigned: BigInt(time.toPacked()) })
 const parsed = (value: string, type = MysqlType.datetime as number): Expression =>
   call('CastStringAsTime', timeType(type), text(value))
 
-void t.test('a stored TIMESTAMP follows the history of a named zone, but not of an offset (27)', async t => {
+void t.test('a stored TIMESTAMP follows the history of a named zone, but not of an offset', async t => {
   const type = timeType(MysqlType.timestamp)
   const table = oneColumn(type, [null, packed(new Time(1991, 5, 6, 4, 59, 28, 0, type.type, 0)), null])
   const hour = call('Hour', types.int, call('CastTimeAsDuration', timeType(MysqlType.duration), column(0, type)))
@@ -163,7 +163,7 @@ void t.test('a stored TIMESTAMP follows the history of a named zone, but not of 
   }
 })
 
-void t.test('a stored DATETIME in an overlap ignores the zones of the session and of the store (29)', async t => {
+void t.test('a stored DATETIME in an overlap ignores the zones of the session and of the store', async t => {
   const [type, zone] = [timeType(MysqlType.datetime), process.env['TZ']]
   t.teardown(() => {
     if (zone === undefined) delete process.env['TZ']
@@ -175,7 +175,7 @@ void t.test('a stored DATETIME in an overlap ignores the zones of the session an
   t.same(...compared(oneColumn(type, [null, packed(time)]), [where(isEarlier)], [type], [[time]], session))
 })
 
-void t.test('dates with a zero month or day are found, sorted and grouped (30)', async t => {
+void t.test('dates with a zero month or day are found, sorted and grouped', async t => {
   const type = timeType(MysqlType.date)
   const [zero, old, recent] = [
     [0, 0, 0],
@@ -215,7 +215,7 @@ void t.test('dates with a zero month or day are found, sorted and grouped (30)',
   t.same(...compared(table, [total(...aggregates)], [type, type], [[zero!, recent!]], session))
 })
 
-void t.test('stored JSON values compare and sort by type first (38)', async t => {
+void t.test('stored JSON values compare and sort by type first', async t => {
   const type = fieldType(MysqlType.json)
   const opaque = jsonOpaque(MysqlType.blob, 'a')
   const ascending = [
@@ -238,7 +238,7 @@ void t.test('stored JSON values compare and sort by type first (38)', async t =>
   )
 })
 
-void t.test('an absent column takes its default in conditions, groups and order, and NULL does not (69)', async t => {
+void t.test('an absent column takes its default in conditions, groups and order, and NULL does not', async t => {
   const value = column(0, types.int)
   for (const format of [rowV1, rowV2]) {
     const table = store(tableScan([stored(1, types.int, bytesOf(valueDatum(7)))]), id =>
@@ -263,7 +263,7 @@ void t.test('an absent column takes its default in conditions, groups and order,
   }
 })
 
-void t.test("a clustered key column has the row's value, not the key's sort key or prefix (70)", async t => {
+void t.test("a clustered key column has the row's value, not the key's sort key or prefix", async t => {
   const caseless = { ...types.text, type: MysqlType.varchar, collation: -45 }
   for (const [key, name, type, prefixes] of [
     ['\0A\0B', 'Ab', caseless, []],
@@ -284,7 +284,7 @@ void t.test("a clustered key column has the row's value, not the key's sort key 
   }
 })
 
-void t.test('an index scan filters on the clustered key, and a lookup in the store is refused (72)', async t => {
+void t.test('an index scan filters on the clustered key, and a lookup in the store is refused', async t => {
   const key = column(1, types.binary)
   const scan: Scan = {
     kind: 'index',
@@ -307,7 +307,7 @@ void t.test('an index scan filters on the clustered key, and a lookup in the sto
   t.throws(() => run(RequestType.dag, request.finish(), new ArraySource([])), PlanError)
 })
 
-void t.test('an unsigned handle above 2^63 is the largest, although its key is the first (4)', async t => {
+void t.test('an unsigned handle above 2^63 is the largest, although its key is the first', async t => {
   const handle = column(0, types.uint)
   const table = store(tableScan([{ ...stored(1, types.uint), isHandle: true }]), id =>
     [-1n, int64Max].map(each => [rowKey(id, each), rowV2({})]),
@@ -321,7 +321,7 @@ void t.test('an unsigned handle above 2^63 is the largest, although its key is t
     t.same(...compared(table, [step], [types.uint], [[uint64Max]]))
 })
 
-void t.test('trailing spaces count for = and IN only under a collation without padding (43)', async t => {
+void t.test('trailing spaces count for = and IN only under a collation without padding', async t => {
   for (const [collation, count] of [
     [-46, 3],
     [-45, 3],
@@ -348,7 +348,7 @@ void t.test('trailing spaces count for = and IN only under a collation without p
   }
 })
 
-void t.test('a BIT is a number in IN and SUM, and bytes in CONCAT and in the response (54)', async t => {
+void t.test('a BIT is a number in IN and SUM, and bytes in CONCAT and in the response', async t => {
   const type = fieldType(MysqlType.bit, { length: 16, flags: FieldFlag.unsigned })
   const [bits, added] = [column(0, type), 0b1100110111001]
   const table = store(tableScan([stored(1, type, bytesOf(valueDatum({ unsigned: BigInt(added) })))]), id =>

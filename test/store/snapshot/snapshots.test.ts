@@ -1,4 +1,4 @@
-/** Raft snapshots that are slow, many, or broken on their way (SITUATIONS.md). */
+/** Raft snapshots that are slow, many, or broken on their way. */
 import t from 'tap'
 import { Cf } from '../../../src/engine/api.js'
 import type { EngineDamage } from '../../../src/engine/api.js'
