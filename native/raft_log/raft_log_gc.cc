@@ -53,13 +53,14 @@ void RaftLog::Collect() {
     const auto oldest = segments.begin();
     if (oldest->first >= active || oldest->second.liveRecords > 0 || oldest->second.deadSince > durable) break;
     writer_.Free(oldest->first);
+    usedBytes_ -= oldest->second.usedBytes;
     segments.erase(oldest);
     collectLater_ = true;
   }
   if (!collectLater_ || segments.size() <= kYoungSegments || rewriteSequence_ > durable) return;
   const auto oldest = segments.begin();
-  const uint64_t allBytes = segments.size() * options_.segmentBytes;
-  const uint64_t deadBytes = allBytes - std::min(allBytes, index_.liveBytes());
+  // The unused ends of segments do not count, because a rewrite would leave the same gaps again.
+  const uint64_t deadBytes = usedBytes_ - std::min(usedBytes_, index_.liveBytes());
   if (oldest->first >= active || oldest->second.liveBytes > std::max(options_.segmentBytes / kAliveShare, deadBytes / kPinnedFactor)) return;
   const RegionState* pinning = index_.Find(pinningRegion_);
   if (pinning != nullptr && Pins(*pinning, oldest->first, kRegionBytesMax, rewritesOnce_)) return;

@@ -216,7 +216,7 @@ export class MemLogSpace {
   /** Rewrites the few live records of the oldest segment, so that it can be freed. A region's entries move together. */
   #moveStragglers(): boolean {
     const oldest = this.#oldest
-    const deadBytes = this.#segments.size * this.#segmentBytes - this.#liveBytes
+    const deadBytes = this.usage.diskBytes - this.#liveBytes
     if (this.#segments.get(oldest)!.live > Math.max(this.#segmentBytes / aliveShare, deadBytes / pinnedFactor))
       return false
     const isHere = (record: LiveRecord | undefined): boolean => record !== undefined && record.segment === oldest

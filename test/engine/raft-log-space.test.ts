@@ -65,7 +65,8 @@ t.test('an idle log keeps one spare', async t => {
 
 for (const kind of ['native', 'in-memory']) {
   t.test(`the small records of many regions do not pin the ${kind} log for ever`, async t => {
-    const log = kind === 'native' ? open(t).log : new MemRaftLog({ segmentBytes, schedule: run => void setImmediate(run) })
+    const log =
+      kind === 'native' ? open(t).log : new MemRaftLog({ segmentBytes, schedule: run => void setImmediate(run) })
     const ids = Array.from({ length: 1_500 }, (_, at) => region(at + 2))
     for (const id of ids) {
       const batch = log.batch()
@@ -79,5 +80,17 @@ for (const kind of ['native', 'in-memory']) {
     }
     t.ok(most < 45 * segmentBytes, `at most ${most} bytes were pinned`)
     t.ok(ids.every(id => log.state(id, 1)?.[0] === id % 251))
+  })
+}
+
+for (const kind of ['native', 'in-memory']) {
+  t.test(`the unused ends of segments do not make the ${kind} log rewrite its live records`, async t => {
+    const log =
+      kind === 'native' ? open(t).log : new MemRaftLog({ segmentBytes, schedule: run => void setImmediate(run) })
+    log.rewriteOnlyOnce()
+    // Each entry leaves almost half of its segment unused. The second region is too long to move, so it would become the oldest.
+    for (let id = 1; id <= 60; id++)
+      await write(log, batch => batch.entries(region(id), entries(1, 1, 1, id === 2 ? 300 << 10 : segmentBytes / 2)))
+    t.same(log.oldestRegions(1), [region(1)])
   })
 }
