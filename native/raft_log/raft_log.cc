@@ -54,9 +54,7 @@ Failure RaftLog::Append(const uint8_t* records, uint64_t bytes, bool sync, uint6
     at += record.bytes();
     position.offset += static_cast<uint32_t>(record.bytes());
   }
-  SegmentUse& use = index_.segments()[position.segment];
-  usedBytes_ += position.offset - use.usedBytes;
-  use.usedBytes = position.offset;
+  index_.segments()[position.segment].usedBytes = position.offset;
   return {};
 }
 

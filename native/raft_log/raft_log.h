@@ -94,8 +94,6 @@ class RaftLog {
   /** The region whose long or partly unwritten log keeps a segment: nothing is looked for before it has moved on. */
   uint64_t pinningRegion_ = 0;
   uint64_t rewrittenBytes_ = 0;
-  /** The sum of the segments' `usedBytes`. */
-  uint64_t usedBytes_ = 0;
 };
 
 /** One environment's open log. The last reference closes it. */

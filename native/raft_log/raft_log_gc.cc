@@ -12,11 +12,6 @@ namespace {
 constexpr size_t kYoungSegments = 2;
 /** A segment with more than a quarter of it alive is not worth copying. */
 constexpr uint64_t kAliveShare = 4;
-/**
- * Unless it pins this many times as many dead bytes. No truncation frees the small records of idle or destroyed regions, and those of
- * many regions can fill a segment.
- */
-constexpr uint64_t kPinnedFactor = 32;
 /** A region whose whole log is longer than this pins its segments; the store compacts it (oldestRegions). */
 constexpr uint64_t kRegionBytesMax = 256 << 10;
 constexpr uint64_t kGroupBytesMax = 1 << 20;
@@ -42,6 +37,19 @@ bool Pins(const RegionState& region, uint32_t oldest, uint64_t bytesMax, bool is
   return HasEntriesIn(region, oldest) && (region.entryBytes > bytesMax || (isOnce && region.isRewritten));
 }
 
+/**
+ * No truncation frees the small records of idle or destroyed regions, and those of many regions can fill a segment. An oldest segment
+ * without entries is therefore measured against all the dead bytes that it pins.
+ */
+bool IsWorthEmptying(const std::map<uint32_t, SegmentUse>& segments, uint64_t segmentBytes) {
+  const SegmentUse& oldest = segments.begin()->second;
+  if (oldest.liveBytes <= segmentBytes / kAliveShare) return true;
+  if (oldest.liveEntries > 0) return false;
+  uint64_t deadBytes = 0;
+  for (const auto& [segment, use] : segments) deadBytes += use.usedBytes - std::min(use.usedBytes, use.liveBytes);
+  return oldest.liveBytes <= deadBytes / kAliveShare;
+}
+
 }  // namespace
 
 void RaftLog::Collect() {
@@ -53,15 +61,12 @@ void RaftLog::Collect() {
     const auto oldest = segments.begin();
     if (oldest->first >= active || oldest->second.liveRecords > 0 || oldest->second.deadSince > durable) break;
     writer_.Free(oldest->first);
-    usedBytes_ -= oldest->second.usedBytes;
     segments.erase(oldest);
     collectLater_ = true;
   }
   if (!collectLater_ || segments.size() <= kYoungSegments || rewriteSequence_ > durable) return;
   const auto oldest = segments.begin();
-  // The unused ends of segments do not count, because a rewrite would leave the same gaps again.
-  const uint64_t deadBytes = usedBytes_ - std::min(usedBytes_, index_.liveBytes());
-  if (oldest->first >= active || oldest->second.liveBytes > std::max(options_.segmentBytes / kAliveShare, deadBytes / kPinnedFactor)) return;
+  if (oldest->first >= active || !IsWorthEmptying(segments, options_.segmentBytes)) return;
   const RegionState* pinning = index_.Find(pinningRegion_);
   if (pinning != nullptr && Pins(*pinning, oldest->first, kRegionBytesMax, rewritesOnce_)) return;
   if (pinning != nullptr && WaitsForWriter(*pinning, oldest->first)) return;

@@ -181,7 +181,6 @@ Failure RaftLog::ScanSegment(uint32_t segment, size_t later, Scan* scan) {
     scan->end = position;
   }
   use.usedBytes = at;
-  usedBytes_ += at;
   if (at > 0 && later <= 1) {
     // Of format 1 everything, since anybody may have named its durable positions. An earlier segment was synced as a whole.
     const bool isNamed = seal.keyed && scan->durable >> 32 == segment;

@@ -34,7 +34,6 @@ interface SegmentUse {
 /** Live records are moved out of old segments only if the log has more segments than this, as in native/raft_log/raft_log_gc.cc. */
 const youngSegments = 2
 const aliveShare = 4
-const pinnedFactor = 32
 const movableBytesMax = 256 << 10
 
 /**
@@ -216,14 +215,16 @@ export class MemLogSpace {
   /** Rewrites the few live records of the oldest segment, so that it can be freed. A region's entries move together. */
   #moveStragglers(): boolean {
     const oldest = this.#oldest
-    const deadBytes = this.usage.diskBytes - this.#liveBytes
-    if (this.#segments.get(oldest)!.live > Math.max(this.#segmentBytes / aliveShare, deadBytes / pinnedFactor))
-      return false
+    const { live } = this.#segments.get(oldest)!
+    const isNearlyDead = live * aliveShare <= this.#segmentBytes
+    let deadBytes = 0
+    for (const use of this.#segments.values()) deadBytes += use.used - use.live
+    if (!isNearlyDead && live * aliveShare > deadBytes) return false
     const isHere = (record: LiveRecord | undefined): boolean => record !== undefined && record.segment === oldest
     const regions = [...this.#regions.values()]
     const pins = ({ entries, isRewritten }: RegionSpace): boolean =>
       isHere(entries[0]) && (bytesOf(entries) > movableBytesMax || (this.rewritesOnce && isRewritten))
-    if (regions.some(pins)) return false
+    if (regions.some(isNearlyDead ? pins : ({ entries }) => isHere(entries[0]))) return false
     for (const region of regions) {
       if (isHere(region.entries[0])) this.#moveWhole(region)
       else this.#move(smallRecordsOf(region).filter(isHere))

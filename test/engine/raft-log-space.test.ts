@@ -78,7 +78,7 @@ for (const kind of ['native', 'in-memory']) {
       await cycle(log, 4)
       most = Math.max(most, log.space.pinnedBytes)
     }
-    t.ok(most < 45 * segmentBytes, `at most ${most} bytes were pinned`)
+    t.ok(most < 12 * segmentBytes, `at most ${most} bytes were pinned`)
     t.ok(ids.every(id => log.state(id, 1)?.[0] === id % 251))
   })
 }
