@@ -919,6 +919,10 @@ interface RequestContext {
     readonly extras?: RequestExtras | undefined;
     /** The request's trace. It is not sent over the wire: the store that serves the request adds it. */
     readonly trace?: RequestTrace | undefined;
+    /** For a restore's write, which the store must not propose once `isCancelled` is set. The store adds it too (restore-fence.ts). */
+    readonly permit?: {
+        readonly isCancelled: boolean;
+    } | undefined;
 }
 interface RequestExtras {
     /** The expected store. A different store at this address returns StoreNotMatch. 0: any. */
@@ -940,7 +944,7 @@ interface RequestExtras {
     readonly continues: boolean;
     /** From an admin's tool, such as a backup: the store serves it in a keyspace that is not enabled. */
     readonly isMaintenance?: boolean | undefined;
-    /** From the restore of a keyspace: the store serves an ingest or a range deletion only while that command has the restore. */
+    /** From a restore: the store serves an ingest or a deletion only while that command has the restore. */
     readonly restoreRun?: number | undefined;
 }
 interface Explainable {
@@ -1726,6 +1730,9 @@ interface SchemaKinds {
     ChangeKeyspace: 264;
     SurveyKeyspaces: 265;
     RestoreKeyspace: 266;
+    MarkRestore: 267;
+    CheckRestore: 268;
+    DrainRestores: 269;
     RawGet: 16;
     RawPut: 17;
     RawDelete: 18;
@@ -1853,6 +1860,9 @@ interface SchemaRequests {
     ChangeKeyspace: ChangeKeyspaceRequest;
     SurveyKeyspaces: SurveyKeyspacesRequest;
     RestoreKeyspace: RestoreKeyspaceRequest;
+    MarkRestore: MarkRestoreRequest;
+    CheckRestore: CheckRestoreRequest;
+    DrainRestores: DrainRestoresRequest;
     RawGet: RawGetRequest;
     RawPut: RawPutRequest;
     RawDelete: RawDeleteRequest;
@@ -1980,6 +1990,9 @@ interface SchemaResponses {
     ChangeKeyspace: ChangeKeyspaceResponse;
     SurveyKeyspaces: SurveyKeyspacesResponse;
     RestoreKeyspace: RestoreKeyspaceResponse;
+    MarkRestore: MarkRestoreResponse;
+    CheckRestore: Empty;
+    DrainRestores: Empty;
     RawGet: RawGetResponse;
     RawPut: RawPutResponse;
     RawDelete: Empty;
@@ -2136,6 +2149,7 @@ interface PdExportResponse {
 interface PdIngestRequest {
     readonly afterTs: bigint;
     readonly rows: PackedRows;
+    readonly restoreRun?: number | undefined;
 }
 interface PingRequest {
     readonly sentAtMs: number;
@@ -2276,6 +2290,21 @@ interface RestoreKeyspaceResponse {
     readonly id: number;
     readonly ts: bigint;
 }
+interface MarkRestoreRequest {
+    readonly record: string;
+    readonly revision: bigint;
+}
+interface MarkRestoreResponse {
+    readonly isStored: boolean;
+    readonly revision: bigint;
+    readonly isFenced: boolean;
+}
+interface CheckRestoreRequest {
+    readonly restoreRun: number;
+}
+interface DrainRestoresRequest {
+    readonly context: RequestContext;
+}
 interface RawGetRequest {
     readonly context: RequestContext;
     readonly key: Uint8Array;
@@ -2405,6 +2434,7 @@ interface ControlLogBackupRequest {
     readonly baseTs?: string | undefined;
     readonly isBasePending?: boolean | undefined;
     readonly isWriteOnce?: boolean | undefined;
+    readonly restoreRun?: number | undefined;
 }
 interface ControlLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -2597,10 +2627,12 @@ interface SetGcBarrierRequest {
     readonly ts: bigint;
     readonly reason: string;
     readonly ttlMs: number;
+    readonly restoreRun?: number | undefined;
 }
 interface RaiseSafePointRequest {
     readonly safePoint: bigint;
     readonly resetsAge: boolean;
+    readonly restoreRun?: number | undefined;
 }
 interface GcStatusResponse {
     readonly safePoint: bigint;
@@ -2615,6 +2647,7 @@ interface PlacementResponse {
 }
 interface SetPlacementRequest {
     readonly rules: string;
+    readonly restoreRun?: number | undefined;
 }
 interface PlacementCheckResponse {
     readonly regions: number;
@@ -2727,6 +2760,7 @@ interface RestoreRegistryRequest {
     readonly isCheck: boolean;
     readonly renumbers?: boolean | undefined;
     readonly unnamedIds?: readonly number[] | undefined;
+    readonly restoreRun?: number | undefined;
 }
 interface RestoreRegistryResponse {
     readonly warnings: readonly string[];
@@ -3683,6 +3717,7 @@ interface BulkRequests extends IngestRequests {
     PdIngest: {
         readonly afterTs: Ts;
         readonly rows: PackedRows;
+        readonly restoreRun?: number | undefined;
     };
 }
 interface BulkResponses extends IngestResponses {
@@ -3847,6 +3882,7 @@ interface LogBackupRequests {
         readonly baseTs?: string | undefined;
         /** That backup has no manifest yet. The command sends `baseTs` again when it has. */
         readonly isBasePending?: boolean | undefined;
+        readonly restoreRun?: number | undefined;
         /** For `start`: the command can read a write-once log. PD starts one if every node supports that. */
         readonly isWriteOnce?: boolean | undefined;
     };
@@ -4476,15 +4512,18 @@ interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests,
         readonly ts: Ts;
         readonly reason: string;
         readonly ttlMs: number;
+        readonly restoreRun?: number | undefined;
     };
     RaiseSafePoint: {
         readonly safePoint: Ts;
         readonly resetsAge?: boolean | undefined;
+        readonly restoreRun?: number | undefined;
     };
     GetPlacement: Empty;
     /** Sets the placement rules, given as JSON in PD's format (pd/core/rules/placement-json.ts). */
     SetPlacement: {
         readonly rules: string;
+        readonly restoreRun?: number | undefined;
     };
     CheckPlacement: Empty;
     /** Sets labels of a store. An empty value removes the label. */
@@ -4865,7 +4904,7 @@ interface PdClient {
     /** Reports the calling store's progress with the log backup task, and gets that task. */
     syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']>;
     /** Shows or changes the log backup task. */
-    controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']>;
+    controlLogBackup(request: Partial<Omit<Requests['ControlLogBackup'], 'restoreRun'>>): Promise<Responses['ControlLogBackup']>;
     /** Requests tokens of resource groups for a TiDB server. It needs the rights of an administrator. */
     acquireTokens(request: Requests['AcquireTokens']): Promise<Responses['AcquireTokens']>;
     /** Fetches the operators for the regions that the calling store leads. */
@@ -4926,6 +4965,8 @@ interface PdClient {
     resetGcAge(): Promise<GcStatus>;
     /** Makes the leader move its timestamps above `afterTs`, by at most 24 hours. A new leader may not know of that. */
     advanceTso(afterTs: Ts): Promise<void>;
+    /** For stores. PD refuses it unless the command with this run has a restore. */
+    checkRestore(restoreRun: number): Promise<void>;
     /** Up to 1,000 named keyspaces, in the order of their numbers. `nextId` is the `startId` of the next page. */
     listKeyspaces(query?: KeyspaceQuery): Promise<{
         readonly keyspaces: readonly KeyspaceInfo[];
@@ -5620,6 +5661,8 @@ interface CallParts {
     readonly counts: Counts;
     readonly tracing?: Tracing | undefined;
     readonly isMaintenance?: boolean | undefined;
+    /** Returns `RequestExtras.restoreRun`. */
+    readonly restoreRun?: () => number | undefined;
 }
 
 /** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */
@@ -5640,6 +5683,8 @@ declare class Router {
     until(isClosed: () => boolean): Router;
     /** A router with the same routes and connections, whose requests wait for the gate, and fail with its error. */
     behind(gate: Gate): Router;
+    /** A router with the same routes and connections, which marks its requests as those of a restore. */
+    forRestore(restoreRun: () => number | undefined): Router;
     get retries(): RetryPauses;
     get counts(): Counts;
     get tracing(): Tracing | undefined;

@@ -43,8 +43,10 @@ async function unfinished(state: RestoreState): Promise<RestoreRecord> {
 export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
   const state = new RestoreState(link)
   const { name, keyspaceIds } = await state.claim(await unfinished(state))
-  await beginHistory(link, keyspaceIds ?? ['all'], { ...firstHistory, beganTs: await link.pd.tso(1) })
-  await state.clear()
+  await state.whileOwn(async () => {
+    await beginHistory(state.fenced, keyspaceIds ?? ['all'], { ...firstHistory, beganTs: await link.pd.tso(1) })
+    await state.clear()
+  })
   return { name, emptied: [] }
 }
 
@@ -59,16 +61,18 @@ export async function abandonRestore(
   const contents = await contentsFor(record, storage)
   await state.claim({ ...record, location: locationArguments(storage) })
   if (!options.isForced) await checkOnlyRestored(link, contents, record, options)
-  for (const space of contents.spaces) {
-    await state.confirm()
-    await deleteSpace(link, space)
-  }
   // A log may have written to any transactional keyspace.
   const logRanges = record.point === undefined ? [] : destroyableRanges
-  for (const range of logRanges) {
-    await state.confirm()
-    await destroyRange(link.router, link.pd, range, link.timeoutMs)
-  }
+  await state.whileOwn(async () => {
+    for (const space of contents.spaces) {
+      await state.confirm()
+      await deleteSpace(state.fenced, space)
+    }
+    for (const range of logRanges) {
+      await state.confirm()
+      await destroyRange(state.fenced.router, link.pd, range, link.timeoutMs)
+    }
+  })
   const emptied = [
     ...contents.spaces.map(({ kind, prefix }) => [kind, prefixRange(prefix)] as const),
     ...logRanges.map(range => ['txn', range] as const),

@@ -33,6 +33,7 @@ import { anyMember, expecting, storeRef } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { ExportRange, ExportTarget } from '../wire/bulk-messages.js'
 import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../wire/messages.js'
+import { restorePdWrites } from '../wire/restore-writes.js'
 import { isInternal } from './spaces.js'
 
 export interface LinkParts {
@@ -42,8 +43,13 @@ export interface LinkParts {
   readonly openChannel: (address: string) => RpcChannel
   /** The time limit for one request with its retries. */
   readonly timeoutMs: number
-  /** Marks the requests of `call` (`RequestExtras.restoreRun`). */
-  readonly restoreRun?: number
+}
+
+interface RestoreParts {
+  /** The link whose connections are used. */
+  readonly base: ClusterLink
+  /** Returns the present `restoreRun`; undefined until the command has claimed the restore. */
+  readonly run: () => number | undefined
 }
 
 export interface Page {
@@ -114,15 +120,26 @@ export class ClusterLink {
   readonly #parts: LinkParts
   readonly #calls: TxnCalls
   readonly #resolver: LockResolver
+  readonly #restoreRun: RestoreParts['run'] | undefined
 
-  constructor(parts: LinkParts) {
+  constructor(parts: LinkParts, restore?: RestoreParts) {
     const { env, pd, timeoutMs } = (this.#parts = parts)
-    const [aborts, background] = [new AbortWatch(), new Background()]
-    const { pool, router } = openRouter({ ...parts, aborts, isMaintenance: true })
     this.env = env
     this.pd = pd
-    this.router = router
     this.timeoutMs = timeoutMs
+    this.#restoreRun = restore?.run
+    if (restore !== undefined) {
+      const { base, run } = restore
+      this.router = base.router.forRestore(run)
+      this.metadata = base.metadata
+      this.#calls = base.#calls
+      this.#resolver = base.#resolver
+      this.close = base.close
+      return
+    }
+    const [aborts, background] = [new AbortWatch(), new Background()]
+    const { pool, router } = openRouter({ ...parts, aborts, isMaintenance: true })
+    this.router = router
     this.metadata = new RawClient(router, keyspaceMax, timeoutMs)
     this.#calls = new TxnCalls({ env, router, pd, aborts })
     this.#resolver = new LockResolver(this.#calls, background)
@@ -132,9 +149,12 @@ export class ClusterLink {
     }
   }
 
-  /** Another link, whose writes the stores accept only while this command has the restore of a keyspace. Close it after use. */
-  forRestore(restoreRun: number): ClusterLink {
-    return new ClusterLink({ ...this.#parts, restoreRun })
+  /**
+   * A link with the same connections, whose writes take effect only while this command has the restore. That covers `call`, `router` and
+   * `callPd`, and not `pd` or `metadata`.
+   */
+  forRestore(run: RestoreParts['run']): ClusterLink {
+    return new ClusterLink(this.#parts, { base: this, run })
   }
 
   #deadline(): Deadline {
@@ -150,10 +170,7 @@ export class ClusterLink {
     patience: Pick<CallSettings, 'attemptMs' | 'waitMs'> = { attemptMs },
   ): Promise<Done<N>> {
     const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, ...patience }
-    const { restoreRun } = this.#parts
-    const marked: Build<N> = (context, route) =>
-      build({ ...context, extras: { ...context.extras!, restoreRun } }, route)
-    const outcome = await this.router.call(name, { key, isBefore: false }, marked, settings)
+    const outcome = await this.router.call(name, { key, isBefore: false }, build, settings)
     if (outcome.kind !== 'done') throw outcomeError(outcome)
     return outcome
   }
@@ -217,7 +234,9 @@ export class ClusterLink {
   }
 
   /** Sends a request that may be repeated to the PD leader. */
-  async callPd<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
+  async callPd<N extends RpcName>(name: N, given: Requests[N]): Promise<Responses[N]> {
+    const isFenced = restorePdWrites.some(one => one === name)
+    const request = isFenced ? { ...given, restoreRun: this.#restoreRun?.() } : given
     const { timeoutMs, atMs } = this.#deadline()
     while (this.router.nowMs < atMs) {
       const url = (await this.pd.getMembers()).find(({ isLeader }) => isLeader)?.clientUrls[0]
@@ -229,11 +248,18 @@ export class ClusterLink {
       if (called?.answered === true) {
         const { result } = called
         if (result.ok) return result.value
-        if (!isRegionError(result.error)) throw new PdRefusedError(name, result.error)
+        const { error } = result
+        if (!isRegionError(error) && error.kind !== 'Undetermined' && error.kind !== 'DeadlineExceeded')
+          throw new PdRefusedError(name, error)
       }
       await this.router.sleep(200, undefined)
     }
     throw new PdUnreachableError(`the PD leader did not respond to ${name} within ${timeoutMs} ms`)
+  }
+
+  /** Like `pd.dropGcBarrier`, through `callPd`. */
+  async dropGcBarrier(owner: string): Promise<void> {
+    await this.callPd('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
   }
 
   async keyView(): Promise<string> {

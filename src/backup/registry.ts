@@ -1,13 +1,16 @@
 /** Restores the names of keyspaces and the grants, and records the history that a restore begins. */
+import { lostRestoreText } from '../meta/files/restore-record.js'
 import { grantChange, grantsOf } from '../meta/grants.js'
 import { namesMissingAt, withoutLaterRestores } from '../meta/keyspace-restores.js'
 import { keyspaceChange, keyspaceIdMax, keyspacesOf } from '../meta/keyspaces.js'
 import type { Keyspace } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
 import type { RegistryChange } from '../meta/registry.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { errorText } from '../common/error-text.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
+import { tsZero } from '../common/keys/ts-codec.js'
 import { shellWord } from '../common/shell.js'
 import { firstHistory, historyChange } from '../meta/histories.js'
 import type { HistoryStart } from '../meta/histories.js'
@@ -54,7 +57,7 @@ async function send(
       ...options,
     })
   } catch (cause) {
-    if (!(cause instanceof PdRefusedError)) throw cause
+    if (!(cause instanceof PdRefusedError) || cause.message.includes(lostRestoreText)) throw cause
     const reason = cause.error.kind === 'Unimplemented' ? 'upgrade every node' : errorText(cause.error)
     throw new BackupError('TargetMismatch', `the target refuses the backup's keyspaces or grants: ${reason}`, { cause })
   }
@@ -113,7 +116,13 @@ export async function beginHistory(
   if (!(await hasHistories(link))) return unchecked
   if (!keyspaces.includes('all')) throw refusalBesideRows()
   // A rewind needs neither the feature nor every store, but ends the history of every keyspace.
-  const { rewoundMs } = await link.pd.controlLogBackup({ action: 'rewind' })
+  const { rewoundMs } = await link.callPd('ControlLogBackup', {
+    action: 'rewind',
+    revision: 0n,
+    info: emptyBytes,
+    startTs: tsZero,
+    wantedTs: tsZero,
+  })
   if (rewoundMs === undefined) return unchecked
   while (physicalOf(await link.pd.tso(1)) <= rewoundMs) await link.router.sleep(500, undefined)
   return [

@@ -12,6 +12,7 @@ import type { KeyspaceInfo } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { ClusterLink } from './cluster-link.js'
 import { firstKeyIn } from './contents.js'
+import { drainRestores } from './drain.js'
 
 /** A write that a store had accepted before the keyspace was disabled can be applied after the first round. */
 const roundsMax = 3
@@ -67,6 +68,8 @@ export async function removeKeyspace(
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
   for (let round = 1; ; round++) {
     await pd.changeKeyspace({ action: 'beginRemoval', name, id })
+    // The removal may have ended a restore.
+    await drainRestores(link, [raw, txn])
     // The transactional keys come first, because a log backup may refuse their destruction.
     for (const range of [txn, raw]) await destroyRange(router, pd, range, options.timeoutMs)
     if (((await firstKeyIn(link, 'txn', txn)) ?? (await firstKeyIn(link, 'raw', raw))) === undefined) break

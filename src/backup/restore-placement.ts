@@ -5,12 +5,12 @@
  */
 import { listText } from '../common/error-text.js'
 import { PdRefusedError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
 import { matches } from '../pd/core/rules/constraints.js'
 import type { BundleJson, RuleJson } from '../pd/core/rules/placement-json.js'
 import { defaultGroup, defaultRuleId } from '../pd/core/rules/rule.js'
 import type { ConstraintOp } from '../pd/core/rules/rule.js'
 import type { StoreMeta } from '../wire/messages.js'
+import type { ClusterLink } from './cluster-link.js'
 
 export interface PlacementPlan {
   /** The changes for one SetPlacement request. */
@@ -123,13 +123,14 @@ export function planPlacement(
 }
 
 /** @param placement  the rule groups in PD's JSON format @returns warnings */
-export async function restorePlacement(pd: PdClient, placement: string): Promise<readonly string[]> {
+export async function restorePlacement(link: ClusterLink, placement: string): Promise<readonly string[]> {
+  const { pd } = link
   const groupsOf = (json: string): BundleJson[] => JSON.parse(json) as BundleJson[]
   const stores = (await pd.getStores()).filter(({ state }) => state === 'up')
   const { changes, warnings } = planPlacement(groupsOf(placement), groupsOf(await pd.getPlacement()), stores)
   try {
     // One request, so that no region is scheduled by a part of the rules.
-    if (changes.length > 0) await pd.setPlacement(JSON.stringify(changes))
+    if (changes.length > 0) await link.callPd('SetPlacement', { rules: JSON.stringify(changes) })
     return warnings
   } catch (error) {
     if (!(error instanceof PdRefusedError)) throw error

@@ -10,6 +10,7 @@ import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError, KarstError } from '../client/errors.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import type { KeyRange } from '../common/keys/key-range.js'
+import { tsZero } from '../common/keys/ts-codec.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
 import type { Ts } from '../common/ids.js'
@@ -84,7 +85,7 @@ export async function restorePoint(
   if (!isResumed) await restore.checkEmpty(earlier, true)
 
   const firstTs = String(base.ts - BigInt(chain.length - 1))
-  const steps = new PointRestore(link, restore, interval, options, point =>
+  const steps = new PointRestore(restore.state.fenced, restore, interval, options, point =>
     restore.claim(firstTs, { ts: String(toTs), point }),
   )
   const pauseTs = await restore.state.pauseTs()
@@ -186,7 +187,7 @@ class PointRestore {
     const { pd } = this.link
     await this.#destroy(destroyableRanges)
     const pauseTs = await pd.tso(1)
-    await pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.karst, pauseTs))
+    await this.link.callPd('SetGcBarrier', gcPauseBarrier(gcPauseOwners.karst, pauseTs))
     await this.record({ pauseTs: String(pauseTs) })
   }
 
@@ -232,20 +233,24 @@ class PointRestore {
 
   /** The target has only some of the versions before the point, so it must refuse reads there. */
   async closeHistory(): Promise<void> {
-    const { pd } = this.link
-    await pd.dropGcBarrier(rebuildHoldOwner)
-    const { barriers } = await pd.raiseSafePoint(this.interval.toTs)
+    const { link } = this
+    await link.dropGcBarrier(rebuildHoldOwner)
+    const { barriers } = await link.callPd('RaiseSafePoint', { safePoint: this.interval.toTs })
     // PD takes the caller for an external collector, and would leave GC to it and keep versions of that age.
-    await pd.resetGcAge()
+    await link.callPd('RaiseSafePoint', { safePoint: tsZero, resetsAge: true })
     if (barriers.some(({ owner, unmovedMs }) => owner === externalCollector && unmovedMs === undefined))
-      await pd.dropGcBarrier(externalCollector)
+      await link.dropGcBarrier(externalCollector)
   }
 
-  #destroy(ranges: readonly KeyRange[]): Promise<void> {
+  /** A destruction has no timestamp, so neither it nor an earlier ingest may take effect out of turn. */
+  async #destroy(ranges: readonly KeyRange[]): Promise<void> {
+    if (ranges.length === 0) return
     const { router, pd, timeoutMs } = this.link
-    return inLanes(ranges.values(), this.options.concurrency, async range => {
+    await this.restore.state.seal()
+    await inLanes(ranges.values(), this.options.concurrency, async range => {
       await this.restore.state.confirm()
       await destroyRange(router, pd, range, timeoutMs)
     })
+    await this.restore.state.seal()
   }
 }

@@ -1,17 +1,20 @@
 /**
  * The record that marks a cluster while its restore is unfinished. The copy in the last raw keyspace decides which command works on the
  * restore, and survives the loss of PD. The copy in PD's etcd store is the one that PD reports, and survives the deletion of all keys.
+ * PD and the stores accept only the writes of the command that PD's copy names (docs/design/ingest.md#late-requests).
  */
 import { KarstError } from '../client/errors.js'
 import { emptyBytes, equalBytes, fromUtf8, toHex, utf8 } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { gcPauseOwners } from '../meta/files/gc-pause.js'
-import { parseRestoreRecord, restoreRecordKey } from '../meta/files/restore-record.js'
+import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { shellWord } from '../common/shell.js'
 import { PackedRows } from '../common/encoding/rows.js'
+import { PdRefusedError } from '../pd/api.js'
 import { nameOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
+import { drainRestores } from './drain.js'
 import { BackupError } from './errors.js'
 import { restorePrefix } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -26,25 +29,48 @@ export const locationArguments = (storage: BackupStorage): string =>
     .map(shellWord)
     .join(' ')
 
-const displaced = (): BackupError =>
-  new BackupError(
-    'TargetMismatch',
-    'another `karst backup` command has taken over or ended this restore. Run only one at a time',
-  )
+export class DisplacedError extends BackupError {
+  constructor() {
+    super(
+      'TargetMismatch',
+      'another `karst backup` command has taken over or ended this restore. Run only one at a time',
+    )
+  }
+}
+
+const isFenceRefusal = (error: unknown): boolean =>
+  error instanceof Error && (error.message.includes(lostRestoreText) || isFenceRefusal(error.cause))
 
 export class RestoreState {
   readonly #link: ClusterLink
   /** The raw copy, as this command last read or wrote it. */
   #stored: Uint8Array | undefined
+  /** The record that `read` has found, until this command has taken it over. */
+  #earlier: RestoreRecord | undefined
+  /** The record that only PD had then. */
+  #earlierInPd: RestoreRecord | undefined
+  /** This command's record. */
+  #own: RestoreRecord | undefined
+  /** The revision of PD's copy, as PD last reported it. */
+  #revision = 0n
+  /** Whether every node refuses the writes of a command that has lost the restore. */
+  #isFenced = false
 
   constructor(link: ClusterLink) {
     this.#link = link
   }
 
+  /** A link for the command's writes. */
+  get fenced(): ClusterLink {
+    return this.#link.forRestore(() => this.#own && runNumberOf(this.#own))
+  }
+
   /** The record of the unfinished restore, if there is one. */
   async read(): Promise<RestoreRecord | undefined> {
     this.#stored = await this.#link.metadata.get(rawKey)
-    return parseRestoreRecord(this.#stored) ?? (await this.#readCheckpoint()) ?? (await this.#readFromPd())
+    const inStores = parseRestoreRecord(this.#stored) ?? (await this.#readCheckpoint())
+    this.#earlierInPd = inStores === undefined ? await this.#readFromPd() : undefined
+    return (this.#earlier = inStores ?? this.#earlierInPd)
   }
 
   async #readCheckpoint(): Promise<RestoreRecord | undefined> {
@@ -61,36 +87,77 @@ export class RestoreState {
     return parseRestoreRecord(rows.unpack().find(({ key }) => equalBytes(key, etcdKey))?.value)
   }
 
-  /** Marks the cluster, and makes this command the one that works on it. Fails if another has done so since `read`. */
+  /**
+   * Marks the cluster, and makes this command the one that works on it. Fails if another has done so since `read`. Once it has resolved,
+   * no write of an earlier command takes effect. Further calls change the record.
+   */
   async claim(fields: Omit<RestoreRecord, 'run'>): Promise<RestoreRecord> {
-    const record = { ...fields, run: toHex(this.#link.env.random.bytes(16)) }
-    const value = utf8(JSON.stringify(record))
-    if (!(await this.#swap(this.#stored, value))) throw displaced()
-    this.#stored = value
-    await this.#sendToPd(value)
+    const record = { ...fields, run: this.#own?.run ?? this.#newRun() }
+    await this.#store(record)
+    if (this.#earlier !== undefined) await drainRestores(this.#link)
+    this.#earlier = this.#earlierInPd = undefined
     return record
   }
 
+  /** Voids this command's own delayed requests, such as attempts that have timed out. No write may be in progress. */
+  async seal(): Promise<void> {
+    await this.#store({ ...this.#own!, run: this.#newRun() })
+    await drainRestores(this.#link)
+  }
+
+  #newRun(): string {
+    return toHex(this.#link.env.random.bytes(16))
+  }
+
+  async #store(record: RestoreRecord): Promise<void> {
+    const value = utf8(JSON.stringify(record))
+    if (!(await this.#swap(this.#stored, value))) throw new DisplacedError()
+    this.#stored = value
+    // The swap of an absent record also succeeds if another command has ended the restore that this one means to continue.
+    if (this.#earlierInPd?.firstTs === record.firstTs && (await this.#readFromPd())?.run !== this.#earlierInPd.run) {
+      await this.#swap(value, undefined)
+      throw new DisplacedError()
+    }
+    await this.#copyToPd()
+    this.#own = record
+  }
+
   /**
-   * Fails if another command has claimed the restore. If that command has already removed the restore record, the record is put back,
-   * because this command may have written rows since.
+   * Fails if another command has claimed the restore. That is the only check for the writes to nodes of 0.7.0 or earlier. With those, a
+   * record that the other command has already removed is put back, because this one may have written rows since.
    */
   async confirm(): Promise<void> {
     const found = await this.#link.metadata.get(rawKey)
     if (isSame(found, this.#stored)) return
-    if (found === undefined && (await this.#swap(undefined, this.#stored))) await this.#sendToPd(this.#stored!)
-    throw displaced()
+    if (found === undefined && this.#own !== undefined && !this.#isFenced) {
+      // With the old run, it would let this command's delayed requests pass the other nodes.
+      const value = utf8(JSON.stringify({ ...this.#own, run: this.#newRun() }))
+      if (await this.#swap(undefined, value)) await this.#putInPd(value)
+    }
+    throw new DisplacedError()
   }
 
-  /** Removes this command's restore record and the checkpoints, and then ends the GC pause of a restore to a point. */
+  /** Runs the command's writes. If the cluster refuses one because of another command, it fails as `confirm` does. */
+  async whileOwn<Value>(work: () => Promise<Value>): Promise<Value> {
+    try {
+      return await work()
+    } catch (error) {
+      if (isFenceRefusal(error)) await this.confirm()
+      throw error
+    }
+  }
+
+  /** Removes this command's restore record and the checkpoints, and ends the GC pause of a restore to a point. */
   async clear(): Promise<void> {
     await this.confirm()
+    await this.seal()
     const isPaused = (await this.pauseTs()) !== undefined
     // Delete the checkpoint keys, which start with a digit.
     await this.#link.metadata.deleteRange({ start: `${restorePrefix}0`, end: `${restorePrefix}:` })
-    if (!(await this.#swap(this.#stored, undefined))) throw displaced()
-    await this.#sendToPd(emptyBytes)
-    if (isPaused) await this.#link.pd.dropGcBarrier(gcPauseOwners.karst)
+    if (!(await this.#swap(this.#stored, undefined))) throw new DisplacedError()
+    this.#stored = undefined
+    if (isPaused) await this.fenced.dropGcBarrier(gcPauseOwners.karst)
+    await this.#copyToPd()
   }
 
   /** The timestamp of the GC pause that a restore to a point has set; undefined if there is none. */
@@ -98,7 +165,26 @@ export class RestoreState {
     return (await this.#link.pd.getGcStatus()).barriers.find(({ owner }) => owner === gcPauseOwners.karst)?.ts
   }
 
-  async #sendToPd(value: Uint8Array): Promise<void> {
+  /**
+   * Makes PD's copy equal to the raw one. Each attempt names a revision from before this command last found the raw copy to be its own.
+   * So it cannot overwrite the copy of a later command, however late it arrives.
+   */
+  async #copyToPd(): Promise<void> {
+    const value = this.#stored ?? emptyBytes
+    for (;;) {
+      const request = { record: fromUtf8(value), revision: this.#revision }
+      const marked = await this.#link.callPd('MarkRestore', request).catch((error: unknown) => {
+        if (!(error instanceof PdRefusedError && error.error.kind === 'Unimplemented')) throw error
+      })
+      this.#isFenced = marked?.isFenced === true
+      if (marked === undefined) return await this.#putInPd(value)
+      this.#revision = marked.revision
+      if (marked.isStored) return
+      await this.confirm()
+    }
+  }
+
+  async #putInPd(value: Uint8Array): Promise<void> {
     await this.#link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of([{ key: etcdKey, value }]) })
   }
 

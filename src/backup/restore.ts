@@ -28,7 +28,7 @@ import type { RegistryAt } from './registry-at.js'
 import { beginHistory, checkHistory, RegistryRestore } from './registry.js'
 import type { RestoredRegistry } from './registry.js'
 import { restorePlacement } from './restore-placement.js'
-import { locationArguments, RestoreState } from './restore-state.js'
+import { DisplacedError, locationArguments, RestoreState } from './restore-state.js'
 import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange, spaceOf } from './spaces.js'
 import type { RowKind } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -116,18 +116,21 @@ export async function unusedLog(storage: BackupStorage, { manifest }: Backup): P
     : []
 }
 
+type Advice = (error: unknown) => string | Promise<string>
+
+/** Adds to an expected error how the user can go on. @returns the error */
+async function advised(error: unknown, advice: Advice): Promise<unknown> {
+  if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type))
+    (error as Error).message += `\n${await advice(error)}`
+  return error
+}
+
 /** Runs the work of a restore that has begun. Its errors tell the user how to go on. */
-export async function withAdvice<Value>(
-  advice: (error: unknown) => string | Promise<string>,
-  work: () => Promise<Value>,
-): Promise<Value> {
+export async function withAdvice<Value>(advice: Advice, work: () => Promise<Value>): Promise<Value> {
   try {
     return await work()
   } catch (error) {
-    if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
-      ;(error as Error).message += `\n${await advice(error)}`
-    }
-    throw error
+    throw await advised(error, advice)
   }
 }
 
@@ -191,12 +194,12 @@ export class Restore {
     source: RegistryAt & RestoredRegistry,
     options: RestoreOptions,
   ) {
-    this.#link = link
+    this.state = new RestoreState(link)
+    this.#link = this.state.fenced
     this.#backup = backup
     this.#contents = contents
     this.#options = options
-    this.state = new RestoreState(link)
-    this.registry = new RegistryRestore(link, source)
+    this.registry = new RegistryRestore(this.#link, source)
     this.registryAt = source
   }
 
@@ -233,8 +236,13 @@ export class Restore {
 
   /** Runs the work that follows `claim`. Its errors tell the user how to go on. */
   whileUnfinished<Value>(work: () => Promise<Value>): Promise<Value> {
-    return withAdvice(() => unfinishedRestoreText(this.record), work)
+    return withAdvice(this.#advice, () => this.state.whileOwn(work))
   }
+
+  readonly #advice: Advice = error =>
+    error instanceof DisplacedError
+      ? '`karst ctl status` shows whether the restore is still unfinished'
+      : unfinishedRestoreText(this.record)
 
   get #comparing(): WorkOptions {
     return { ...this.#options, onProgress: this.#options.onCompareProgress }
@@ -273,7 +281,7 @@ export class Restore {
     try {
       await this.checkEmpty(undefined, withAllTxn)
     } catch (error) {
-      if (!(error instanceof BackupError)) return await this.whileUnfinished(() => Promise.reject(error as Error))
+      if (!(error instanceof BackupError)) throw await advised(error, this.#advice)
       await this.state.clear()
       throw error
     }
@@ -317,8 +325,8 @@ export class Restore {
     warnings.push(...this.#clockWarnings)
     if (withMetadata && keyspace === undefined) {
       await restoreEtcdKeys(this.#link, this.#contents.etcd)
-      warnings.push(...(await restorePlacement(this.#link.pd, this.#backup.manifest.placement)))
-      warnings.push(...(await followReplacements(this.#link.pd, this.#backup.manifest, this.registryAt)))
+      warnings.push(...(await restorePlacement(this.#link, this.#backup.manifest.placement)))
+      warnings.push(...(await followReplacements(this.#link, this.#backup.manifest, this.registryAt)))
     }
     if (withMetadata && this.registryAt.registry.table('grants').size > 0)
       warnings.push(...(await this.registry.restoreGrants(withWithdrawnGrants)))

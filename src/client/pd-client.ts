@@ -538,6 +538,9 @@ class RemotePdClient implements PdClient {
   async advanceTso(afterTs: Ts): Promise<void> {
     await this.#call('PdIngest', { afterTs, rows: PackedRows.of([]) })
   }
+  async checkRestore(restoreRun: number): Promise<void> {
+    await this.#call('CheckRestore', { restoreRun })
+  }
   async acquireTokens(request: Requests['AcquireTokens']): Promise<Responses['AcquireTokens']> {
     return await this.#call('AcquireTokens', request)
   }

@@ -44,6 +44,8 @@ export interface RestoreJob {
   readonly steps: number
   /** The log's changes up to here are written. */
   readonly replayedTs: string
+  /** The command has written all rows, so its delayed writes are refused too. */
+  readonly isWritten?: boolean
 }
 
 export interface KeyspaceRestore {

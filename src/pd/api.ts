@@ -164,7 +164,9 @@ export interface PdClient {
   /** Reports the calling store's progress with the log backup task, and gets that task. */
   syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']>
   /** Shows or changes the log backup task. */
-  controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']>
+  controlLogBackup(
+    request: Partial<Omit<Requests['ControlLogBackup'], 'restoreRun'>>,
+  ): Promise<Responses['ControlLogBackup']>
   /** Requests tokens of resource groups for a TiDB server. It needs the rights of an administrator. */
   acquireTokens(request: Requests['AcquireTokens']): Promise<Responses['AcquireTokens']>
   /** Fetches the operators for the regions that the calling store leads. */
@@ -225,6 +227,8 @@ export interface PdClient {
   resetGcAge(): Promise<GcStatus>
   /** Makes the leader move its timestamps above `afterTs`, by at most 24 hours. A new leader may not know of that. */
   advanceTso(afterTs: Ts): Promise<void>
+  /** For stores. PD refuses it unless the command with this run has a restore. */
+  checkRestore(restoreRun: number): Promise<void>
   /** Up to 1,000 named keyspaces, in the order of their numbers. `nextId` is the `startId` of the next page. */
   listKeyspaces(
     query?: KeyspaceQuery,

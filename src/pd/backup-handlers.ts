@@ -1,15 +1,16 @@
 /** PD's part of backup and restore: the etcd keys that outlive a cluster, and moving timestamps forward. */
-import { textKey } from '../common/encoding/bytes.js'
+import { textKey, utf8 } from '../common/encoding/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import { physicalOf } from '../common/ids.js'
-import { restoreRecordKey } from '../meta/files/restore-record.js'
+import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
 import { err, ok } from '../common/result.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import type { RpcHandler } from '../transport/api.js'
-import type { RpcName } from '../wire/messages.js'
+import type { RpcName, RpcResult } from '../wire/messages.js'
+import { CompareTarget } from './core/etcd/types.js'
 import type { KeyValue } from './core/etcd/types.js'
 import { EtcdError } from './etcd/etcd-error.js'
-import { deleteKeys, putKey, readKeys } from './etcd/operations.js'
+import { compareOf, deleteOp, putOp, readKeys } from './etcd/operations.js'
 import type { Leadership } from './leadership.js'
 import type { MemberNode } from './member-node.js'
 
@@ -22,7 +23,7 @@ const runtimePrefixes = /^\/(keyspaces\/tidb|tidb|topology)\//
 /** A page ends with the key that takes it past this size. A restore writes a page's keys one by one, within one request's timeout. */
 const page = { bytes: 4 << 20, keys: 512 } as const
 
-function errorOf(error: unknown): ServerError {
+export function etcdErrorOf(error: unknown): ServerError {
   const reason = (error as Error).message
   const isBrief = error instanceof EtcdError && error.status === 'UNAVAILABLE'
   return isBrief ? { kind: 'ServerIsBusy', reason, backoffMs: 100 } : { kind: 'OtherFailure', reason }
@@ -37,38 +38,45 @@ export const pdExport =
         let bytes = 0
         for (const kv of kvs) {
           if (kv.lease !== 0n || runtimePrefixes.test(textKey(kv.key.subarray(0, 16)))) continue
+          if (kv.value.length === 0 && textKey(kv.key) === restoreRecordKey) continue
           bytes += kv.key.length + kv.value.length
           if (kept.push(kv) === page.keys || bytes >= page.bytes) break
         }
         respond(ok({ rows: PackedRows.of(kept) }))
       },
       (error: unknown) => {
-        respond(err(errorOf(error)))
+        respond(err(etcdErrorOf(error)))
       },
     )
   }
 
 export const pdIngest =
   (node: MemberNode): OfLeader<'PdIngest'> =>
-  ({ tso }, { afterTs, rows }, respond) => {
+  ({ tso }, { afterTs, rows, restoreRun }, respond) => {
     const aheadMs = physicalOf(afterTs) - Math.max(node.env.clock.wallMs(), tso.physicalMs)
     if (aheadMs > advanceMsMax) {
       const reason = `timestamp ${afterTs} is ${Math.round(aheadMs / 3_600_000)} h ahead of PD, at most 24 h: check both clusters' clocks`
       return respond(err({ kind: 'InvalidArgument', reason }))
     }
     tso.advanceTo(physicalOf(afterTs) + 1)
-    const putAll = async (): Promise<void> => {
+    const putAll = async (): Promise<RpcResult<'PdIngest'>> => {
+      const lost = err<ServerError>({ kind: 'InvalidArgument', reason: lostRestoreText })
+      const value = node.state.etcd.history.get(restoreRecordKey)?.value
+      const record = parseRestoreRecord(value)
+      // A member that has lost the leadership forwards the remaining puts, so each depends on the restore's record.
+      const own = record !== undefined && runNumberOf(record) === restoreRun
+      const compare = own
+        ? [compareOf({ key: utf8(restoreRecordKey), target: CompareTarget.value, value: value! })]
+        : []
       for (const row of rows.unpack()) {
+        if (restoreRun !== undefined && !own) return lost
         const endsRestore = row.value.length === 0 && textKey(row.key) === restoreRecordKey
-        await (endsRestore ? deleteKeys : putKey)(node.etcd, row)
+        const success = [(endsRestore ? deleteOp : putOp)(row)]
+        if (!(await node.etcd.txn({ compare, success, failure: [] })).succeeded) return lost
       }
+      return ok({})
     }
-    putAll().then(
-      () => {
-        respond(ok({}))
-      },
-      (error: unknown) => {
-        respond(err(errorOf(error)))
-      },
-    )
+    putAll().then(respond, (error: unknown) => {
+      respond(err(etcdErrorOf(error)))
+    })
   }

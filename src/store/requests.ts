@@ -56,7 +56,10 @@ function peerFor(
   // While a Raft snapshot is being installed, the rows are incomplete.
   if (region === undefined || peer.isInstalling)
     return err({ kind: 'RegionNotInitialized', regionId: context.regionId })
-  if (extras !== undefined && extras.term !== 0 && extras.term !== peer.node.term) return err({ kind: 'StaleCommand' })
+  if (extras !== undefined) {
+    const isOtherTerm = extras.term !== 0 && extras.term !== peer.node.term
+    if (isOtherTerm || context.permit?.isCancelled === true) return err({ kind: 'StaleCommand' })
+  }
   if (context.epoch.version !== region.epoch.version) return err(epochNotMatch(shared, region, context.epoch.version))
   if (peer.isMerging) return err({ kind: 'ProposalInMergingMode', regionId: context.regionId })
   const wrong = keyOutside(region, range)

@@ -98,7 +98,7 @@ export interface BulkRequests extends IngestRequests {
   /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
   PdExport: { readonly after: Uint8Array }
   /** Puts etcd keys, and makes the leader move its timestamps above `afterTs`. A new leader may not know of that: check with Tso. */
-  PdIngest: { readonly afterTs: Ts; readonly rows: PackedRows }
+  PdIngest: { readonly afterTs: Ts; readonly rows: PackedRows; readonly restoreRun?: number | undefined }
 }
 
 export interface BulkResponses extends IngestResponses {

@@ -22,6 +22,8 @@ export interface RequestContext {
   readonly extras?: RequestExtras | undefined
   /** The request's trace. It is not sent over the wire: the store that serves the request adds it. */
   readonly trace?: RequestTrace | undefined
+  /** For a restore's write, which the store must not propose once `isCancelled` is set. The store adds it too (restore-fence.ts). */
+  readonly permit?: { readonly isCancelled: boolean } | undefined
 }
 
 export interface RequestExtras {
@@ -44,7 +46,7 @@ export interface RequestExtras {
   readonly continues: boolean
   /** From an admin's tool, such as a backup: the store serves it in a keyspace that is not enabled. */
   readonly isMaintenance?: boolean | undefined
-  /** From the restore of a keyspace: the store serves an ingest or a range deletion only while that command has the restore. */
+  /** From a restore: the store serves an ingest or a deletion only while that command has the restore. */
   readonly restoreRun?: number | undefined
 }
 

@@ -98,6 +98,7 @@ export interface LogBackupRequests {
     readonly baseTs?: string | undefined
     /** That backup has no manifest yet. The command sends `baseTs` again when it has. */
     readonly isBasePending?: boolean | undefined
+    readonly restoreRun?: number | undefined
     /** For `start`: the command can read a write-once log. PD starts one if every node supports that. */
     readonly isWriteOnce?: boolean | undefined
   }

@@ -410,11 +410,21 @@ interface NarrowedRequests
   /** isPoll: the caller checks its own reads against the safe point, so stores enforce a new one later. */
   GetGcStatus: { readonly isPoll?: boolean }
   /** ttlMs 0 removes the owner's barrier. */
-  SetGcBarrier: { readonly owner: string; readonly ts: Ts; readonly reason: string; readonly ttlMs: number }
-  RaiseSafePoint: { readonly safePoint: Ts; readonly resetsAge?: boolean | undefined }
+  SetGcBarrier: {
+    readonly owner: string
+    readonly ts: Ts
+    readonly reason: string
+    readonly ttlMs: number
+    readonly restoreRun?: number | undefined
+  }
+  RaiseSafePoint: {
+    readonly safePoint: Ts
+    readonly resetsAge?: boolean | undefined
+    readonly restoreRun?: number | undefined
+  }
   GetPlacement: Empty
   /** Sets the placement rules, given as JSON in PD's format (pd/core/rules/placement-json.ts). */
-  SetPlacement: { readonly rules: string }
+  SetPlacement: { readonly rules: string; readonly restoreRun?: number | undefined }
   CheckPlacement: Empty
   /** Sets labels of a store. An empty value removes the label. */
   SetStoreLabels: { readonly storeId: StoreId; readonly labels: Readonly<Record<string, string>> }

@@ -287,6 +287,12 @@ const table = {
     writes: true, response: small, keys: { id: 'keyspace' } },
   RestoreKeyspace: { kind: 266, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
     writes: true, response: small, keys: { id: 'keyspace' } },
+  MarkRestore: { kind: 267, server: ['pd'], role: 'admin', from: 'admins', work: 'control', priority: 'exempt',
+    writes: true, response: small, keys: {} },
+  CheckRestore: { kind: 268, server: ['pd'], role: 'admin', from: 'stores', work: 'control', priority: 'exempt',
+    writes: false, response: small, keys: {} },
+  DrainRestores: { kind: 269, server: ['store'], role: 'admin', from: 'admins', work: 'control', priority: 'exempt',
+    writes: true, response: small, keys: {} },
   SurveyKeyspaces: { kind: 265, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
     writes: false, response: small, keys: { ids: 'keyspace' } },
 

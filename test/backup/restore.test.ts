@@ -303,10 +303,11 @@ await t.test("abandoning leaves other keyspaces and the cluster's records, and m
   await reset()
 })
 
-await t.test('a restore that is abandoned while it runs stops, and marks the cluster again', async t => {
+await t.test('a restore that is abandoned while it runs stops, and leaves neither rows nor a mark', async t => {
   const meddling = new Meddling('chain', lastRawFile, () => abandon(at('chain')))
   await t.rejects(restore(meddling), { code: 'TargetMismatch', message: /another `karst backup` command/ })
-  t.ok(await isMarked())
+  t.match(await checksumOf(target), /^0 rows/)
+  t.notOk(await isMarked())
   await reset()
 })
 

@@ -7,7 +7,7 @@ import { KeyCodec } from '../../src/common/keys/key-codec.js'
 import { spaceOf } from '../../src/common/tenant.js'
 import type { CoprocessorRequest } from '../../src/coprocessor/api.js'
 import { wireKeyOfText } from '../../src/rawkv/codec.js'
-import { KeyspaceGate } from '../../src/tenancy/store/keyspace-gate.js'
+import { closedText, KeyspaceGate } from '../../src/tenancy/store/keyspace-gate.js'
 import type { RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
 import type { Requests } from '../../src/wire/messages.js'
 
@@ -37,30 +37,16 @@ t.test("a restarted store's refusal of a disabled keyspace is final only once PD
   t.end()
 })
 
-t.test("a restarted store admits a restore's writes only once PD has confirmed which command has the restore", t => {
-  const texts = { mode: 'copy', location: '/backups', flags: '', backup: 'base', source: 'shop' }
+t.test('a client is not advised to enable a keyspace that a restore is replacing', t => {
+  const texts = { location: '/backups', flags: '', backup: 'base', source: 'shop' }
   const job = { ...texts, clusterId: '1', pointTs: '1', beganTs: '2', replayedTs: '0', steps: 0 } as RestoreJob
-  const registry = Registry.of(1, [restoreChange(5, { name: 'copy', run: 7, hasRaw: true, job })])
-  const source = { registry, isCurrent: false, onRegistryChange: () => () => undefined }
-  const outcomesOf = (restoreRun: number | undefined): string[] => {
-    const outcomes: string[] = []
-    const run = (): void => void outcomes.push('admitted')
-    const handlers = new KeyspaceGate(source).handlers({
-      IngestFiles: run,
-      KvIngest: run,
-      RawIngest: run,
-    } as RpcHandlers)
-    for (const handler of [handlers.IngestFiles!, handlers.KvIngest!, handlers.RawIngest!])
-      handler(
-        { context: { extras: { restoreRun } } } as never,
-        result => outcomes.push(result.ok ? 'done' : result.error.kind),
-        {} as RpcHandlerContext,
-      )
-    return outcomes
+  const shop = { ...defaultKeyspace, id: 5, name: 'shop', state: 'disabled' } as const
+  const textWith = (mode: RestoreJob['mode'], closedId?: number): string => {
+    const restore = { name: 'shop', run: 7, hasRaw: true, job: { ...job, mode }, closedId }
+    return closedText(Registry.of(1, [keyspaceChange(shop), restoreChange(6, restore)]), shop)
   }
-  const all = (outcome: string): string[] => [outcome, outcome, outcome]
-  t.same([outcomesOf(7), outcomesOf(undefined)], [all('ServerIsBusy'), all('admitted')])
-  source.isCurrent = true
-  t.same([outcomesOf(7), outcomesOf(6)], [all('admitted'), all('ServerIsBusy')])
+  for (const text of [textWith('replace', 5), textWith('fill')])
+    t.equal(text, 'keyspace "shop" (5) is disabled while a restore replaces it: connect again when that has finished')
+  t.match(textWith('replace'), 'karst ctl keyspace enable shop', 'an admin has disabled it')
   t.end()
 })

@@ -48,6 +48,7 @@ const peersOnly: readonly RpcName[] = [
   'SyncHeat',
   'PollOperators',
   'SyncLogBackup',
+  'CheckRestore',
 ]
 const adminsOnly: readonly RpcName[] = [
   'KvIngest',
@@ -66,6 +67,8 @@ const adminsOnly: readonly RpcName[] = [
   'SetGrants',
   'ChangeKeyspace',
   'RestoreKeyspace',
+  'MarkRestore',
+  'DrainRestores',
   'AddOperator',
   'SetPlacement',
   'SetStoreLabels',

@@ -3,10 +3,12 @@ import { errorText } from '../../common/error-text.js'
 import type { Ts } from '../../common/ids.js'
 import { restoresOf } from '../../meta/keyspace-restores.js'
 import type { KeyspaceRestore, RestoreJob, UnfinishedRestore } from '../../meta/keyspace-restores.js'
+import { keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { Responses } from '../../wire/messages.js'
 import type { ClusterLink } from '../cluster-link.js'
+import { drainRestores } from '../drain.js'
 import { BackupError } from '../errors.js'
 import { fetchRegistry } from '../registry.js'
 
@@ -40,6 +42,7 @@ export class Claim {
     this.id = id
     this.#change({ beganTs })
     await this.#send('resume')
+    await drainRestores(this.#link, keyspaceRanges(id))
     // That command may have gone on until now. If a third has taken over, the next request fails.
     const { job } = restoresOf(await fetchRegistry(this.#link)).get(id) ?? {}
     if (job !== undefined) this.#change(job)
@@ -49,6 +52,13 @@ export class Claim {
   async advance(progress: Partial<Pick<RestoreJob, 'steps' | 'replayedTs'>> = {}): Promise<Ts> {
     this.#change(progress)
     return (await this.#send('advance')).ts as Ts
+  }
+
+  /** Voids this command's own delayed requests, such as attempts that have timed out. It cannot write afterwards. */
+  async seal(): Promise<void> {
+    this.#change({ isWritten: true })
+    await this.#send('advance')
+    await drainRestores(this.#link, keyspaceRanges(this.id))
   }
 
   /** Gives the keyspace its name, and opens it. */

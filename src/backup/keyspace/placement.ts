@@ -5,6 +5,7 @@ import { Registry } from '../../meta/registry.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
+import type { ClusterLink } from '../cluster-link.js'
 import type { Manifest } from '../format.js'
 import type { RegistryAt } from '../registry-at.js'
 
@@ -34,15 +35,15 @@ export function copiedRules(rules: readonly RuleJson[], fromId: number, toId: nu
 }
 
 /** Call it before rows are written, while PD can move the regions cheaply. @returns the number of rules */
-export async function copyPlacement(pd: PdClient, fromId: number, toId: number): Promise<number> {
-  const copies = copiedRules(await rulesOf(pd), fromId, toId)
-  if (copies.length > 0) await pd.setPlacement(JSON.stringify(copies))
+export async function copyPlacement(link: ClusterLink, fromId: number, toId: number): Promise<number> {
+  const copies = copiedRules(await rulesOf(link.pd), fromId, toId)
+  if (copies.length > 0) await link.callPd('SetPlacement', { rules: JSON.stringify(copies) })
   return copies.length
 }
 
 /** A site gets the rules of its base, which lack the copies for the keyspaces that were replaced since. @returns warnings */
 export async function followReplacements(
-  pd: PdClient,
+  link: ClusterLink,
   base: Manifest,
   { registry, removed }: RegistryAt,
 ): Promise<string[]> {
@@ -52,7 +53,7 @@ export async function followReplacements(
     const fromId = before.byName(name)?.id ?? id
     // `removed` also has the numbers that a restore has filled.
     if (fromId === id || !removed.has(id)) continue
-    await copyPlacement(pd, fromId, id).catch((error: unknown) => {
+    await copyPlacement(link, fromId, id).catch((error: unknown) => {
       if (!(error instanceof PdRefusedError)) throw error
       warnings.push(
         `the placement rules of keyspace "${name}" were not copied from ${fromId} to its number ${id}: ${error.message}`,

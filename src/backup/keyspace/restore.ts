@@ -159,7 +159,8 @@ class KeyspaceRestore {
     const { backup, keyspace, registryAt, pointTs } = source
     const { mode } = this.#job
     const { name } = claim.record
-    const grants = new RegistryRestore(link, {
+    const fenced = link.forRestore(() => claim.record.run)
+    const grants = new RegistryRestore(fenced, {
       ...registryAt,
       used: [],
       only: keyspace.id,
@@ -184,10 +185,11 @@ class KeyspaceRestore {
       async () => {
         await this.#checkHistory()
         this.#warnings.push(...(await passSource(link, pointTs, registryAt.latestTs)))
-        const rows = await this.#write(earlier !== undefined)
+        const rows = await this.#write(fenced, earlier !== undefined)
         await this.#checkRows()
         if (options.withMetadata)
           this.#warnings.push(...(await grants.restoreGrantsOf(claim.id, name, options.withWithdrawnGrants === true)))
+        await claim.seal()
         await awaitOldBackup(link, options.onNote)
         await this.#checkHistory()
         await claim.finish()
@@ -256,21 +258,16 @@ class KeyspaceRestore {
     await begin()
   }
 
-  async #write(isResumed: boolean): Promise<Written> {
+  async #write(fenced: ClusterLink, isResumed: boolean): Promise<Written> {
     const [{ link, source, options }, claim] = [this, this.#claim]
     await checkNoFeed(link, claim.id)
     // The original's rules also bind a copy. If it was removed here, its rules are still there.
     const present = keyspacesOf(await fetchRegistry(link)).byName(source.keyspace.name)
     const ruledId = present?.id ?? (this.#isOwnCluster ? source.keyspace.id : claim.id)
-    const copies = ruledId === claim.id ? 0 : await copyPlacement(link.pd, ruledId, claim.id)
+    const copies = ruledId === claim.id ? 0 : await copyPlacement(fenced, ruledId, claim.id)
     if (copies > 0)
       this.#warnings.push(`${copies} placement rules of keyspace ${ruledId} were copied to keyspace ${claim.id}`)
-    const fenced = link.forRestore(claim.record.run)
-    try {
-      return await new KeyspaceRows(fenced, claim, source, options).write(isResumed, () => this.#checkRows())
-    } finally {
-      fenced.close()
-    }
+    return await new KeyspaceRows(fenced, claim, source, options).write(isResumed, () => this.#checkRows())
   }
 
   async #describe({ warnings, ...written }: Written): Promise<Omit<RestoredKeyspace, 'isResumed'>> {

@@ -111,6 +111,8 @@ export interface CallParts {
   readonly counts: Counts
   readonly tracing?: Tracing | undefined
   readonly isMaintenance?: boolean | undefined
+  /** Returns `RequestExtras.restoreRun`. */
+  readonly restoreRun?: () => number | undefined
 }
 
 interface QueuedAttempt extends QueuedCall {
@@ -393,6 +395,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   #extrasFor(lane: Lane | undefined, rank: Rank): RequestExtras | undefined {
     let extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
     if (this.#parts.isMaintenance === true) extras = { ...(extras ?? noExtras), isMaintenance: true }
+    if (this.#parts.restoreRun !== undefined) extras = { ...(extras ?? noExtras), restoreRun: this.#parts.restoreRun() }
     const mayQueue = lane !== undefined && (lane.isLimited || lane.inFlight >= lane.size.least)
     const continues = mayQueue && rank === Rank.continuing && this.#settings.progress?.stage === 'served'
     if (!continues) return extras

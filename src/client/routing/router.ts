@@ -97,6 +97,11 @@ export class Router {
     return new Router(this.#parts, this.#isClosed, gate)
   }
 
+  /** A router with the same routes and connections, which marks its requests as those of a restore. */
+  forRestore(restoreRun: () => number | undefined): Router {
+    return new Router({ ...this.#parts, restoreRun }, this.#isClosed, this.#gate)
+  }
+
   get retries(): RetryPauses {
     return this.#parts.retries
   }

@@ -52,6 +52,13 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   return isRecord ? (value as unknown as RestoreRecord) : undefined
 }
 
+/** The `restoreRun` of the command that has written a record. */
+export const runNumberOf = ({ run }: Pick<RestoreRecord, 'run'>): number =>
+  1 + Number.parseInt(run.substring(0, 12), 16)
+
+/** Why PD or a store refuses a request with a `restoreRun`. */
+export const lostRestoreText = 'another command has the restore, or it has ended'
+
 export const unfinishedRestoreText = ({ name, location, ts, point, keyspace }: RestoreRecord): string =>
   `the restore of backup ${name}${point ? ' and its log' : ''} is unfinished, so the cluster's data may be incomplete. ` +
   'If it is not running, finish it with ' +

@@ -32,6 +32,7 @@ import { isDiscardable, tenantOfBarrier, withBarrierAge } from '../../tenancy/pd
 import { RequestTimings } from '../../metrics/request-timings.js'
 import type { ServedBy } from '../../wire/requests.js'
 import type { EventRequest } from '../../health/events/event-service.js'
+import { PdRestoreFence } from '../../tenancy/pd/restore-fence.js'
 import { RestoreService } from '../../tenancy/pd/restore-service.js'
 import { RequestAdmission } from '../requests/request-admission.js'
 
@@ -218,7 +219,9 @@ export class PdAssembly {
     this.#logBackup = new LogCoordinator(this.node!)
     const logBackup = this.#logBackup.handlers(handlers.StoreHeartbeat)
     const handovers = new HandoverService(this.node!, registry)
-    const own: HandlersOf<Exclude<ServedBy<'pd' | 'pdPeer'>, PageRequest | EventRequest>> = {
+    const own: HandlersOf<
+      Exclude<ServedBy<'pd' | 'pdPeer'>, PageRequest | EventRequest | 'CheckRestore' | 'MarkRestore'>
+    > = {
       ...handlers,
       ...logBackup,
       ...registry.handlers,
@@ -234,7 +237,7 @@ export class PdAssembly {
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }
-    const all = { ...own, ...more }
+    const all = { ...own, ...new PdRestoreFence(this.node!).handlers(own), ...more }
     if (this.#place.hasEvents === true) this.events = new EventService(this.node!, () => this.logBackup)
     this.#closers.add(() => {
       this.events?.close()

@@ -32,6 +32,7 @@ import { keyspaceIdOf } from '../../meta/keyspaces.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from '../../recovery/region-checks.js'
 import { surveyKeyspaces } from '../../tenancy/store/keyspace-survey.js'
+import { StoreRestoreFence } from '../../tenancy/store/restore-fence.js'
 import type { RegisteredStore } from './registered-store.js'
 import type { Replication } from './replication.js'
 import { storeHandlers } from './store-handlers.js'
@@ -61,7 +62,7 @@ export function openServices(registered: RegisteredStore, replication: Replicati
     adapter.refresh(done)
   }
   const own = { ...storeHandlers(store, serviceEnv, txns, clock), ...v1.watching(txns.handlers) }
-  const handlers = {
+  const unfenced = {
     ...own,
     KvIngest: knowing(replication, serviceEnv, 'ingestHistory', own.KvIngest),
     IngestFiles: knowing(replication, serviceEnv, 'ingestHistory', own.IngestFiles),
@@ -78,7 +79,8 @@ export function openServices(registered: RegisteredStore, replication: Replicati
     SyncRegistry: keepingBreak(place.raftLog, refresh, registry.syncHandler(refresh)),
     SurveyKeyspaces: surveyKeyspaces({ engine: place.engine, store, changes: txns.changes }),
     CompactRange: compactRange(place.engine),
-  } satisfies HandlersOf<ServedBy<'store'>>
+  } satisfies HandlersOf<Exclude<ServedBy<'store'>, 'DrainRestores'>>
+  const handlers = { ...unfenced, ...new StoreRestoreFence({ env: serviceEnv, store, pd }).handlers(unfenced) }
   return { txns, checks, logBackup, txnPages, handlers }
 }
 

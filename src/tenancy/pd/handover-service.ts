@@ -182,8 +182,9 @@ export class HandoverService {
     const delivered = await this.#registry.change(registry => {
       const stored = restoresOf(registry).get(id)
       if (stored?.job?.beganTs !== job!.beganTs || stored.run === 0) return displaced
+      const isWritten = stored.run === run && stored.job.isWritten === true
+      const resumed = { ...stored, run, job: { ...stored.job, location: job!.location, flags: job!.flags, isWritten } }
       // The last step closes the present keyspace again, and may be minutes away.
-      const resumed = { ...stored, run, job: { ...stored.job, location: job!.location, flags: job!.flags } }
       return ok(reopenChanges(registry, id, resumed))
     })
     return delivered.ok ? ok({ id, ts: tsZero }) : delivered
@@ -200,6 +201,7 @@ export class HandoverService {
       const stored = ownRestore(registry, id, restore.run)
       // An earlier step is that of a delayed request.
       if (stored === undefined || stored.job.steps > restore.job!.steps) return displaced
+      if (stored.job.isWritten === true && restore.job!.isWritten !== true) return displaced
       const issued = await this.#registry.timestamp()
       if (issued.ok) ts = issued.value
       return issued.ok ? ok(isNew(registry) ? [changeIn(registry)] : []) : issued

@@ -17,13 +17,16 @@ import type { HandlersOf } from '../../transport/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
 import { KeyspaceNumbers } from './keyspace-numbers.js'
 import { awaitsReports } from './registry-service.js'
-import type { RegistryService } from './registry-service.js'
+import type { RegistryPlan, RegistryService } from './registry-service.js'
 
 /** A restore commits this many entries at a time. */
 const restoredPerCommand = 512
 const listedMovesMax = 20
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 const busy = (reason: string): Result<never, ServerError> => err({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
+
+/** Limits a plan to the leadership in which its request arrived. */
+type InTerm = (plan: RegistryPlan) => RegistryPlan
 
 interface Renumbering {
   readonly moves: readonly Move[]
@@ -63,6 +66,9 @@ export class RestoreService {
     }
     const { leadership } = this.#node
     if (leadership === undefined) return err(this.#node.notLeader())
+    // Under another leader, another command may have taken the restore over.
+    const inTerm: InTerm = plan => registry =>
+      this.#node.leadership === leadership ? plan(registry) : err(this.#node.notLeader())
     const isUpgraded = leadership.obstacleTo('registryLog') === undefined
     // Otherwise a change of leader would leave a restore without its history.
     if (!isUpgraded && backup.table('histories').size > 0 && awaitsReports(this.#node, leadership))
@@ -74,13 +80,13 @@ export class RestoreService {
     const { moves, changes } = checked.value
     const counted = isUpgraded && { renumbered: moves.length }
     if (request.isCheck) return ok({ warnings: [], ...counted })
-    const refusal = changes.length > 0 ? await this.#renumber(incoming, moves) : undefined
+    const refusal = changes.length > 0 ? await this.#renumber(incoming, moves, inTerm) : undefined
     if (refusal !== undefined) return err(refusal)
-    const added = await this.#add(backup)
+    const added = await this.#add(backup, inTerm)
     if (!added.ok) return added
     const histories = isUpgraded ? backup.entries().filter(({ table }) => table === 'histories') : []
-    const delivered = await this.#registry.change(registry =>
-      ok(histories.filter(({ key, value }) => registry.table('histories').get(key) !== value)),
+    const delivered = await this.#registry.change(
+      inTerm(registry => ok(histories.filter(({ key, value }) => registry.table('histories').get(key) !== value))),
     )
     if (!delivered.ok) return delivered
     const awaited = histories.length > 0 ? this.#registry.awaitedStores(leadership, delivered.value.unconfirmed) : []
@@ -143,25 +149,27 @@ export class RestoreService {
     return ok({ moves, changes: [...moveChanges(target, incoming, moves), ...updates] })
   }
 
-  async #renumber(incoming: Incoming, moves: readonly Move[]): Promise<ServerError | undefined> {
+  async #renumber(incoming: Incoming, moves: readonly Move[], inTerm: InTerm): Promise<ServerError | undefined> {
     const grants = grantsOf(this.#node.state.registry)
     const writable = moves.filter(({ from }) => grants.accessTo(from.id) === 'read-write').map(({ toId }) => toId)
     const refusal = await this.#registry.guard(writable)
     if (refusal !== undefined) return refusal
-    const committed = await this.#registry.commit(async target => {
-      const planned = await this.#plan(target, incoming)
-      if (!planned.ok) return planned
-      // A new history makes clients look their keyspace's name up again.
-      const began = await this.#registry.timestamp()
-      if (!began.ok) return began
-      const start = { ...firstHistory, beganTs: began.value }
-      return ok([...planned.value.changes, ...planned.value.moves.map(({ from }) => historyChange(from.id, start))])
-    })
+    const committed = await this.#registry.commit(
+      inTerm(async target => {
+        const planned = await this.#plan(target, incoming)
+        if (!planned.ok) return planned
+        // A new history makes clients look their keyspace's name up again.
+        const began = await this.#registry.timestamp()
+        if (!began.ok) return began
+        const start = { ...firstHistory, beganTs: began.value }
+        return ok([...planned.value.changes, ...planned.value.moves.map(({ from }) => historyChange(from.id, start))])
+      }),
+    )
     return committed.ok ? undefined : committed.error
   }
 
   /** Adds the entries that the target lacks. @returns warnings */
-  async #add(backup: Registry): Promise<Result<readonly string[], ServerError>> {
+  async #add(backup: Registry, inTerm: InTerm): Promise<Result<readonly string[], ServerError>> {
     const writable = grantsOf(backup).all.filter(({ access }) => access === 'read-write')
     const refusal = await this.#registry.guard(writable.map(({ keyspace }) => keyspace))
     // The caller repeats the request after any other error, such as a change of leader.
@@ -173,13 +181,15 @@ export class RestoreService {
       refusal && `${narrowed.length} of the backup's read-write grants became read-only: ${refusal.reason}`
     for (;;) {
       const step = { warnings: [] as readonly string[], isLast: true }
-      const committed = await this.#registry.commit(registry => {
-        const planned = planRestore(registry, backup)
-        if (!planned.ok) return planned
-        step.warnings = planned.value.warnings
-        step.isLast = planned.value.changes.length <= restoredPerCommand
-        return ok(planned.value.changes.slice(0, restoredPerCommand))
-      })
+      const committed = await this.#registry.commit(
+        inTerm(registry => {
+          const planned = planRestore(registry, backup)
+          if (!planned.ok) return planned
+          step.warnings = planned.value.warnings
+          step.isLast = planned.value.changes.length <= restoredPerCommand
+          return ok(planned.value.changes.slice(0, restoredPerCommand))
+        }),
+      )
       if (!committed.ok) return committed
       if (step.isLast) return ok(narrowing === undefined ? step.warnings : [...step.warnings, narrowing])
     }

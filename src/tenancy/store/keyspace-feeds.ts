@@ -24,7 +24,7 @@ function errorOf({ registry, isCurrent }: RegistrySource, id: number, checkpoint
   if (keyspace === undefined) return undefined
   const lost = isCurrent === false ? undefined : lostNameText(registry, keyspace)
   if (lost !== undefined) return { kind: 'gap', cause: 'keyspace', reason: lost }
-  const reason = closedText(keyspace)
+  const reason = closedText(registry, keyspace)
   if (keyspace.state === 'disabled') return { kind: 'busy', reason }
   // A feed of a wider range has to pass over the empty regions that a removed keyspace leaves.
   const isLater = keyspace.state === 'removed' && physicalOf(checkpointTs) >= (keyspace.stateChangedAt + 1) * 1_000

@@ -5,7 +5,7 @@
  * whole cluster. A disabled keyspace also belongs in a backup, and its removal has to delete it. Those tools mark their requests as
  * maintenance, and ingests and exports are for admins anyway.
  *
- * For a restored keyspace it also refuses snapshots from before the restore, and the late writes of a command that has lost the restore.
+ * For a restored keyspace it also refuses snapshots from before the restore.
  */
 import { firstReadTimes } from '../../meta/histories.js'
 import { lostNameText, restoresOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
@@ -23,7 +23,12 @@ import { rowOf } from '../../wire/requests.js'
 
 type Closed = ReadonlyMap<number, Keyspace>
 
-export function closedText({ id, name, state }: Keyspace): string {
+export function closedText(registry: Registry, { id, name, state }: Keyspace): string {
+  const isReplaced = unfinishedRestores(registry).some(
+    ({ name: wanted, job, closedId }) => closedId === id || (job.mode === 'fill' && wanted === name),
+  )
+  if (state === 'disabled' && isReplaced)
+    return `keyspace "${name}" (${id}) is disabled while a restore replaces it: connect again when that has finished`
   const what = state === 'tombstone' ? 'is being removed' : state === 'removed' ? 'was removed' : `is ${state}`
   const advice = state === 'disabled' ? `: an admin can run \`karst ctl keyspace enable ${name}\`` : ''
   return `keyspace "${name}" (${id}) ${what}${advice}`
@@ -85,9 +90,6 @@ const keyspaceOfRead: Partial<Record<RpcName, (request: never) => number | undef
   KvScan: ({ start, obtainsTs }: Requests['KvScan']) => (obtainsTs === true ? undefined : keyspaceIdOf(start)),
 }
 
-/** The requests with which the restore of a keyspace changes rows. */
-const restoreWrites: readonly RpcName[] = ['IngestFiles', 'KvIngest', 'RawIngest']
-
 export class KeyspaceGate {
   readonly #source: RegistrySource
   #closed: Closed | undefined
@@ -113,7 +115,10 @@ export class KeyspaceGate {
           reason: `PD has not confirmed the state of keyspace "${keyspace.name}"`,
           backoffMs: 100,
         }
-      : { kind: 'InvalidArgument', reason: restoreText(this.#source.registry, keyspace) ?? closedText(keyspace) }
+      : {
+          kind: 'InvalidArgument',
+          reason: restoreText(this.#source.registry, keyspace) ?? closedText(this.#source.registry, keyspace),
+        }
   }
 
   #snapshotRefusal(id: number | undefined, { ts, isolation }: Requests['KvGet']['at']): ServerError | undefined {
@@ -123,22 +128,8 @@ export class KeyspaceGate {
     return { kind: 'InvalidArgument', reason }
   }
 
-  /** The refusal is one to retry, because this store may not have learned of the command yet. */
-  #fenced(handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
-    return (request, respond, rpc) => {
-      const run = (request as { readonly context: RequestContext }).context.extras?.restoreRun
-      if (run === undefined) return handler(request, respond, rpc)
-      // The restore may have ended while the store was down.
-      if (this.#source.isCurrent === false)
-        return respond(err({ kind: 'ServerIsBusy', reason: 'PD has not confirmed the restore', backoffMs: 100 }))
-      if (unfinishedRestores(this.#source.registry).some(one => one.run === run)) return handler(request, respond, rpc)
-      respond(err({ kind: 'ServerIsBusy', reason: 'another command has the restore, or it has ended', backoffMs: 200 }))
-    }
-  }
-
   handlers<Handlers extends RpcHandlers>(handlers: Handlers): Handlers {
-    const gated = (name: RpcName, inner: RpcHandler<RpcName>): RpcHandler<RpcName> => {
-      const handler = restoreWrites.includes(name) ? this.#fenced(inner) : inner
+    const gated = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
       const [find, findRead] = [finderOf(name), keyspaceOfRead[name]]
       if (find === undefined) return handler
       return (request, respond, rpc) => {

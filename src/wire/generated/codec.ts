@@ -412,7 +412,9 @@ export function readPdExportResponse(r: BodyReader, t: number): Responses['PdExp
 export function writePdIngestRequest(w: FrameWriter, v: Requests['PdIngest']): number {
   const t = w.table(layouts.pdIngestRequestLayout)
   w.setBig(t + 4, v.afterTs)
-  blocks.writeRows(w, t + 12, v.rows)
+  blocks.writeRows(w, t + 20, v.rows)
+  if (v.restoreRun === undefined) w.absent(t, 8)
+  else w.setU64(t + 12, v.restoreRun)
   return t
 }
 
@@ -421,6 +423,7 @@ export function readPdIngestRequest(r: BodyReader, t: number): Requests['PdInges
   return {
     afterTs: r.fieldBig(t, vt, 4) as never,
     rows: blocks.readRows(r, r.target(t, vt, 6))!,
+    restoreRun: r.fieldU64OrNone(t, vt, 8) as never,
   }
 }
 
@@ -1331,6 +1334,65 @@ export function readRestoreKeyspaceResponse(r: BodyReader, t: number): Responses
   }
 }
 
+export function writeMarkRestoreRequest(w: FrameWriter, v: Requests['MarkRestore']): number {
+  const t = w.table(layouts.markRestoreRequestLayout)
+  w.string(t + 12, v.record)
+  w.setBig(t + 4, v.revision)
+  return t
+}
+
+export function readMarkRestoreRequest(r: BodyReader, t: number): Requests['MarkRestore'] {
+  const vt = r.vtable(t)
+  return {
+    record: r.string(t, vt, 4),
+    revision: r.fieldBig(t, vt, 6) as never,
+  }
+}
+
+export function writeMarkRestoreResponse(w: FrameWriter, v: Responses['MarkRestore']): number {
+  const t = w.table(layouts.markRestoreResponseLayout)
+  w.absent(t, 4)
+  w.setU8(t + 16, v.isStored ? 1 : 0)
+  w.setBig(t + 4, v.revision)
+  w.setU8(t + 17, v.isFenced ? 1 : 0)
+  return t
+}
+
+export function readMarkRestoreResponse(r: BodyReader, t: number): Responses['MarkRestore'] {
+  const vt = r.vtable(t)
+  return {
+    isStored: r.fieldU8(t, vt, 6) !== 0,
+    revision: r.fieldBig(t, vt, 8) as never,
+    isFenced: r.fieldU8(t, vt, 10) !== 0,
+  }
+}
+
+export function writeCheckRestoreRequest(w: FrameWriter, v: Requests['CheckRestore']): number {
+  const t = w.table(layouts.checkRestoreRequestLayout)
+  w.setU64(t + 4, v.restoreRun)
+  return t
+}
+
+export function readCheckRestoreRequest(r: BodyReader, t: number): Requests['CheckRestore'] {
+  const vt = r.vtable(t)
+  return {
+    restoreRun: r.fieldU64(t, vt, 4) as never,
+  }
+}
+
+export function writeDrainRestoresRequest(w: FrameWriter, v: Requests['DrainRestores']): number {
+  const t = w.table(layouts.drainRestoresRequestLayout)
+  w.link(t + 4, writeRequestContext(w, v.context))
+  return t
+}
+
+export function readDrainRestoresRequest(r: BodyReader, t: number): Requests['DrainRestores'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+  }
+}
+
 export function writeRawGetRequest(w: FrameWriter, v: Requests['RawGet']): number {
   const t = w.table(layouts.rawGetRequestLayout)
   w.link(t + 4, writeRequestContext(w, v.context))
@@ -1909,17 +1971,19 @@ export function readSyncLogBackupResponse(r: BodyReader, t: number): Responses['
 
 export function writeControlLogBackupRequest(w: FrameWriter, v: Requests['ControlLogBackup']): number {
   const t = w.table(layouts.controlLogBackupRequestLayout)
-  w.string(t + 28, v.action)
+  w.string(t + 36, v.action)
   w.setBig(t + 4, v.revision)
-  w.bytes(t + 32, v.info)
+  w.bytes(t + 40, v.info)
   w.setBig(t + 12, v.startTs)
   w.setBig(t + 20, v.wantedTs)
   if (v.baseTs === undefined) w.absent(t, 14)
-  else w.string(t + 36, v.baseTs)
+  else w.string(t + 44, v.baseTs)
   if (v.isBasePending === undefined) w.absent(t, 16)
-  else w.setU8(t + 40, v.isBasePending ? 1 : 0)
+  else w.setU8(t + 48, v.isBasePending ? 1 : 0)
   if (v.isWriteOnce === undefined) w.absent(t, 18)
-  else w.setU8(t + 41, v.isWriteOnce ? 1 : 0)
+  else w.setU8(t + 49, v.isWriteOnce ? 1 : 0)
+  if (v.restoreRun === undefined) w.absent(t, 20)
+  else w.setU64(t + 28, v.restoreRun)
   return t
 }
 
@@ -1934,6 +1998,7 @@ export function readControlLogBackupRequest(r: BodyReader, t: number): Requests[
     baseTs: r.stringOrNone(t, vt, 14),
     isBasePending: r.fieldU8(t, vt, 16) !== 0,
     isWriteOnce: r.fieldU8(t, vt, 18) !== 0,
+    restoreRun: r.fieldU64OrNone(t, vt, 20) as never,
   }
 }
 
@@ -3214,10 +3279,12 @@ export function readGetGcStatusRequest(r: BodyReader, t: number): Requests['GetG
 
 export function writeSetGcBarrierRequest(w: FrameWriter, v: Requests['SetGcBarrier']): number {
   const t = w.table(layouts.setGcBarrierRequestLayout)
-  w.string(t + 20, v.owner)
+  w.string(t + 28, v.owner)
   w.setBig(t + 4, v.ts)
-  w.string(t + 24, v.reason)
+  w.string(t + 32, v.reason)
   w.setU64(t + 12, v.ttlMs)
+  if (v.restoreRun === undefined) w.absent(t, 12)
+  else w.setU64(t + 20, v.restoreRun)
   return t
 }
 
@@ -3228,13 +3295,16 @@ export function readSetGcBarrierRequest(r: BodyReader, t: number): Requests['Set
     ts: r.fieldBig(t, vt, 6) as never,
     reason: r.string(t, vt, 8),
     ttlMs: r.fieldU64(t, vt, 10) as never,
+    restoreRun: r.fieldU64OrNone(t, vt, 12) as never,
   }
 }
 
 export function writeRaiseSafePointRequest(w: FrameWriter, v: Requests['RaiseSafePoint']): number {
   const t = w.table(layouts.raiseSafePointRequestLayout)
   w.setBig(t + 4, v.safePoint)
-  w.setU8(t + 12, v.resetsAge ? 1 : 0)
+  w.setU8(t + 20, v.resetsAge ? 1 : 0)
+  if (v.restoreRun === undefined) w.absent(t, 8)
+  else w.setU64(t + 12, v.restoreRun)
   return t
 }
 
@@ -3243,6 +3313,7 @@ export function readRaiseSafePointRequest(r: BodyReader, t: number): Requests['R
   return {
     safePoint: r.fieldBig(t, vt, 4) as never,
     resetsAge: r.fieldU8(t, vt, 6) !== 0,
+    restoreRun: r.fieldU64OrNone(t, vt, 8) as never,
   }
 }
 
@@ -3290,7 +3361,9 @@ export function readPlacementResponse(r: BodyReader, t: number): Responses['GetP
 
 export function writeSetPlacementRequest(w: FrameWriter, v: Requests['SetPlacement']): number {
   const t = w.table(layouts.setPlacementRequestLayout)
-  w.string(t + 4, v.rules)
+  w.string(t + 12, v.rules)
+  if (v.restoreRun === undefined) w.absent(t, 6)
+  else w.setU64(t + 4, v.restoreRun)
   return t
 }
 
@@ -3298,6 +3371,7 @@ export function readSetPlacementRequest(r: BodyReader, t: number): Requests['Set
   const vt = r.vtable(t)
   return {
     rules: r.string(t, vt, 4),
+    restoreRun: r.fieldU64OrNone(t, vt, 6) as never,
   }
 }
 
@@ -3894,12 +3968,14 @@ export function readGetRegistryResponse(r: BodyReader, t: number): Responses['Ge
 
 export function writeRestoreRegistryRequest(w: FrameWriter, v: Requests['RestoreRegistry']): number {
   const t = w.table(layouts.restoreRegistryRequestLayout)
-  w.bytes(t + 4, v.registry)
-  w.setU8(t + 12, v.isCheck ? 1 : 0)
+  w.bytes(t + 12, v.registry)
+  w.setU8(t + 20, v.isCheck ? 1 : 0)
   if (v.renumbers === undefined) w.absent(t, 8)
-  else w.setU8(t + 13, v.renumbers ? 1 : 0)
+  else w.setU8(t + 21, v.renumbers ? 1 : 0)
   if (v.unnamedIds === undefined) w.absent(t, 10)
-  else w.u64s(t + 8, v.unnamedIds)
+  else w.u64s(t + 16, v.unnamedIds)
+  if (v.restoreRun === undefined) w.absent(t, 12)
+  else w.setU64(t + 4, v.restoreRun)
   return t
 }
 
@@ -3910,6 +3986,7 @@ export function readRestoreRegistryRequest(r: BodyReader, t: number): Requests['
     isCheck: r.fieldU8(t, vt, 6) !== 0,
     renumbers: r.fieldU8(t, vt, 8) !== 0,
     unnamedIds: r.u64sOrNone(t, vt, 10) as never,
+    restoreRun: r.fieldU64OrNone(t, vt, 12) as never,
   }
 }
 
@@ -6931,6 +7008,24 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.restoreKeyspaceRequestLayout, responseLayout: layouts.restoreKeyspaceResponseLayout,
     writeRequest: writeRestoreKeyspaceRequest, readRequest: readRestoreKeyspaceRequest,
     writeResponse: writeRestoreKeyspaceResponse, readResponse: readRestoreKeyspaceResponse,
+  },
+  MarkRestore: {
+    name: 'MarkRestore', kind: 267,
+    requestLayout: layouts.markRestoreRequestLayout, responseLayout: layouts.markRestoreResponseLayout,
+    writeRequest: writeMarkRestoreRequest, readRequest: readMarkRestoreRequest,
+    writeResponse: writeMarkRestoreResponse, readResponse: readMarkRestoreResponse,
+  },
+  CheckRestore: {
+    name: 'CheckRestore', kind: 268,
+    requestLayout: layouts.checkRestoreRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeCheckRestoreRequest, readRequest: readCheckRestoreRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  DrainRestores: {
+    name: 'DrainRestores', kind: 269,
+    requestLayout: layouts.drainRestoresRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeDrainRestoresRequest, readRequest: readDrainRestoresRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   AcquireTokens: {
     name: 'AcquireTokens', kind: 270,

@@ -420,10 +420,11 @@ export const pdExportResponseLayout: Layout = {
 }
 
 export const pdIngestRequestLayout: Layout = {
-  name: 'PdIngestRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 4, 12],
+  name: 'PdIngestRequest', isResponse: false, tableBytes: 24, vtable: [10, 24, 4, 20, 12],
   fields: [
     { path: 'afterTs', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'restoreRun', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -851,6 +852,38 @@ export const restoreKeyspaceResponseLayout: Layout = {
   ],
 }
 
+export const markRestoreRequestLayout: Layout = {
+  name: 'MarkRestoreRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 12, 4],
+  fields: [
+    { path: 'record', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const markRestoreResponseLayout: Layout = {
+  name: 'MarkRestoreResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 12, 16, 4, 17],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'isStored', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'revision', slot: 8, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isFenced', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const checkRestoreRequestLayout: Layout = {
+  name: 'CheckRestoreRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  fields: [
+    { path: 'restoreRun', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const drainRestoresRequestLayout: Layout = {
+  name: 'DrainRestoresRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+  ],
+}
+
 export const rawGetRequestLayout: Layout = {
   name: 'RawGetRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
@@ -1141,7 +1174,7 @@ export const syncLogBackupResponseLayout: Layout = {
 }
 
 export const controlLogBackupRequestLayout: Layout = {
-  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 44, vtable: [20, 44, 28, 4, 32, 12, 20, 36, 40, 41],
+  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 52, vtable: [22, 52, 36, 4, 40, 12, 20, 44, 48, 49, 28],
   fields: [
     { path: 'action', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1151,6 +1184,7 @@ export const controlLogBackupRequestLayout: Layout = {
     { path: 'baseTs', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isBasePending', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isWriteOnce', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'restoreRun', slot: 20, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1759,20 +1793,22 @@ export const getGcStatusRequestLayout: Layout = {
 }
 
 export const setGcBarrierRequestLayout: Layout = {
-  name: 'SetGcBarrierRequest', isResponse: false, tableBytes: 28, vtable: [12, 28, 20, 4, 24, 12],
+  name: 'SetGcBarrierRequest', isResponse: false, tableBytes: 36, vtable: [14, 36, 28, 4, 32, 12, 20],
   fields: [
     { path: 'owner', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'ts', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'reason', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'ttlMs', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'restoreRun', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const raiseSafePointRequestLayout: Layout = {
-  name: 'RaiseSafePointRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 4, 12],
+  name: 'RaiseSafePointRequest', isResponse: false, tableBytes: 24, vtable: [10, 24, 4, 20, 12],
   fields: [
     { path: 'safePoint', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'resetsAge', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'restoreRun', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1798,9 +1834,10 @@ export const placementResponseLayout: Layout = {
 }
 
 export const setPlacementRequestLayout: Layout = {
-  name: 'SetPlacementRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  name: 'SetPlacementRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 12, 4],
   fields: [
     { path: 'rules', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'restoreRun', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2085,12 +2122,13 @@ export const getRegistryResponseLayout: Layout = {
 }
 
 export const restoreRegistryRequestLayout: Layout = {
-  name: 'RestoreRegistryRequest', isResponse: false, tableBytes: 16, vtable: [12, 16, 4, 12, 13, 8],
+  name: 'RestoreRegistryRequest', isResponse: false, tableBytes: 24, vtable: [14, 24, 12, 20, 21, 16, 4],
   fields: [
     { path: 'registry', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'isCheck', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'renumbers', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'unnamedIds', slot: 10, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'restoreRun', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -39,6 +39,9 @@ export interface SchemaKinds {
   ChangeKeyspace: 264
   SurveyKeyspaces: 265
   RestoreKeyspace: 266
+  MarkRestore: 267
+  CheckRestore: 268
+  DrainRestores: 269
   RawGet: 16
   RawPut: 17
   RawDelete: 18
@@ -167,6 +170,9 @@ export interface SchemaRequests {
   ChangeKeyspace: ChangeKeyspaceRequest
   SurveyKeyspaces: SurveyKeyspacesRequest
   RestoreKeyspace: RestoreKeyspaceRequest
+  MarkRestore: MarkRestoreRequest
+  CheckRestore: CheckRestoreRequest
+  DrainRestores: DrainRestoresRequest
   RawGet: RawGetRequest
   RawPut: RawPutRequest
   RawDelete: RawDeleteRequest
@@ -295,6 +301,9 @@ export interface SchemaResponses {
   ChangeKeyspace: ChangeKeyspaceResponse
   SurveyKeyspaces: SurveyKeyspacesResponse
   RestoreKeyspace: RestoreKeyspaceResponse
+  MarkRestore: MarkRestoreResponse
+  CheckRestore: Empty
+  DrainRestores: Empty
   RawGet: RawGetResponse
   RawPut: RawPutResponse
   RawDelete: Empty
@@ -452,6 +461,7 @@ export interface PdExportResponse {
 export interface PdIngestRequest {
   readonly afterTs: bigint
   readonly rows: PackedRows
+  readonly restoreRun?: number | undefined
 }
 export interface PingRequest {
   readonly sentAtMs: number
@@ -592,6 +602,21 @@ export interface RestoreKeyspaceResponse {
   readonly id: number
   readonly ts: bigint
 }
+export interface MarkRestoreRequest {
+  readonly record: string
+  readonly revision: bigint
+}
+export interface MarkRestoreResponse {
+  readonly isStored: boolean
+  readonly revision: bigint
+  readonly isFenced: boolean
+}
+export interface CheckRestoreRequest {
+  readonly restoreRun: number
+}
+export interface DrainRestoresRequest {
+  readonly context: RequestContext
+}
 export interface RawGetRequest {
   readonly context: RequestContext
   readonly key: Uint8Array
@@ -721,6 +746,7 @@ export interface ControlLogBackupRequest {
   readonly baseTs?: string | undefined
   readonly isBasePending?: boolean | undefined
   readonly isWriteOnce?: boolean | undefined
+  readonly restoreRun?: number | undefined
 }
 export interface ControlLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
@@ -925,10 +951,12 @@ export interface SetGcBarrierRequest {
   readonly ts: bigint
   readonly reason: string
   readonly ttlMs: number
+  readonly restoreRun?: number | undefined
 }
 export interface RaiseSafePointRequest {
   readonly safePoint: bigint
   readonly resetsAge: boolean
+  readonly restoreRun?: number | undefined
 }
 export interface GcStatusResponse {
   readonly safePoint: bigint
@@ -943,6 +971,7 @@ export interface PlacementResponse {
 }
 export interface SetPlacementRequest {
   readonly rules: string
+  readonly restoreRun?: number | undefined
 }
 export interface PlacementCheckResponse {
   readonly regions: number
@@ -1055,6 +1084,7 @@ export interface RestoreRegistryRequest {
   readonly isCheck: boolean
   readonly renumbers?: boolean | undefined
   readonly unnamedIds?: readonly number[] | undefined
+  readonly restoreRun?: number | undefined
 }
 export interface RestoreRegistryResponse {
   readonly warnings: readonly string[]

@@ -1,0 +1,106 @@
+/** PD's part of the fence against a restore's late requests (docs/design/ingest.md#late-requests). It decides which command may write. */
+import type { ServerError } from '../../common/errors.js'
+import { utf8 } from '../../common/encoding/bytes.js'
+import { err, ok } from '../../common/result.js'
+import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../../meta/files/restore-record.js'
+import { unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { etcdErrorOf } from '../../pd/backup-handlers.js'
+import { CompareTarget } from '../../pd/core/etcd/types.js'
+import { compareOf, putOp } from '../../pd/etcd/operations.js'
+import type { MemberNode } from '../../pd/member-node.js'
+import type { HandlersOf, RpcHandler } from '../../transport/api.js'
+import type { Requests, RpcResult } from '../../wire/messages.js'
+import { restorePdWrites } from '../../wire/restore-writes.js'
+import type { RestorePdWrite } from '../../wire/restore-writes.js'
+
+type Wrapped = RestorePdWrite | 'RestoreKeyspace'
+
+export class PdRestoreFence {
+  readonly #node: MemberNode
+  /** The restores' writes that have no response yet. PD's admission of requests bounds them. */
+  readonly #running = new Set<Promise<void>>()
+
+  constructor(node: MemberNode) {
+    this.#node = node
+  }
+
+  /** @returns the handlers that replace those of `inner`, and the fence's own */
+  handlers(inner: HandlersOf<Wrapped>): HandlersOf<Wrapped | 'CheckRestore' | 'MarkRestore'> {
+    const fenced = restorePdWrites.map(name => [name, this.#fenced(inner[name] as RpcHandler<RestorePdWrite>)])
+    return {
+      ...(Object.fromEntries(fenced) as HandlersOf<RestorePdWrite>),
+      RestoreKeyspace: (request, respond, rpc) => {
+        const drained: typeof respond = result => void this.#drain().then(() => respond(result))
+        inner.RestoreKeyspace(request, request.action === 'resume' ? drained : respond, rpc)
+      },
+      CheckRestore: ({ restoreRun }, respond) => {
+        void this.#refusalOf(restoreRun).then(refusal => respond(refusal === undefined ? ok({}) : err(refusal)))
+      },
+      MarkRestore: (request, respond) => {
+        void this.#mark(request)
+          .catch((error: unknown) => err(etcdErrorOf(error)))
+          .then(respond)
+      },
+    }
+  }
+
+  #fenced(handler: RpcHandler<RestorePdWrite>): RpcHandler<RestorePdWrite> {
+    return (request, respond, rpc) => {
+      if (request.restoreRun === undefined) return handler(request, respond, rpc)
+      const running = this.#refusalOf(request.restoreRun)
+        .then(refusal =>
+          refusal === undefined
+            ? new Promise<RpcResult<RestorePdWrite>>(resolve => handler(request, resolve, rpc))
+            : err(refusal),
+        )
+        .finally(() => this.#running.delete(running))
+        .then(respond)
+      this.#running.add(running)
+    }
+  }
+
+  /** Waits for the writes that may have passed their check before a change of the command. */
+  async #drain(): Promise<void> {
+    await Promise.allSettled([...this.#running])
+  }
+
+  /** Why this member cannot decide now. */
+  get #obstacle(): ServerError | undefined {
+    const { leadership } = this.#node
+    if (leadership === undefined) return this.#node.notLeader()
+    const reason = 'PD waits for the stores to confirm that its data is current'
+    return leadership.guard.isOpen ? undefined : { kind: 'ServerIsBusy', reason, backoffMs: 100 }
+  }
+
+  /** It reads after a quorum round, so a leader that was paused cannot admit a command that its successor has replaced. */
+  async #refusalOf(run: number): Promise<ServerError | undefined> {
+    const obstacle = this.#obstacle ?? (await this.#node.etcd.sync().then(() => this.#obstacle, etcdErrorOf))
+    if (obstacle !== undefined) return obstacle
+    const { etcd, registry } = this.#node.state
+    const record = parseRestoreRecord(etcd.history.get(restoreRecordKey)?.value)
+    const mayWrite =
+      (record !== undefined && runNumberOf(record) === run) ||
+      unfinishedRestores(registry).some(one => one.run === run && one.job.isWritten !== true)
+    return mayWrite ? undefined : { kind: 'InvalidArgument', reason: lostRestoreText }
+  }
+
+  /** The key stays when the restore ends. Its revision so never returns to one that a delayed request names. */
+  async #mark({ record, revision }: Requests['MarkRestore']): Promise<RpcResult<'MarkRestore'>> {
+    const obstacle = this.#obstacle
+    if (obstacle !== undefined) return err(obstacle)
+    const [node, key] = [this.#node, utf8(restoreRecordKey)]
+    const { succeeded } = await node.etcd.txn({
+      compare: [compareOf({ key, target: CompareTarget.mod, modRevision: revision })],
+      success: [putOp({ key, value: utf8(record) })],
+      failure: [],
+    })
+    await this.#drain()
+    const { leadership } = node
+    if (leadership === undefined) return err(node.notLeader())
+    return ok({
+      isStored: succeeded,
+      revision: BigInt(node.state.etcd.history.get(restoreRecordKey)?.modRevision ?? 0),
+      isFenced: leadership.obstacleTo('keyspaceRestores') === undefined,
+    })
+  }
+}

@@ -1,0 +1,305 @@
+/** Once a restore has ended, no request of an earlier command, or an earlier attempt of its own, changes the cluster. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import t from 'tap'
+import type { Test } from 'tap'
+import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
+import type { ClusterLink } from '../../src/backup/cluster-link.js'
+import { createBackup } from '../../src/backup/create.js'
+import { abandonKeyspace, restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
+import { fetchRegistry } from '../../src/backup/registry.js'
+import { restoreBackup } from '../../src/backup/restore.js'
+import { restorePoint } from '../../src/backup/restore-point.js'
+import { RestoreState } from '../../src/backup/restore-state.js'
+import { DirectoryStorage } from '../../src/backup/storage/directory.js'
+import { RawClient } from '../../src/client/raw-client.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
+import type { Ts } from '../../src/common/ids.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
+import { err } from '../../src/common/result.js'
+import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
+import { keyspacesOf } from '../../src/meta/keyspaces.js'
+import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'
+import type { PdClient } from '../../src/pd/api.js'
+import { keyspaceMax } from '../../src/rawkv/codec.js'
+import { startCluster } from '../../src/server/cluster.js'
+import type { Cluster } from '../../src/server/cluster.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import type { Requests, RpcName } from '../../src/wire/messages.js'
+import { useSteadyClock } from '../steady-clock.js'
+import { noResponse, onFaultyLink } from './faulty-link.js'
+import type { Fault, Sent } from './faulty-link.js'
+import { checksumOf, onCluster } from './kit.js'
+import { LogMaker } from './log-kit.js'
+
+useSteadyClock()
+const location = join(t.testdir(), 'location')
+const storage = new DirectoryStorage(location)
+const work = { concurrency: 1, bytesPerSecond: 0, withMetadata: true, isDirect: false }
+const rule = { group_id: 'app', id: 'all', start_key: '', end_key: '', role: 'voter', count: 1 }
+const putEtcd = (link: ClusterLink, value: string): Promise<unknown> =>
+  link.callPd('PdIngest', { afterTs: tsZero, rows: PackedRows.of([{ key: utf8('/app'), value: utf8(value) }]) })
+
+const source = await startCluster({ stores: 1 })
+t.teardown(() => source.close())
+const from = source.client()
+await from.pd.changeKeyspace({ action: 'create', name: 'shop', id: 1 })
+for (const keyspace of [0, 1, keyspaceMax]) await source.client({ keyspace }).raw.put('raw', 'restored')
+await from.transact(txn => txn.put('txn', 'restored'))
+await from.pd.setPlacement(JSON.stringify([rule]))
+await onCluster(source, link => putEtcd(link, 'restored'))
+const log = new LogMaker(location, String(from.pd.clusterId), await from.pd.tso(1))
+await onCluster(source, link =>
+  createBackup(link, storage, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test' }),
+)
+const [startTs, commitTs] = [await from.pd.tso(1), await from.pd.tso(1)]
+await log.flush(1, [{ key: encodeBytes(utf8('x\0\0\0logged')), startTs, commitTs, isDelete: false, value: utf8('v') }])
+const pointTs: Ts = await from.pd.tso(1)
+log.checkpoint(pointTs)
+await log.claimBackups()
+
+type Command = (link: ClusterLink) => Promise<unknown>
+const restore: Command = link => restoreBackup(link, storage, work)
+const toPoint: Command = link => restorePoint(link, storage, { ...work, to: { fromTs: pointTs, toTs: pointTs } })
+const abandon: Command = link => abandonRestore(link, storage, { ...work, isForced: true })
+const fill: Command = link => restoreKeyspace(link, storage, { ...work, keyspace: 'shop' })
+const abandonFill: Command = async link => await abandonKeyspace(link, (await restoreToAbandon(link, storage, 'shop'))!)
+/** Stores accept a replay only during a GC pause, such as that of the next restore. */
+const abandonAndPause: Command = async link => {
+  await abandon(link)
+  await link.pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.br, await link.pd.tso(1)))
+}
+
+/** The stores run in this process, so this reaches their PD clients. */
+const pdClients = Object.getPrototypeOf(from.pd) as PdClient
+const { checkRestore } = pdClients
+t.afterEach(() => void (pdClients.checkRestore = checkRestore))
+
+/** Holds a request. @returns a function that lets it go on, and resolves to the server's response */
+type Hold = (sent: Sent) => Promise<Sent['deliver']>
+const onTheWay: Hold = sent => Promise.resolve(sent.deliver)
+const afterTheCheck: Hold = sent =>
+  new Promise(held => {
+    pdClients.checkRestore = async function (this: PdClient, run: number): Promise<void> {
+      pdClients.checkRestore = checkRestore
+      await checkRestore.call(this, run)
+      await new Promise<void>(release => held(() => (release(), response)))
+    }
+    const response = sent.deliver()
+  })
+
+const stateOf = (cluster: Cluster): Promise<object> =>
+  onCluster(cluster, async link => ({
+    rows: await checksumOf(cluster),
+    etcd: (await link.callPd('PdExport', { after: utf8('/') })).rows.unpack().map(({ value }) => fromUtf8(value)),
+    placement: await link.pd.getPlacement(),
+    registry: (await fetchRegistry(link)).entries(),
+    barriers: (await link.pd.getGcStatus()).barriers.flatMap(({ owner }) =>
+      /^restore-\w{12}$/.test(owner) ? [] : owner,
+    ),
+    mark: await new RestoreState(link).read(),
+  }))
+
+async function useAsClient(cluster: Cluster): Promise<void> {
+  await cluster.client().transact(txn => txn.put('new', 'client'))
+  await onCluster(cluster, async link => {
+    const isOpen = !keyspacesOf(await fetchRegistry(link)).closed.has(1)
+    for (const keyspace of [0, keyspaceMax, ...(isOpen ? [1] : [])])
+      await new RawClient(link.router, keyspace, link.timeoutMs).put('raw', 'client')
+    await putEtcd(link, 'client')
+    await link.pd.setPlacement(JSON.stringify([{ ...rule, index: 7 }]))
+  })
+}
+
+const unimplemented = { answered: true, result: err({ kind: 'Unimplemented', what: 'it' } as const) } as const
+const withoutStaging: Fault = ({ name }) => (name === 'StageRows' ? unimplemented : undefined)
+
+/** Stops a restore before it compares and ends, as kill -9 would. */
+async function interrupt(cluster: Cluster): Promise<void> {
+  const controller = new AbortController()
+  const onProgress = ({ done, total }: { done: number; total: number }): void => {
+    if (done === total) controller.abort()
+  }
+  const options = { ...work, signal: controller.signal, onProgress }
+  await assert.rejects(
+    onCluster(cluster, link => restoreBackup(link, storage, options)),
+    { name: 'AbortError' },
+  )
+}
+
+interface Case {
+  readonly first: Command
+  /** The first request of this kind that `matches` is held. */
+  readonly name: RpcName
+  readonly matches?: (request: never) => boolean
+  /** Absent: the first command takes the request for lost, repeats it, and finishes. */
+  readonly second?: Command
+  readonly fault?: Fault
+  readonly stores?: number
+  /** Runs before the first command, before the second, and before the request goes on. */
+  readonly around?: Partial<Record<'first' | 'second' | 'release', (cluster: Cluster) => Promise<unknown>>>
+}
+
+async function check(test: Test, hold: Hold, one: Case): Promise<void> {
+  const { first, second, matches = () => true, around = {} } = one
+  const target = await startCluster({ stores: one.stores ?? 1 })
+  test.teardown(() => target.close())
+  await around.first?.(target)
+  let release: Sent['deliver'] | undefined
+  let before: object | undefined
+  const goOn = async (): ReturnType<Sent['deliver']> => {
+    await around.release?.(target)
+    await useAsClient(target)
+    before = await stateOf(target)
+    return await release!()
+  }
+  const fault: Fault = async sent => {
+    if (release !== undefined || sent.name !== one.name || !matches(sent.request as never))
+      return await one.fault?.(sent)
+    release = await hold(sent)
+    if (second === undefined) return noResponse
+    await around.second?.(target)
+    await onCluster(target, second)
+    return await goOn()
+  }
+  // The connection of the held request stays open until it has its response.
+  const outcome = await onFaultyLink(target, fault, async link => {
+    const ended = await first(link).then(() => 'finished', String)
+    if (second === undefined) await goOn()
+    return ended
+  })
+  test.same(await stateOf(target), before)
+  test.match(outcome, second === undefined ? /^finished$/ : /another .*command has/)
+}
+
+const hasRows = ({ rows }: Requests['KvIngest' | 'KvReplay' | 'PdIngest']): boolean => rows.length > 0
+const hasClientKeys = ({ start, end }: Requests['KvDeleteRange']): boolean => start[0]! <= 0x78 && end[0]! > 0x78
+/** The raw rows of keyspace 0 follow its transactional ones. */
+const secondOne = (): (() => boolean) => {
+  let count = 0
+  return () => ++count === 2
+}
+const interrupted = { first: interrupt }
+
+for (const [place, hold] of Object.entries({ 'on its way': onTheWay, "after the store's check": afterTheCheck })) {
+  const cases: Readonly<Record<string, Case>> = {
+    'an ingest': { first: restore, name: 'IngestFiles', matches: secondOne(), second: restore },
+    'an ingest, with --keep-data': { first: restore, name: 'IngestFiles', matches: secondOne(), second: forgetRestore },
+    'an ingest that its own command has repeated': { first: restore, name: 'RawIngest', fault: withoutStaging },
+    'a raw batch': { first: restore, name: 'RawIngest', fault: withoutStaging, second: restore },
+    'a transactional batch': {
+      first: restore,
+      name: 'KvIngest',
+      matches: hasRows,
+      fault: withoutStaging,
+      second: abandon,
+    },
+    'a replay': { first: toPoint, name: 'KvReplay', matches: hasRows, second: abandonAndPause },
+    'a destruction of --to': { first: toPoint, name: 'KvDeleteRange', matches: hasClientKeys, second: toPoint },
+    'a destruction of abandon': { first: abandon, name: 'KvDeleteRange', second: abandon, around: interrupted },
+    'a raw range deletion of abandon': {
+      first: abandon,
+      name: 'RawDeleteRange',
+      second: abandon,
+      around: interrupted,
+    },
+    'a raw deletion of abandon': { first: abandon, name: 'RawBatchDelete', second: abandon, around: interrupted },
+    "a keyspace's ingest": { first: fill, name: 'IngestFiles', second: fill },
+    "an abandoned keyspace's batch": { first: fill, name: 'RawIngest', fault: withoutStaging, second: abandonFill },
+    "a keyspace's batch that its own command has repeated": { first: fill, name: 'RawIngest', fault: withoutStaging },
+  }
+  for (const [what, one] of Object.entries(cases)) await t.test(`${what}, held ${place}`, t => check(t, hold, one))
+}
+
+const pdCases: Readonly<Record<string, Case>> = {
+  'etcd keys': { first: restore, name: 'PdIngest', matches: hasRows, second: restore },
+  'placement rules': { first: restore, name: 'SetPlacement', second: restore },
+  'a new history': {
+    first: restore,
+    name: 'RestoreRegistry',
+    matches: ({ registry }: Requests['RestoreRegistry']) => Buffer.from(registry).includes('histories'),
+    second: restore,
+  },
+  'the GC pause': { first: toPoint, name: 'SetGcBarrier', second: toPoint },
+  'the end of the GC pause': {
+    first: toPoint,
+    name: 'SetGcBarrier',
+    matches: ({ owner, ts }: Requests['SetGcBarrier']) => owner === gcPauseOwners.karst && ts === tsZero,
+    second: async link => {
+      await abandon(link)
+      await link.pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.karst, await link.pd.tso(1)))
+    },
+  },
+  'the first mark': { first: restore, name: 'MarkRestore', second: restore },
+}
+for (const [what, one] of Object.entries(pdCases))
+  await t.test(`${what}, held on its way`, t => check(t, onTheWay, one))
+
+await t.test('a write stays void if its store loses the leadership and regains it', async t => {
+  const leadAt = (index: number) => (cluster: Cluster) =>
+    onCluster(cluster, link =>
+      waitFor('the transfer', patienceMs, async () => {
+        const [key, toStoreId] = [encodeBytes(utf8('r\0\0\0raw')), cluster.stores[index]!.storeId as never]
+        if ((await link.leaderOf(key)).storeId === toStoreId) return true
+        await link.call('TransferLeader', 'idempotentWrite', key, context => ({ context, toStoreId })).catch(String)
+        return undefined
+      }),
+    )
+  const around = { first: leadAt(0), second: leadAt(1), release: leadAt(0) }
+  const one = { first: restore, name: 'RawIngest', fault: withoutStaging, second: restore, stores: 3, around } as const
+  await check(t, afterTheCheck, one)
+})
+
+await t.test('a store that cannot reach PD refuses the write', async t => {
+  const cutOff: Hold = sent =>
+    Promise.resolve(async () => {
+      pdClients.checkRestore = () => Promise.reject(new PdUnavailableError('no member responds'))
+      const response = await sent.deliver()
+      pdClients.checkRestore = checkRestore
+      t.match(response, { result: { error: { kind: 'ServerIsBusy' } } })
+      return response
+    })
+  await check(t, cutOff, { first: fill, name: 'IngestFiles', second: fill })
+})
+
+await t.test('abandon does not continue a restore that ended after it had found the mark in PD alone', async t => {
+  const first = async (cluster: Cluster): Promise<void> => {
+    await interrupt(cluster)
+    await onCluster(cluster, link => link.metadata.delete('karst-restore/record'))
+  }
+  await check(t, onTheWay, { first: abandon, name: 'RawCas', second: restore, around: { first } })
+})
+
+await t.test('without the fence a restore works, and a displaced command marks the cluster again', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  pdClients.checkRestore = () => Promise.reject(new PdRefusedError('CheckRestore', unimplemented.result.error))
+  const old: Fault = ({ name }) => (name === 'MarkRestore' || name === 'DrainRestores' ? unimplemented : undefined)
+  let isOvertaken = false
+  const overtaken: Fault = async sent => {
+    if (sent.name !== 'StageRows' || isOvertaken) return await old(sent)
+    isOvertaken = true
+    await onFaultyLink(target, old, restore)
+    t.equal(await checksumOf(target), await checksumOf(source))
+    return undefined
+  }
+  await t.rejects(onFaultyLink(target, overtaken, restore), { message: /has taken over or ended this restore/ })
+  t.ok(await onCluster(target, link => new RestoreState(link).read()))
+})
+
+await t.test('a failure of the check after the claim says how to go on, and leaves the mark', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  let isClaimed = false
+  const refusing: Fault = ({ name }) => {
+    isClaimed ||= name === 'RawCas'
+    return isClaimed && name === 'RawExport' ? unimplemented : undefined
+  }
+  await t.rejects(onFaultyLink(target, refusing, restore), {
+    code: 'Unsupported',
+    message: /\nthe restore of backup .* is unfinished.*karst backup abandon/,
+  })
+  t.match(await onCluster(target, restore), { isResumed: true })
+})
