@@ -17,10 +17,11 @@ import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { Ts } from '../../src/common/ids.js'
+import { overlaps } from '../../src/common/keys/key-range.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { err } from '../../src/common/result.js'
 import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
-import { keyspacesOf } from '../../src/meta/keyspaces.js'
+import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
 import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { keyspaceMax } from '../../src/rawkv/codec.js'
@@ -175,7 +176,7 @@ async function check(test: Test, hold: Hold, one: Case): Promise<void> {
 }
 
 const hasRows = ({ rows }: Requests['KvIngest' | 'KvReplay' | 'PdIngest']): boolean => rows.length > 0
-const hasClientKeys = ({ start, end }: Requests['KvDeleteRange']): boolean => start[0]! <= 0x78 && end[0]! > 0x78
+const hasClientKeys = (range: Requests['KvDeleteRange']): boolean => overlaps(range, keyspaceRanges(0)[1])
 /** The raw rows of keyspace 0 follow its transactional ones. */
 const secondOne = (): (() => boolean) => {
   let count = 0
@@ -262,6 +263,20 @@ await t.test('a store that cannot reach PD refuses the write', async t => {
       return response
     })
   await check(t, cutOff, { first: fill, name: 'IngestFiles', second: fill })
+})
+
+await t.test("a command's own attempt is refused before its keyspace opens", async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  let [lost, response]: [Sent | undefined, unknown] = [undefined, undefined]
+  const fault: Fault = async sent => {
+    if ((sent.request as Requests['RestoreKeyspace']).action === 'finish') response = await lost!.deliver()
+    if (sent.name !== 'RawIngest' || lost !== undefined) return await withoutStaging(sent)
+    lost = sent
+    return noResponse
+  }
+  await onFaultyLink(target, fault, fill)
+  t.match(response, { result: { error: { kind: 'InvalidArgument', reason: /or it has ended/ } } })
 })
 
 await t.test('abandon does not continue a restore that ended after it had found the mark in PD alone', async t => {
