@@ -7,6 +7,7 @@
  */
 import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError } from '../client/errors.js'
+import { removalRuns } from '../meta/keyspace-restores.js'
 import { keyspaceRanges } from '../meta/keyspaces.js'
 import type { KeyspaceInfo } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
@@ -63,7 +64,9 @@ export async function removeKeyspace(
   keyspace: KeyspaceInfo,
   options: RemovalOptions,
 ): Promise<void> {
-  const [{ pd, router }, { id, name }] = [link, keyspace]
+  const { id, name } = keyspace
+  // A later restore may fill the same number, and a late destruction must not reach its rows.
+  const { pd, router } = link.forRestore(() => removalRuns + id)
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
   for (let round = 1; ; round++) {

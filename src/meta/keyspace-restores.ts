@@ -67,6 +67,9 @@ export interface KeyspaceRestore {
   readonly originId?: number | undefined
 }
 
+/** The `restoreRun` of any command that removes a keyspace is this plus the keyspace's number. The runs of restores are lower. */
+export const removalRuns = 2 ** 49
+
 export const restoreLengthMax = 4_096
 
 const isDecimal = (value: unknown): boolean => typeof value === 'string' && /^\d{1,20}$/.test(value)

@@ -8,6 +8,7 @@ import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { createBackup } from '../../src/backup/create.js'
 import { abandonKeyspace, restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
 import { fetchRegistry } from '../../src/backup/registry.js'
+import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import { restorePoint } from '../../src/backup/restore-point.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
@@ -67,6 +68,8 @@ const toPoint: Command = link => restorePoint(link, storage, { ...work, to: { fr
 const abandon: Command = link => abandonRestore(link, storage, { ...work, isForced: true })
 const fill: Command = link => restoreKeyspace(link, storage, { ...work, keyspace: 'shop' })
 const abandonFill: Command = async link => await abandonKeyspace(link, (await restoreToAbandon(link, storage, 'shop'))!)
+const remove: Command = async link =>
+  await removeKeyspace(link, keyspacesOf(await fetchRegistry(link)).byId(1)!, { ignoresFeeds: true, timeoutMs: 60_000 })
 /** Stores accept a replay only during a GC pause, such as that of the next restore. */
 const abandonAndPause: Command = async link => {
   await abandon(link)
@@ -100,6 +103,7 @@ const stateOf = (cluster: Cluster): Promise<object> =>
     barriers: (await link.pd.getGcStatus()).barriers.flatMap(({ owner }) =>
       /^restore-\w{12}$/.test(owner) ? [] : owner,
     ),
+    safePoint: (await link.pd.getGcStatus()).safePoint,
     mark: await new RestoreState(link).read(),
   }))
 
@@ -139,13 +143,14 @@ interface Case {
   readonly second?: Command
   readonly fault?: Fault
   readonly stores?: number
+  readonly pd?: number
   /** Runs before the first command, before the second, and before the request goes on. */
   readonly around?: Partial<Record<'first' | 'second' | 'release', (cluster: Cluster) => Promise<unknown>>>
 }
 
 async function check(test: Test, hold: Hold, one: Case): Promise<void> {
   const { first, second, matches = () => true, around = {} } = one
-  const target = await startCluster({ stores: one.stores ?? 1 })
+  const target = await startCluster({ stores: one.stores ?? 1, pd: one.pd ?? 1 })
   test.teardown(() => target.close())
   await around.first?.(target)
   let release: Sent['deliver'] | undefined
@@ -183,6 +188,13 @@ const secondOne = (): (() => boolean) => {
   return () => ++count === 2
 }
 const interrupted = { first: interrupt }
+const beforeOpening: Fault = ({ request }) =>
+  (request as Requests['RestoreKeyspace']).action === 'finish' ? unimplemented : undefined
+const halfFilled = { first: (cluster: Cluster) => assert.rejects(onFaultyLink(cluster, beforeOpening, fill)) }
+const disabled = {
+  first: (cluster: Cluster) =>
+    onCluster(cluster, link => fill(link).then(() => link.pd.changeKeyspace({ action: 'disabled', name: 'shop' }))),
+}
 
 for (const [place, hold] of Object.entries({ 'on its way': onTheWay, "after the store's check": afterTheCheck })) {
   const cases: Readonly<Record<string, Case>> = {
@@ -209,6 +221,20 @@ for (const [place, hold] of Object.entries({ 'on its way': onTheWay, "after the 
     'a raw deletion of abandon': { first: abandon, name: 'RawBatchDelete', second: abandon, around: interrupted },
     "a keyspace's ingest": { first: fill, name: 'IngestFiles', second: fill },
     "an abandoned keyspace's batch": { first: fill, name: 'RawIngest', fault: withoutStaging, second: abandonFill },
+    "a destruction of a keyspace's abandon, once its number is restored": {
+      first: abandonFill,
+      name: 'KvDeleteRange',
+      matches: secondOne(),
+      second: link => abandonFill(link).then(() => fill(link)),
+      around: halfFilled,
+    },
+    "a destruction of a keyspace's removal, once its number is restored": {
+      first: remove,
+      name: 'KvDeleteRange',
+      matches: secondOne(),
+      second: link => remove(link).then(() => fill(link)),
+      around: disabled,
+    },
     "a keyspace's batch that its own command has repeated": { first: fill, name: 'RawIngest', fault: withoutStaging },
   }
   for (const [what, one] of Object.entries(cases)) await t.test(`${what}, held ${place}`, t => check(t, hold, one))
@@ -233,6 +259,7 @@ const pdCases: Readonly<Record<string, Case>> = {
       await link.pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.karst, await link.pd.tso(1)))
     },
   },
+  'the safe point': { first: toPoint, name: 'RaiseSafePoint', second: abandon },
   'the first mark': { first: restore, name: 'MarkRestore', second: restore },
 }
 for (const [what, one] of Object.entries(pdCases))
@@ -252,6 +279,28 @@ await t.test('a write stays void if its store loses the leadership and regains i
   const one = { first: restore, name: 'RawIngest', fault: withoutStaging, second: restore, stores: 3, around } as const
   await check(t, afterTheCheck, one)
 })
+
+const splitAt = (link: ClusterLink, key: Uint8Array): Promise<unknown> =>
+  link.call('SplitRegion', 'idempotentWrite', key, context => ({ context, keys: [key] }))
+const events: Readonly<Record<string, Pick<Case, 'around' | 'pd'>>> = {
+  'a split': {
+    around: { second: cluster => onCluster(cluster, link => splitAt(link, encodeBytes(utf8('r\0\0\0s')))) },
+  },
+  'a restart of its store': { around: { second: cluster => cluster.killStore(0).then(() => cluster.startStore(0)) } },
+  "a change of PD's leader": {
+    pd: 3,
+    around: {
+      second: async cluster => {
+        const { clientUrls } = (await cluster.client().pd.getMembers()).find(({ isLeader }) => isLeader)!
+        await cluster.stopPd(cluster.pdAddresses.findIndex(address => clientUrls[0]!.endsWith(address)))
+      },
+    },
+  },
+}
+for (const [what, event] of Object.entries(events)) {
+  const one = { first: restore, name: 'RawIngest', fault: withoutStaging, second: restore, ...event } as const
+  await t.test(`a write stays void after ${what}`, t => check(t, afterTheCheck, one))
+}
 
 await t.test('a store that cannot reach PD refuses the write', async t => {
   const cutOff: Hold = sent =>

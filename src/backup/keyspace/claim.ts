@@ -42,7 +42,6 @@ export class Claim {
     this.id = id
     this.#change({ beganTs })
     await this.#send('resume')
-    await drainRestores(this.#link, keyspaceRanges(id))
     // That command may have gone on until now. If a third has taken over, the next request fails.
     const { job } = restoresOf(await fetchRegistry(this.#link)).get(id) ?? {}
     if (job !== undefined) this.#change(job)
@@ -58,6 +57,11 @@ export class Claim {
   async seal(): Promise<void> {
     this.#change({ isWritten: true })
     await this.#send('advance')
+    await this.drain()
+  }
+
+  /** Ends the writes that the stores have admitted for the number. They may be those of an earlier restore or removal. */
+  async drain(): Promise<void> {
     await drainRestores(this.#link, keyspaceRanges(this.id))
   }
 

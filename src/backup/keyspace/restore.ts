@@ -183,6 +183,7 @@ class KeyspaceRestore {
     const written = await withAdvice(
       error => this.#adviceAfter(error),
       async () => {
+        await claim.drain()
         await this.#checkHistory()
         this.#warnings.push(...(await passSource(link, pointTs, registryAt.latestTs)))
         const rows = await this.#write(fenced, earlier !== undefined)

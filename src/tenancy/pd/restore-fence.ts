@@ -3,7 +3,8 @@ import type { ServerError } from '../../common/errors.js'
 import { utf8 } from '../../common/encoding/bytes.js'
 import { err, ok } from '../../common/result.js'
 import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../../meta/files/restore-record.js'
-import { unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { removalRuns, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { keyspacesOf } from '../../meta/keyspaces.js'
 import { etcdErrorOf } from '../../pd/backup-handlers.js'
 import { CompareTarget } from '../../pd/core/etcd/types.js'
 import { compareOf, putOp } from '../../pd/etcd/operations.js'
@@ -78,9 +79,13 @@ export class PdRestoreFence {
     if (obstacle !== undefined) return obstacle
     const { etcd, registry } = this.#node.state
     const record = parseRestoreRecord(etcd.history.get(restoreRecordKey)?.value)
+    const restores = unfinishedRestores(registry)
+    const removedId = run - removalRuns
     const mayWrite =
       (record !== undefined && runNumberOf(record) === run) ||
-      unfinishedRestores(registry).some(one => one.run === run && one.job.isWritten !== true)
+      restores.some(one => one.run === run && one.job.isWritten !== true) ||
+      (keyspacesOf(registry).byId(removedId)?.state === 'tombstone' &&
+        !restores.some(one => one.id === removedId && one.run !== 0))
     return mayWrite ? undefined : { kind: 'InvalidArgument', reason: lostRestoreText }
   }
 
