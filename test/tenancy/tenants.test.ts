@@ -26,11 +26,12 @@ import { karst } from '../cli/kit.js'
 import { framed } from '../gateway/raw-grpc.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { grpc, http, pemOf } from '../security/kit.js'
-import { keyOf, prewriteOf, startTenantCluster } from './tenant-kit.js'
+import { noExtras } from '../../src/wire/context.js'
+import { contextOf, keyOf, prewriteOf, startTenantCluster } from './tenant-kit.js'
 
 useSteadyClock()
 
-const { ca, cluster, node, admin, routeOf, send, locksAt } = await startTenantCluster(t, { stores: 2 })
+const { ca, cluster, node, admin, routeOf, call, send, locksAt } = await startTenantCluster(t, { stores: 2 })
 const hourMs = 3_600_000
 const hoursAgo = async (hours: number): Promise<Ts> => composeTs(physicalOf(await admin.pd.tso(1)) - hours * hourMs, 0)
 const tlsFlags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
@@ -44,6 +45,19 @@ async function tenantOf(keyspace: number) {
   const connection = cluster.connection({ tls, keyspace, timeoutMs: patienceMs })
   return { name, tls, connection, client: connection.client }
 }
+
+t.test("only an admin can have a request checked against a restore's run", async t => {
+  const { connection } = await tenantOf(9)
+  const key = keyOf('raw', 9, 'key')
+  const route = await routeOf(key)
+  const { address } = cluster.stores.find(({ storeId }) => storeId === route.leader!.storeId)!
+  const context = { ...contextOf(route), extras: { ...noExtras, restoreRun: 1 } }
+  const barrier = { owner: 'mine', ts: await admin.pd.tso(1), reason: '', ttlMs: 1_000, restoreRun: 1 }
+  const denied = { error: { kind: 'PermissionDenied', reason: /restoreRun/ } }
+  t.match(await call(connection, address, 'RawBatchDelete', { context, keys: [key] }), denied)
+  t.match(await call(connection, cluster.pdAddresses[0]!, 'SetGcBarrier', barrier), denied)
+  t.match(await call(admin, cluster.pdAddresses[0]!, 'SetGcBarrier', barrier), { error: { reason: /has ended/ } })
+})
 
 t.test("karst's client works in its keyspace, and a withdrawal ends its watch and its feed", async t => {
   const { name, tls, client } = await tenantOf(10)

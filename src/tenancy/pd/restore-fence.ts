@@ -18,7 +18,7 @@ type Wrapped = RestorePdWrite | 'RestoreKeyspace'
 
 export class PdRestoreFence {
   readonly #node: MemberNode
-  /** The restores' writes that have no response yet. PD's admission of requests bounds them. */
+  /** The restores' writes that have no response yet. Each connection's limit of requests in flight bounds them. */
   readonly #running = new Set<Promise<void>>()
 
   constructor(node: MemberNode) {
@@ -48,6 +48,8 @@ export class PdRestoreFence {
   #fenced(handler: RpcHandler<RestorePdWrite>): RpcHandler<RestorePdWrite> {
     return (request, respond, rpc) => {
       if (request.restoreRun === undefined) return handler(request, respond, rpc)
+      const denial = rpc.identity?.denial('a request with restoreRun')
+      if (denial !== undefined) return respond(err({ kind: 'PermissionDenied', reason: denial }))
       const running = this.#refusalOf(request.restoreRun)
         .then(refusal =>
           refusal === undefined

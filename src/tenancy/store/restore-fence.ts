@@ -73,6 +73,9 @@ export class StoreRestoreFence implements RegionObserver {
       const { context } = request
       const { extras, regionId } = context
       if (extras?.restoreRun === undefined) return handler(request, respond, rpc)
+      // Each such request costs PD a quorum round.
+      const denial = rpc.identity?.denial('a request with restoreRun')
+      if (denial !== undefined) return respond(err({ kind: 'PermissionDenied', reason: denial }))
       const { restoreRun } = extras
       store.read(context, wholeRegion, viewed => {
         if (!viewed.ok) return respond(viewed)
