@@ -1,5 +1,6 @@
 /** Gives up an unfinished restore, and either deletes or keeps the rows that it has written. */
 import { destroyRange } from '../client/destroy-range.js'
+import { KarstError } from '../client/errors.js'
 import { RawClient } from '../client/raw-client.js'
 import type { Ts } from '../common/ids.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
@@ -42,12 +43,19 @@ async function unfinished(state: RestoreState): Promise<RestoreRecord> {
 /** Removes the unfinished-restore record, and keeps the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
 export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
   const state = new RestoreState(link)
-  const { name, keyspaceIds } = await state.claim(await unfinished(state))
+  const { name, keyspaceIds } = await unfinished(state)
+  const warnings: string[] = []
+  await state.renew()
+  // This is the way out of a restore that cannot go on, so it must not need a region that has lost its quorum.
+  await state.drain().catch((error: unknown) => {
+    if (!(error instanceof KarstError)) throw error
+    warnings.push(`a write that a store had already accepted from the restore may still take effect: ${error.message}`)
+  })
   await state.whileOwn(async () => {
     await beginHistory(state.fenced, keyspaceIds ?? ['all'], { ...firstHistory, beganTs: await link.pd.tso(1) })
-    await state.clear()
+    await state.unmark()
   })
-  return { name, emptied: [] }
+  return { name, emptied: [], ...(warnings.length > 0 && { warnings }) }
 }
 
 /** Deletes the restored rows, and then the restore record. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */

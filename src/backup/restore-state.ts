@@ -4,7 +4,7 @@
  * PD and the stores accept only the writes of the command that PD's copy names (docs/design/ingest.md#late-requests).
  */
 import { KarstError } from '../client/errors.js'
-import { emptyBytes, equalBytes, fromUtf8, toHex, utf8 } from '../common/encoding/bytes.js'
+import { emptyBytes, equalBytes, fromHex, fromUtf8, toHex, utf8 } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { gcPauseOwners } from '../meta/files/gc-pause.js'
 import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
@@ -16,7 +16,7 @@ import { nameOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { drainRestores } from './drain.js'
 import { BackupError } from './errors.js'
-import { restorePrefix } from './spaces.js'
+import { prefixRange, restorePrefix } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 
 const rawKey = `${restorePrefix}record`
@@ -47,8 +47,8 @@ export class RestoreState {
   #stored: Uint8Array | undefined
   /** The record that `read` has found, until this command has taken it over. */
   #earlier: RestoreRecord | undefined
-  /** The record that only PD had then. */
-  #earlierInPd: RestoreRecord | undefined
+  /** Whether only PD had that record. */
+  #isOnlyInPd = false
   /** This command's record. */
   #own: RestoreRecord | undefined
   /** The revision of PD's copy, as PD last reported it. */
@@ -69,8 +69,8 @@ export class RestoreState {
   async read(): Promise<RestoreRecord | undefined> {
     this.#stored = await this.#link.metadata.get(rawKey)
     const inStores = parseRestoreRecord(this.#stored) ?? (await this.#readCheckpoint())
-    this.#earlierInPd = inStores === undefined ? await this.#readFromPd() : undefined
-    return (this.#earlier = inStores ?? this.#earlierInPd)
+    this.#isOnlyInPd = inStores === undefined
+    return (this.#earlier = inStores ?? (await this.#readFromPd()))
   }
 
   async #readCheckpoint(): Promise<RestoreRecord | undefined> {
@@ -92,17 +92,28 @@ export class RestoreState {
    * no write of an earlier command takes effect. Further calls change the record.
    */
   async claim(fields: Omit<RestoreRecord, 'run'>): Promise<RestoreRecord> {
+    // The earlier record stays until its keys are drained, in case this command is interrupted too.
+    if (this.#earlier !== undefined) await this.seal()
     const record = { ...fields, run: this.#own?.run ?? this.#newRun() }
     await this.#store(record)
-    if (this.#earlier !== undefined) await drainRestores(this.#link)
-    this.#earlier = this.#earlierInPd = undefined
     return record
   }
 
-  /** Voids this command's own delayed requests, such as attempts that have timed out. No write may be in progress. */
+  /** Voids all requests so far, including this command's attempts that have timed out. No write may be in progress. */
   async seal(): Promise<void> {
-    await this.#store({ ...this.#own!, run: this.#newRun() })
-    await drainRestores(this.#link)
+    await this.renew()
+    await this.drain()
+  }
+
+  /** Gives the present record a new run, which is this command's. PD then refuses the old one. */
+  async renew(): Promise<void> {
+    await this.#store({ ...(this.#earlier ?? this.#own!), run: this.#newRun() })
+  }
+
+  /** Ends the writes that the stores have admitted before `renew`. */
+  async drain(): Promise<void> {
+    const ranges = this.#own!.prefixes?.map(prefix => prefixRange(fromHex(prefix)!))
+    await drainRestores(this.#link, ranges)
   }
 
   #newRun(): string {
@@ -114,12 +125,13 @@ export class RestoreState {
     if (!(await this.#swap(this.#stored, value))) throw new DisplacedError()
     this.#stored = value
     // The swap of an absent record also succeeds if another command has ended the restore that this one means to continue.
-    if (this.#earlierInPd?.firstTs === record.firstTs && (await this.#readFromPd())?.run !== this.#earlierInPd.run) {
+    if (this.#earlier !== undefined && this.#isOnlyInPd && (await this.#readFromPd())?.run !== this.#earlier.run) {
       await this.#swap(value, undefined)
       throw new DisplacedError()
     }
     await this.#copyToPd()
     this.#own = record
+    this.#earlier = undefined
   }
 
   /**
@@ -147,10 +159,15 @@ export class RestoreState {
     }
   }
 
-  /** Removes this command's restore record and the checkpoints, and ends the GC pause of a restore to a point. */
+  /** Ends the restore, after the command's last write. */
   async clear(): Promise<void> {
     await this.confirm()
     await this.seal()
+    await this.unmark()
+  }
+
+  /** Removes this command's restore record and the checkpoints, and ends the GC pause of a restore to a point. */
+  async unmark(): Promise<void> {
     const isPaused = (await this.pauseTs()) !== undefined
     // Delete the checkpoint keys, which start with a digit.
     await this.#link.metadata.deleteRange({ start: `${restorePrefix}0`, end: `${restorePrefix}:` })

@@ -1,5 +1,5 @@
 import { KarstError } from '../client/errors.js'
-import { equalBytes, textKey } from '../common/encoding/bytes.js'
+import { equalBytes, textKey, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
@@ -115,6 +115,9 @@ export async function unusedLog(storage: BackupStorage, { manifest }: Backup): P
       ]
     : []
 }
+
+/** It bounds the size of the restore's record. */
+const listedSpacesMax = 1_000
 
 type Advice = (error: unknown) => string | Promise<string>
 
@@ -339,6 +342,8 @@ export class Restore {
       folder: { name, storage },
       manifest: { clusterId, ts },
     } = this.#backup
+    const { spaces } = this.#contents
+    const isListed = toPoint === undefined && spaces.length <= listedSpacesMax
     this.record = await this.state.claim({
       clusterId,
       ts,
@@ -348,6 +353,7 @@ export class Restore {
       keyspace: this.#options.keyspace,
       hasNeighbours: this.#hasNeighbours,
       ...(this.#hasNeighbours && { keyspaceIds: this.registry.keyspaces }),
+      prefixes: isListed ? spaces.map(({ prefix }) => toHex(prefix)) : undefined,
       ...toPoint,
     })
   }

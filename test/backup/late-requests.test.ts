@@ -13,6 +13,7 @@ import { restoreBackup } from '../../src/backup/restore.js'
 import { restorePoint } from '../../src/backup/restore-point.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
+import { destroyRange } from '../../src/client/destroy-range.js'
 import { RawClient } from '../../src/client/raw-client.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
@@ -64,6 +65,7 @@ await log.claimBackups()
 
 type Command = (link: ClusterLink) => Promise<unknown>
 const restore: Command = link => restoreBackup(link, storage, work)
+const onlyDefault: Command = link => restoreBackup(link, storage, { ...work, keyspace: 'DEFAULT' })
 const toPoint: Command = link => restorePoint(link, storage, { ...work, to: { fromTs: pointTs, toTs: pointTs } })
 const abandon: Command = link => abandonRestore(link, storage, { ...work, isForced: true })
 const fill: Command = link => restoreKeyspace(link, storage, { ...work, keyspace: 'shop' })
@@ -301,6 +303,54 @@ for (const [what, event] of Object.entries(events)) {
   const one = { first: restore, name: 'RawIngest', fault: withoutStaging, second: restore, ...event } as const
   await t.test(`a write stays void after ${what}`, t => check(t, afterTheCheck, one))
 }
+
+/** A target whose keyspace 7 has a region of its own. `unreachable` makes the region of a key seem to have no leader. */
+async function withNeighbour(
+  test: Test,
+): Promise<{ target: Cluster; unreachable: (key: Uint8Array) => Promise<Fault> }> {
+  const target = await startCluster({ stores: 1 })
+  test.teardown(() => target.close())
+  await target.client({ keyspace: 7 }).raw.put('raw', 'client')
+  const edges = [0, 7].flatMap(id => [keyspaceRanges(id)[0].start, keyspaceRanges(id)[0].end])
+  for (const key of edges) await onCluster(target, link => splitAt(link, key))
+  const unreachable = async (key: Uint8Array): Promise<Fault> => {
+    const { regionId } = (await onCluster(target, link => link.leaderOf(key))).region
+    const leaderless = {
+      answered: true,
+      result: err({ kind: 'NotLeader', regionId, leader: undefined } as const),
+    } as const
+    return ({ request }) => ((request as Requests['RawGet']).context?.regionId === regionId ? leaderless : undefined)
+  }
+  return { target, unreachable }
+}
+
+await t.test('a restore needs no region of the keyspaces that it does not fill', async t => {
+  const { target, unreachable } = await withNeighbour(t)
+  const fault = await unreachable(keyspaceRanges(7)[0].start)
+  await t.resolves(onFaultyLink(target, fault, onlyDefault, 3_000))
+})
+
+await t.test('a write stays void if a restore of other keyspaces replaces its own', async t => {
+  const [raw] = keyspaceRanges(1)
+  const first = async (cluster: Cluster): Promise<void> => {
+    for (const key of [raw.start, raw.end]) await onCluster(cluster, link => splitAt(link, key))
+  }
+  const second: Command = async link => {
+    for (const range of keyspaceRanges(0)) await destroyRange(link.router, link.pd, range, link.timeoutMs)
+    await onlyDefault(link)
+  }
+  const one = { first: restore, name: 'RawIngest', matches: secondOne(), fault: withoutStaging, second } as const
+  await check(t, afterTheCheck, { ...one, around: { first } })
+})
+
+await t.test('--keep-data ends a restore whose region has no leader, with a warning', async t => {
+  const { target, unreachable } = await withNeighbour(t)
+  await interrupt(target)
+  const fault = await unreachable(keyspaceRanges(0)[0].start)
+  const { warnings } = await onFaultyLink(target, fault, forgetRestore, 3_000)
+  t.match(warnings, [/may still take effect/])
+  t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
+})
 
 await t.test('a store that cannot reach PD refuses the write', async t => {
   const cutOff: Hold = sent =>

@@ -25,6 +25,8 @@ export interface RestoreRecord {
   readonly hasNeighbours?: boolean | undefined
   /** Set with `hasNeighbours`: the keyspaces that the restore fills. */
   readonly keyspaceIds?: readonly number[] | undefined
+  /** The prefixes of the keys that the restore writes, in hexadecimal. Absent: it may write any key. */
+  readonly prefixes?: readonly string[] | undefined
 }
 
 export interface PointRecord {
