@@ -124,7 +124,7 @@ export class RestoreState {
     const value = utf8(JSON.stringify(record))
     if (!(await this.#swap(this.#stored, value))) throw new DisplacedError()
     this.#stored = value
-    // The swap of an absent record also succeeds if another command has ended the restore that this one means to continue.
+    // The swap of an absent record also succeeds if another command has ended the restore that this one means to take over.
     if (this.#earlier !== undefined && this.#isOnlyInPd && (await this.#readFromPd())?.run !== this.#earlier.run) {
       await this.#swap(value, undefined)
       throw new DisplacedError()

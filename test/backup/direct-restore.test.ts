@@ -296,7 +296,7 @@ await t.test('a command that is paused before its claim does not overwrite a res
       },
       link => restoreBackup(link, new Watched(), { ...work, withMetadata: false, name: full.name }),
     )
-    await t.rejects(restoring, { code: 'TargetNotEmpty' })
+    await t.rejects(restoring, { code: hasMarkInPd ? 'TargetMismatch' : 'TargetNotEmpty' })
     t.equal(await to.raw.get('a').then(value => Buffer.from(value!).toString()), 'later')
     t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
     await reset()

@@ -352,6 +352,31 @@ await t.test('--keep-data ends a restore whose region has no leader, with a warn
   t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
 })
 
+await t.test("a removal's repeated destruction cannot take effect during the next restore of its number", async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await disabled.first(target)
+  const isRaw = secondOne()
+  let release: Sent['deliver'] | undefined
+  const holding: Fault = async sent => {
+    if (sent.name !== 'KvDeleteRange' || !isRaw()) return undefined
+    release = await afterTheCheck(sent)
+    return noResponse
+  }
+  const releasing: Fault = async ({ request }) => {
+    if ((request as Requests['RestoreKeyspace']).restore?.includes('"isWritten":true')) await release!()
+    return undefined
+  }
+  await onFaultyLink(target, holding, link => remove(link).then(() => onFaultyLink(target, releasing, fill)))
+  t.same(
+    await target
+      .client({ keyspace: 1 })
+      .raw.get('raw')
+      .then(value => value && fromUtf8(value)),
+    'restored',
+  )
+})
+
 await t.test('a store that cannot reach PD refuses the write', async t => {
   const cutOff: Hold = sent =>
     Promise.resolve(async () => {
