@@ -44,6 +44,8 @@ export interface RestoreJob {
   readonly steps: number
   /** The log's changes up to here are written. */
   readonly replayedTs: string
+  /** The command has written all rows, so its delayed writes are refused too. */
+  readonly isWritten?: boolean
 }
 
 export interface KeyspaceRestore {
@@ -64,6 +66,9 @@ export interface KeyspaceRestore {
   /** The first in the line of keyspaces that have replaced each other. */
   readonly originId?: number | undefined
 }
+
+/** The `restoreRun` of any command that removes a keyspace is this plus the keyspace's number. The runs of restores are lower. */
+export const removalRuns = 2 ** 49
 
 export const restoreLengthMax = 4_096
 

@@ -3,10 +3,12 @@ import { errorText } from '../../common/error-text.js'
 import type { Ts } from '../../common/ids.js'
 import { restoresOf } from '../../meta/keyspace-restores.js'
 import type { KeyspaceRestore, RestoreJob, UnfinishedRestore } from '../../meta/keyspace-restores.js'
+import { keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { Responses } from '../../wire/messages.js'
 import type { ClusterLink } from '../cluster-link.js'
+import { drainRestores } from '../drain.js'
 import { BackupError } from '../errors.js'
 import { fetchRegistry } from '../registry.js'
 
@@ -49,6 +51,18 @@ export class Claim {
   async advance(progress: Partial<Pick<RestoreJob, 'steps' | 'replayedTs'>> = {}): Promise<Ts> {
     this.#change(progress)
     return (await this.#send('advance')).ts as Ts
+  }
+
+  /** Voids this command's own delayed requests, such as attempts that have timed out. It cannot write afterwards. */
+  async seal(): Promise<void> {
+    this.#change({ isWritten: true })
+    await this.#send('advance')
+    await this.drain()
+  }
+
+  /** Ends the writes that the stores have admitted for the number. They may be those of an earlier restore or removal. */
+  async drain(): Promise<void> {
+    await drainRestores(this.#link, keyspaceRanges(this.id))
   }
 
   /** Gives the keyspace its name, and opens it. */

@@ -25,6 +25,8 @@ export interface RestoreRecord {
   readonly hasNeighbours?: boolean | undefined
   /** Set with `hasNeighbours`: the keyspaces that the restore fills. */
   readonly keyspaceIds?: readonly number[] | undefined
+  /** The prefixes of the keys that the restore writes, in hexadecimal. Absent: it may write any key. */
+  readonly prefixes?: readonly string[] | undefined
 }
 
 export interface PointRecord {
@@ -51,6 +53,13 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   const isRecord = fields.every(field => typeof value[field] === 'string') && /^\d+$/.test(String(value['firstTs']))
   return isRecord ? (value as unknown as RestoreRecord) : undefined
 }
+
+/** The `restoreRun` of the command that has written a record. */
+export const runNumberOf = ({ run }: Pick<RestoreRecord, 'run'>): number =>
+  1 + Number.parseInt(run.substring(0, 12), 16)
+
+/** Why PD or a store refuses a request with a `restoreRun`. */
+export const lostRestoreText = 'another command has the restore, or it has ended'
 
 export const unfinishedRestoreText = ({ name, location, ts, point, keyspace }: RestoreRecord): string =>
   `the restore of backup ${name}${point ? ' and its log' : ''} is unfinished, so the cluster's data may be incomplete. ` +
