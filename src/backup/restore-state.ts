@@ -94,6 +94,8 @@ export class RestoreState {
   async claim(fields: Omit<RestoreRecord, 'run'>): Promise<RestoreRecord> {
     // The earlier record stays until its keys are drained, in case this command is interrupted too.
     if (this.#earlier !== undefined) await this.seal()
+    // A store may still hold a destruction from the removal of a keyspace whose number this restore fills.
+    if (this.#own === undefined) await this.drain(fields)
     const record = { ...fields, run: this.#own?.run ?? this.#newRun() }
     await this.#store(record)
     return record
@@ -110,9 +112,9 @@ export class RestoreState {
     await this.#store({ ...(this.#earlier ?? this.#own!), run: this.#newRun() })
   }
 
-  /** Ends the writes that the stores have admitted before `renew`. */
-  async drain(): Promise<void> {
-    const ranges = this.#own!.prefixes?.map(prefix => prefixRange(fromHex(prefix)!))
+  /** Ends the writes that the stores have admitted before `renew`, in the keys of a record. */
+  async drain({ prefixes }: Pick<RestoreRecord, 'prefixes'> = this.#own!): Promise<void> {
+    const ranges = prefixes?.map(prefix => prefixRange(fromHex(prefix)!))
     await drainRestores(this.#link, ranges)
   }
 

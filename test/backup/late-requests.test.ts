@@ -237,6 +237,12 @@ for (const [place, hold] of Object.entries({ 'on its way': onTheWay, "after the 
       second: link => remove(link).then(() => fill(link)),
       around: disabled,
     },
+    "a removal's own timed-out destruction, while a cluster's restore fills its number": {
+      first: remove,
+      name: 'KvDeleteRange',
+      matches: secondOne(),
+      around: { ...disabled, release: interrupt },
+    },
     "a keyspace's batch that its own command has repeated": { first: fill, name: 'RawIngest', fault: withoutStaging },
   }
   for (const [what, one] of Object.entries(cases)) await t.test(`${what}, held ${place}`, t => check(t, hold, one))
