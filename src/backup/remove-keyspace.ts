@@ -69,13 +69,16 @@ export async function removeKeyspace(
   const { pd, router } = link.forRestore(() => removalRuns + id)
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
+  await pd.changeKeyspace({ action: 'beginRemoval', name, id })
   for (let round = 1; ; round++) {
-    await pd.changeKeyspace({ action: 'beginRemoval', name, id })
     // The removal may have ended a restore.
     await drainRestores(link, [raw, txn])
     // The transactional keys come first, because a log backup may refuse their destruction.
     for (const range of [txn, raw]) await destroyRange(router, pd, range, options.timeoutMs)
     if (((await firstKeyIn(link, 'txn', txn)) ?? (await firstKeyIn(link, 'raw', raw))) === undefined) break
+    // If this command was suspended, the rows may be those of a restore that has brought the number back.
+    if ((await pd.listKeyspaces({ startId: id })).keyspaces.find(one => one.id === id)?.state !== 'tombstone')
+      throw new InvalidArgumentError(`another command has finished the removal of keyspace "${name}"`)
     if (round === roundsMax)
       throw new InvalidArgumentError(`rows keep arriving in keyspace "${name}": stop the import that writes them`)
   }

@@ -82,7 +82,10 @@ export async function restorePoint(
   const checkMs = link.router.nowMs - startedMs
   await restore.passSource(toTs)
   // Checking the log can take minutes, and the next steps destroy whatever a client has written meanwhile.
-  if (!isResumed) await restore.checkEmpty(earlier, true)
+  if (!isResumed) {
+    await restore.checkEmpty(earlier, true)
+    await restore.displace(earlier, true)
+  }
 
   const firstTs = String(base.ts - BigInt(chain.length - 1))
   const steps = new PointRestore(restore.state.fenced, restore, interval, options, point =>

@@ -95,7 +95,7 @@ export class RestoreState {
     // The earlier record stays until its keys are drained, in case this command is interrupted too.
     if (this.#earlier !== undefined) await this.seal()
     // A store may still hold a destruction from the removal of a keyspace whose number this restore fills.
-    if (this.#own === undefined) await this.drain(fields)
+    if (this.#own === undefined || String(this.#own.prefixes) !== String(fields.prefixes)) await this.drain(fields)
     const record = { ...fields, run: this.#own?.run ?? this.#newRun() }
     await this.#store(record)
     return record

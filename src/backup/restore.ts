@@ -271,9 +271,17 @@ export class Restore {
     await this.checkEmpty(earlier)
     this.#hasNeighbours = this.#options.keyspace !== undefined || (await this.#hasAnyRow(['txn']))
     if (this.#hasNeighbours) await checkHistory(this.#link, this.registry.keyspaces)
+    await this.displace(earlier)
     await this.claim(await this.#newTimestamps())
     await this.checkStillEmpty()
     return false
+  }
+
+  /** Stops the command of another restore, if there is one. It fails if that has written rows by then, so that its mark stays. */
+  async displace(earlier: RestoreRecord | undefined, withAllTxn = false): Promise<void> {
+    if (earlier === undefined) return
+    await this.state.seal()
+    await this.checkEmpty(earlier, withAllTxn)
   }
 
   /**

@@ -12,6 +12,7 @@ import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import { restorePoint } from '../../src/backup/restore-point.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
+import { restorePrefix } from '../../src/backup/spaces.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { destroyRange } from '../../src/client/destroy-range.js'
 import { RawClient } from '../../src/client/raw-client.js'
@@ -197,6 +198,9 @@ const disabled = {
   first: (cluster: Cluster) =>
     onCluster(cluster, link => fill(link).then(() => link.pd.changeKeyspace({ action: 'disabled', name: 'shop' }))),
 }
+const other = { clusterId: '1', ts: '1', name: 'other', location: '', firstTs: '1' }
+const markOther = (cluster: Cluster): Promise<unknown> =>
+  onCluster(cluster, link => new RestoreState(link).claim({ ...other, prefixes: [] }))
 
 for (const [place, hold] of Object.entries({ 'on its way': onTheWay, "after the store's check": afterTheCheck })) {
   const cases: Readonly<Record<string, Case>> = {
@@ -242,6 +246,12 @@ for (const [place, hold] of Object.entries({ 'on its way': onTheWay, "after the 
       name: 'KvDeleteRange',
       matches: secondOne(),
       around: { ...disabled, release: interrupt },
+    },
+    "the same, while a restore that replaces another's mark fills its number": {
+      first: remove,
+      name: 'KvDeleteRange',
+      matches: secondOne(),
+      around: { ...disabled, release: cluster => markOther(cluster).then(() => interrupt(cluster)) },
     },
     "a keyspace's batch that its own command has repeated": { first: fill, name: 'RawIngest', fault: withoutStaging },
   }
@@ -447,4 +457,50 @@ await t.test('a failure of the check after the claim says how to go on, and leav
     message: /\nthe restore of backup .* is unfinished.*karst backup abandon/,
   })
   t.match(await onCluster(target, restore), { isResumed: true })
+})
+
+await t.test('a suspended removal does not begin again once its number is restored', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await disabled.first(target)
+  let isHeld = false
+  const fault: Fault = async ({ name }) => {
+    if (name !== 'RawExport' || isHeld) return undefined
+    isHeld = true
+    await onCluster(target, remove)
+    await disabled.first(target)
+    return undefined
+  }
+  await t.rejects(onFaultyLink(target, fault, remove), /another command has finished/)
+  await target.client().pd.changeKeyspace({ action: 'enabled', name: 'shop' })
+  t.ok(await target.client({ keyspace: 1 }).raw.get('raw'))
+})
+
+for (const [kind, command] of Object.entries({ restore, 'restore to a point': toPoint })) {
+  await t.test(`a ${kind} keeps the mark of another that writes its first row meanwhile`, async t => {
+    const target = await startCluster({ stores: 1 })
+    t.teardown(() => target.close())
+    await markOther(target)
+    let isWritten = false
+    const fault: Fault = async ({ name }) => {
+      if (name !== 'RawCas' || isWritten) return undefined
+      isWritten = true
+      await target.client().raw.put('raw', 'other')
+      return undefined
+    }
+    await t.rejects(onFaultyLink(target, fault, command), { code: 'TargetNotEmpty' })
+    t.match(await onCluster(target, link => new RestoreState(link).read()), { name: 'other' })
+  })
+}
+
+await t.test('a record with malformed prefixes can be given up', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  for (const prefixes of [['zz'], '78', [7]]) {
+    await onCluster(target, async link => {
+      await link.metadata.put(`${restorePrefix}record`, JSON.stringify({ ...other, run: 'ab', prefixes }))
+      await forgetRestore(link)
+      t.equal(await new RestoreState(link).read(), undefined)
+    })
+  }
 })

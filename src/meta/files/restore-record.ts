@@ -51,8 +51,13 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   const parsed = parseJson(fromUtf8(bytes))
   const value = parsed.ok && isObject(parsed.value) ? parsed.value : {}
   const isRecord = fields.every(field => typeof value[field] === 'string') && /^\d+$/.test(String(value['firstTs']))
-  return isRecord ? (value as unknown as RestoreRecord) : undefined
+  if (!isRecord) return undefined
+  // Without its prefixes, a record only costs a drain of all regions.
+  const { prefixes, ...rest } = value
+  return (Array.isArray(prefixes) && prefixes.every(isPrefix) ? value : rest) as unknown as RestoreRecord
 }
+
+const isPrefix = (text: unknown): boolean => typeof text === 'string' && /^([\da-f]{2})+$/.test(text)
 
 /** The `restoreRun` of the command that has written a record. */
 export const runNumberOf = ({ run }: Pick<RestoreRecord, 'run'>): number =>
