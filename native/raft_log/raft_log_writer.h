@@ -46,6 +46,7 @@ std::string SegmentName(uint32_t segment);
 std::string SpareName(uint64_t number);
 /** All of it, or false and errno. */
 bool WriteFully(int fd, const uint8_t* from, uint64_t bytes, uint64_t offset);
+bool WriteZeros(int fd, uint64_t from, uint64_t to);
 /** Reads exactly; a short file is an error. */
 Failure ReadFully(int fd, uint8_t* to, uint64_t bytes, uint64_t offset);
 Failure SyncFolder(const std::string& dir);

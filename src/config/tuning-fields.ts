@@ -62,8 +62,8 @@ export const tuningFields: readonly Field[] = [
     max: 256 * mib,
     mayBeZero: true,
     doc:
-      "V8's --max-semi-space-size for the event loop. A push-down worker gets at most 2 MiB. A young generation takes up to three times as " +
-      'much. A lower value saves memory, but causes more collections. 0: V8 decides.',
+      "V8's --max-semi-space-size for the event loop. A push-down worker gets at most 2 MiB. A young generation takes up to " +
+      'three times as much. A lower value saves memory, but causes more collections. 0: V8 decides.',
   },
   {
     key: mallocTrimKey,

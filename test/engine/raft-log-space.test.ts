@@ -1,6 +1,7 @@
 // The disk space that a log takes beyond its live records.
 import { readdirSync } from 'node:fs'
 import t from 'tap'
+import type { Test } from 'tap'
 import { logIndex, term } from '../../src/common/ids.js'
 import type { LogBatch, RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
@@ -11,7 +12,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
 const segmentBytes = 64 << 10
 
-function open(test: typeof t, options: Partial<NativeRaftLogOptions> = {}) {
+function open(test: Test, options: Partial<NativeRaftLogOptions> = {}) {
   const folder = temporaryFolder()
   const log = openNativeRaftLog({ dir: folder.path, segmentBytes, idleMarkMs: 0, ...options })
   test.teardown(async () => {

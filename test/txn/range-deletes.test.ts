@@ -158,7 +158,7 @@ class SlowDisk {
       ended: at => view.ended(at),
       failed: (...failure) => view.failed(...failure),
       countRead: () => {},
-      tryCaches: (read: () => unknown) => read(),
+      tryCaches: read => read(),
       countColdRead: () => {},
       pin: pinRequest => {
         const pinned = view.pin(pinRequest)

@@ -53,7 +53,7 @@ function viewOf(
       nowMs: 0,
       pin: pinRequest => pins.take(region, logIndex(9), pinRequest),
       countRead: () => {},
-      tryCaches: (read: () => unknown) => read(),
+      tryCaches: read => read(),
       countColdRead: () => {},
       ended: readTs => pins.endedSince(0, region, readTs),
       failed: (_, error) => {
