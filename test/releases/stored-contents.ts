@@ -141,5 +141,7 @@ export const asBackedUp = ({ etcd, ...rest }: Contents): object => ({
   ...rest,
   etcd: etcd
     .filter(({ key, lease }) => lease === 0 && !/^\/(tidb|topology)\//.test(key))
+    // A restore leaves its mark's key behind, empty.
+    .filter(({ key, value }) => key !== '/karst/unfinished-restore' || value !== '')
     .map(({ key, value }) => [key, value]),
 })
