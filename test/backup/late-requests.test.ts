@@ -504,3 +504,15 @@ await t.test('a record with malformed prefixes can be given up', async t => {
     })
   }
 })
+
+await t.test("the late last step of an abandon does not end the keyspace's next restore", async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await halfFilled.first(target)
+  const { name, id } = await onCluster(target, async link => keyspacesOf(await fetchRegistry(link)).byId(1)!)
+  await onCluster(target, abandonFill)
+  await halfFilled.first(target)
+  const late = target.client().pd.changeKeyspace({ action: 'finishRemoval', name, id })
+  await t.rejects(late, /another command has finished/)
+  t.match(await onCluster(target, fill), { isResumed: true })
+})

@@ -69,6 +69,9 @@ export class KeyspaceService {
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       const restore = restoresOf(registry).get(keyspace.id)
+      // `beginRemoval` sets the run to 0, so this request is from the removal of an earlier keyspace with the number.
+      if (change.action === 'finishRemoval' && restore?.job !== undefined && restore.run !== 0)
+        return invalid(`another command has finished the removal of keyspace "${change.name}"`)
       const isAbandoned = change.action === 'beginRemoval' && restore?.job !== undefined
       if (isAbandoned) return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
       // Once the operator has chosen a state, no restore may change it back.
