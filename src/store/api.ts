@@ -640,6 +640,8 @@ export interface StoreApi extends RegionStore {
   leasedRegions(): readonly Region[]
   /** The regions that wait for a check of their size, which may split them. The simulator waits for these. */
   queuedSizeChecks(): number
+  /** Whether a merge's target has taken this source over, so that `peers` reports the commit index that the merge proves. */
+  isClaimedByMerge(regionId: RegionId): boolean
   /** The region of the local replica that contains the greatest key below this one. The empty key means the end of the key space. */
   regionBefore(engineKey: Uint8Array): Region | undefined
   stats(): StoreStats

@@ -287,6 +287,10 @@ class Store implements StoreApi {
     return suspects.map(peer => peerInfo(peer, this.#shared.log))
   }
 
+  isClaimedByMerge(regionId: RegionId): boolean {
+    return this.#shared.peers.get(regionId)?.isClaimed === true
+  }
+
   queuedSizeChecks(): number {
     return this.#parts.splitChecker.queued
   }

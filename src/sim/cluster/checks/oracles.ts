@@ -362,6 +362,8 @@ export class ClusterOracles {
       conf: confOf(info),
       durableOf: (id: number) => this.#durableOf(regionId, id),
     }
-    checkCommitQuorum(view, committed, entryTerm, term)
+    // A CommitMerge proves that an earlier leader has committed the source's PrepareMerge, so this one has counted nothing.
+    const isProven = host.store?.isClaimedByMerge(regionId) === true
+    checkCommitQuorum(view, committed, entryTerm, isProven ? entryTerm : term)
   }
 }
