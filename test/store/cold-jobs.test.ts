@@ -9,6 +9,7 @@ import { callLeader } from '../../src/cli/ctl/call-leader.js'
 import { tableReads } from '../../src/engine/rocks-engine.js'
 import { openTable } from '../../src/index.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { sleep } from '../../src/verify/waiting.js'
 import { onCluster } from '../backup/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 
@@ -54,6 +55,8 @@ await cluster.stopStore(0)
 await cluster.startStore(0)
 const atStart = tableReads()
 await cluster.settled()
+// The store reads in the background after its start, and the counters are those of the whole process.
+for (let last = -1; last !== tableReads().bytes; await sleep(500)) last = tableReads().bytes
 
 const survey = (subject: 'sizes' | 'use') =>
   onCluster(cluster, async link => (await surveyKeyspaces(link, { ids: [1, 2, 3, 4, 5], subject })).responses[0]!)
