@@ -1,6 +1,7 @@
 /** The cluster as backup and restore use it: all keyspaces at once, and the bulk requests. */
 import { InvalidArgumentError, PdUnreachableError, UndeterminedError } from '../client/errors.js'
 import { addressOf } from '../client/pd-leader.js'
+import { PdWrites } from '../client/pd-writes.js'
 import { RawClient } from '../client/raw-client.js'
 import { outcomeError } from '../client/raw-scan.js'
 import type { Build, CallKind, CallSettings, Outcome } from '../client/routing/region-call.js'
@@ -102,8 +103,9 @@ export function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number
   return regions[low]?.storeId ?? 0
 }
 
-/** The code with which a store refused the last attempt of a call. An earlier attempt may have been applied. */
+/** The code with which a store or PD refused the last attempt of a call. An earlier attempt may have been applied. */
 export function refusalCodeOf(error: unknown): RefusalCode | undefined {
+  if (error instanceof PdRefusedError) return error.error.kind === 'InvalidArgument' ? error.error.code : undefined
   const refusal = error instanceof UndeterminedError ? error.cause : error
   return refusal instanceof InvalidArgumentError ? (refusal.cause as RefusalCode | undefined) : undefined
 }
@@ -111,6 +113,8 @@ export function refusalCodeOf(error: unknown): RefusalCode | undefined {
 export class ClusterLink {
   readonly env: Env
   readonly pd: PdClient
+  /** Like the methods of `pd`, through `callPd`. */
+  readonly pdWrites = new PdWrites((name, request) => this.callPd(name, request))
   readonly router: Router
   /** The last raw keyspace, which holds the cluster's own records. */
   readonly metadata: RawClient
@@ -150,8 +154,8 @@ export class ClusterLink {
   }
 
   /**
-   * A link with the same connections, whose writes take effect only while this command has the restore. That covers `call`, `router` and
-   * `callPd`, and not `pd` or `metadata`.
+   * A link with the same connections, whose writes take effect only while this command has the restore. That covers `call`, `router`,
+   * `callPd` and `pdWrites`, and not `pd` or `metadata`.
    */
   forRestore(run: RestoreParts['run']): ClusterLink {
     return new ClusterLink(this.#parts, { base: this, run })
@@ -255,11 +259,6 @@ export class ClusterLink {
       await this.router.sleep(200, undefined)
     }
     throw new PdUnreachableError(`the PD leader did not respond to ${name} within ${timeoutMs} ms`)
-  }
-
-  /** Like `pd.dropGcBarrier`, through `callPd`. */
-  async dropGcBarrier(owner: string): Promise<void> {
-    await this.callPd('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
   }
 
   async keyView(): Promise<string> {

@@ -96,7 +96,7 @@ async function ingestRange(
     return { resume: resume && (move === undefined ? resume : inKeyspace(resume, move.toId)) }
   } catch (error) {
     const code = refusalCodeOf(error)
-    if (code === undefined) throw error
+    if (code === undefined || code === 'RestoreLost') throw error
     return { failure: (error as KarstError).message, isPassing: code === 'FileNotStaged' }
   }
 }

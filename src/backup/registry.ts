@@ -1,21 +1,19 @@
 /** Restores the names of keyspaces and the grants, and records the history that a restore begins. */
-import { lostRestoreText } from '../meta/files/restore-record.js'
 import { grantChange, grantsOf } from '../meta/grants.js'
 import { namesMissingAt, withoutLaterRestores } from '../meta/keyspace-restores.js'
 import { keyspaceChange, keyspaceIdMax, keyspacesOf } from '../meta/keyspaces.js'
 import type { Keyspace } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
 import type { RegistryChange } from '../meta/registry.js'
-import { emptyBytes } from '../common/encoding/bytes.js'
 import { errorText } from '../common/error-text.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { tsZero } from '../common/keys/ts-codec.js'
 import { shellWord } from '../common/shell.js'
 import { firstHistory, historyChange } from '../meta/histories.js'
 import type { HistoryStart } from '../meta/histories.js'
 import { memberRefreshMs, PdRefusedError } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
+import { refusalCodeOf } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import type { RegistryAt } from './registry-at.js'
@@ -57,7 +55,7 @@ async function send(
       ...options,
     })
   } catch (cause) {
-    if (!(cause instanceof PdRefusedError) || cause.message.includes(lostRestoreText)) throw cause
+    if (!(cause instanceof PdRefusedError) || refusalCodeOf(cause) === 'RestoreLost') throw cause
     const reason = cause.error.kind === 'Unimplemented' ? 'upgrade every node' : errorText(cause.error)
     throw new BackupError('TargetMismatch', `the target refuses the backup's keyspaces or grants: ${reason}`, { cause })
   }
@@ -116,13 +114,7 @@ export async function beginHistory(
   if (!(await hasHistories(link))) return unchecked
   if (!keyspaces.includes('all')) throw refusalBesideRows()
   // A rewind needs neither the feature nor every store, but ends the history of every keyspace.
-  const { rewoundMs } = await link.callPd('ControlLogBackup', {
-    action: 'rewind',
-    revision: 0n,
-    info: emptyBytes,
-    startTs: tsZero,
-    wantedTs: tsZero,
-  })
+  const { rewoundMs } = await link.pdWrites.controlLogBackup({ action: 'rewind' })
   if (rewoundMs === undefined) return unchecked
   while (physicalOf(await link.pd.tso(1)) <= rewoundMs) await link.router.sleep(500, undefined)
   return [

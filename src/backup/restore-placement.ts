@@ -130,7 +130,7 @@ export async function restorePlacement(link: ClusterLink, placement: string): Pr
   const { changes, warnings } = planPlacement(groupsOf(placement), groupsOf(await pd.getPlacement()), stores)
   try {
     // One request, so that no region is scheduled by a part of the rules.
-    if (changes.length > 0) await link.callPd('SetPlacement', { rules: JSON.stringify(changes) })
+    if (changes.length > 0) await link.pdWrites.setPlacement(JSON.stringify(changes))
     return warnings
   } catch (error) {
     if (!(error instanceof PdRefusedError)) throw error

@@ -10,7 +10,6 @@ import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError, KarstError } from '../client/errors.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import type { KeyRange } from '../common/keys/key-range.js'
-import { tsZero } from '../common/keys/ts-codec.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
 import type { Ts } from '../common/ids.js'
@@ -190,7 +189,7 @@ class PointRestore {
     const { pd } = this.link
     await this.#destroy(destroyableRanges)
     const pauseTs = await pd.tso(1)
-    await this.link.callPd('SetGcBarrier', gcPauseBarrier(gcPauseOwners.karst, pauseTs))
+    await this.link.pdWrites.setGcBarrier(gcPauseBarrier(gcPauseOwners.karst, pauseTs))
     await this.record({ pauseTs: String(pauseTs) })
   }
 
@@ -236,13 +235,13 @@ class PointRestore {
 
   /** The target has only some of the versions before the point, so it must refuse reads there. */
   async closeHistory(): Promise<void> {
-    const { link } = this
-    await link.dropGcBarrier(rebuildHoldOwner)
-    const { barriers } = await link.callPd('RaiseSafePoint', { safePoint: this.interval.toTs })
+    const { pdWrites } = this.link
+    await pdWrites.dropGcBarrier(rebuildHoldOwner)
+    const { barriers } = await pdWrites.raiseSafePoint(this.interval.toTs)
     // PD takes the caller for an external collector, and would leave GC to it and keep versions of that age.
-    await link.callPd('RaiseSafePoint', { safePoint: tsZero, resetsAge: true })
+    await pdWrites.resetGcAge()
     if (barriers.some(({ owner, unmovedMs }) => owner === externalCollector && unmovedMs === undefined))
-      await link.dropGcBarrier(externalCollector)
+      await pdWrites.dropGcBarrier(externalCollector)
   }
 
   /** A destruction has no timestamp, so neither it nor an earlier ingest may take effect out of turn. */

@@ -7,12 +7,13 @@ import { KarstError } from '../client/errors.js'
 import { emptyBytes, equalBytes, fromHex, fromUtf8, toHex, utf8 } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { gcPauseOwners } from '../meta/files/gc-pause.js'
-import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
+import { parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { shellWord } from '../common/shell.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import { PdRefusedError } from '../pd/api.js'
 import { nameOf } from './catalog.js'
+import { refusalCodeOf } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import { drainRestores } from './drain.js'
 import { BackupError } from './errors.js'
@@ -39,7 +40,7 @@ export class DisplacedError extends BackupError {
 }
 
 const isFenceRefusal = (error: unknown): boolean =>
-  error instanceof Error && (error.message.includes(lostRestoreText) || isFenceRefusal(error.cause))
+  error instanceof Error && (refusalCodeOf(error) === 'RestoreLost' || isFenceRefusal(error.cause))
 
 export class RestoreState {
   readonly #link: ClusterLink
@@ -175,7 +176,7 @@ export class RestoreState {
     await this.#link.metadata.deleteRange({ start: `${restorePrefix}0`, end: `${restorePrefix}:` })
     if (!(await this.#swap(this.#stored, undefined))) throw new DisplacedError()
     this.#stored = undefined
-    if (isPaused) await this.fenced.dropGcBarrier(gcPauseOwners.karst)
+    if (isPaused) await this.fenced.pdWrites.dropGcBarrier(gcPauseOwners.karst)
     await this.#copyToPd()
   }
 

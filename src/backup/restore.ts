@@ -67,8 +67,6 @@ export interface Restored {
   readonly warnings: readonly string[]
 }
 
-const noRows = PackedRows.of([])
-
 /**
  * Restores a backup, or finishes its interrupted restore. It resolves only if the target holds the backup.
  * @throws BackupError, KarstError, PdUnavailableError, PdRefusedError
@@ -152,7 +150,7 @@ export async function checkKeyView(link: ClusterLink, { keyView }: Manifest): Pr
 async function passTimestamp(link: ClusterLink, afterTs: Ts): Promise<void> {
   // The request is repeated because a new PD leader forgets it.
   do {
-    await link.callPd('PdIngest', { afterTs, rows: noRows })
+    await link.pdWrites.advanceTso(afterTs)
     await link.router.sleep(10, undefined)
   } while ((await link.pd.tso(1)) <= afterTs)
 }
@@ -277,7 +275,10 @@ export class Restore {
     return false
   }
 
-  /** Stops the command of another restore, if there is one. It fails if that has written rows by then, so that its mark stays. */
+  /**
+   * Stops the command of another restore, if there is one. It fails if that has written rows by then, so that its mark stays. Call
+   * `checkEmpty` first, so that a command that is refused anyway does not stop the other.
+   */
   async displace(earlier: RestoreRecord | undefined, withAllTxn = false): Promise<void> {
     if (earlier === undefined) return
     await this.state.seal()

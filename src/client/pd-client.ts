@@ -5,11 +5,9 @@ import type { DialRefusal, ServerError } from '../common/errors.js'
 import { composeTs } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
-import { PackedRows } from '../common/encoding/rows.js'
 import { backoffMs } from '../common/flow/backoffs.js'
-import { tsZero } from '../common/keys/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import type { GcBarrierRequest, KeyspaceChange, KeyspaceQuery, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
+import type { KeyspaceChange, KeyspaceQuery, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
 import type {
   ClusterHealth,
   GcStatus,
@@ -32,6 +30,7 @@ import { InvalidArgumentError } from './errors.js'
 import { isOverload } from './flow/flight.js'
 import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
+import { PdWrites } from './pd-writes.js'
 import { RetryBudget } from './flow/retry-budget.js'
 import { WindowSize } from './flow/window-size.js'
 
@@ -100,7 +99,7 @@ function toUint32(value: number, what: string): number {
  * A PdClient over RPC. Every request is safe to repeat, so failures are retried at the current leader, with jittered back-off,
  * until the deadline.
  */
-class RemotePdClient implements PdClient {
+class RemotePdClient extends PdWrites implements PdClient {
   readonly #env: Env
   readonly #deadlineMs: number
   readonly #attemptMs: number
@@ -119,6 +118,7 @@ class RemotePdClient implements PdClient {
   #lastTs = 0n as Ts
 
   constructor(options: PdClientOptions) {
+    super((name, request) => this.#call(name, request))
     this.#env = options.env
     this.#deadlineMs = options.deadlineMs ?? defaultDeadlineMs
     this.#attemptMs = options.attemptMs ?? defaultAttemptMs
@@ -529,15 +529,6 @@ class RemotePdClient implements PdClient {
   async getGcStatus(isPoll = false): Promise<GcStatus> {
     return await this.#call('GetGcStatus', { isPoll })
   }
-  async setGcBarrier(barrier: GcBarrierRequest): Promise<GcStatus> {
-    return await this.#call('SetGcBarrier', barrier)
-  }
-  async dropGcBarrier(owner: string): Promise<GcStatus> {
-    return await this.#call('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
-  }
-  async advanceTso(afterTs: Ts): Promise<void> {
-    await this.#call('PdIngest', { afterTs, rows: PackedRows.of([]) })
-  }
   async checkRestore(restoreRun: number): Promise<void> {
     await this.#call('CheckRestore', { restoreRun })
   }
@@ -547,15 +538,8 @@ class RemotePdClient implements PdClient {
   async syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']> {
     return await this.#call('SyncLogBackup', report)
   }
-  async controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']> {
-    const status = { action: 'status', revision: 0n, info: new Uint8Array(), startTs: tsZero, wantedTs: tsZero }
-    return await this.#call('ControlLogBackup', { ...status, ...request })
-  }
   async getPlacement(): Promise<string> {
     return (await this.#call('GetPlacement', {})).rules
-  }
-  async setPlacement(rules: string): Promise<void> {
-    await this.#call('SetPlacement', { rules })
   }
   async checkPlacement(): Promise<PlacementReport> {
     return await this.#call('CheckPlacement', {})
@@ -573,14 +557,8 @@ class RemotePdClient implements PdClient {
   async getRegistry(): Promise<Uint8Array> {
     return (await this.#call('GetRegistry', {})).registry
   }
-  async raiseSafePoint(safePoint: Ts): Promise<GcStatus> {
-    return await this.#call('RaiseSafePoint', { safePoint })
-  }
   async configure(changes: string): Promise<Responses['Configure']> {
     return await this.#call('Configure', { changes })
-  }
-  async resetGcAge(): Promise<GcStatus> {
-    return await this.#call('RaiseSafePoint', { safePoint: tsZero, resetsAge: true })
   }
 
   /** Rejects the calls in progress. Idempotent. */

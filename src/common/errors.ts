@@ -69,6 +69,8 @@ export type RefusalCode =
   | 'StoreTombstone'
   /** The store that registers has since run from another copy of its folder. */
   | 'OutdatedCopy'
+  /** The command that sent a restore's write no longer has the restore. */
+  | 'RestoreLost'
 
 /** The causes of ServerIsBusy that a program can react to. */
 export type BusyCode =

@@ -2,7 +2,7 @@
 import { textKey, utf8 } from '../common/encoding/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import { physicalOf } from '../common/ids.js'
-import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
+import { parseRestoreRecord, restoreLost, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
 import { err, ok } from '../common/result.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import type { RpcHandler } from '../transport/api.js'
@@ -60,7 +60,6 @@ export const pdIngest =
     }
     tso.advanceTo(physicalOf(afterTs) + 1)
     const putAll = async (): Promise<RpcResult<'PdIngest'>> => {
-      const lost = err<ServerError>({ kind: 'InvalidArgument', reason: lostRestoreText })
       const value = node.state.etcd.history.get(restoreRecordKey)?.value
       const record = parseRestoreRecord(value)
       // A member that has lost the leadership forwards the remaining puts, so each depends on the restore's record.
@@ -69,10 +68,10 @@ export const pdIngest =
         ? [compareOf({ key: utf8(restoreRecordKey), target: CompareTarget.value, value: value! })]
         : []
       for (const row of rows.unpack()) {
-        if (restoreRun !== undefined && !own) return lost
+        if (restoreRun !== undefined && !own) return err(restoreLost)
         const endsRestore = row.value.length === 0 && textKey(row.key) === restoreRecordKey
         const success = [(endsRestore ? deleteOp : putOp)(row)]
-        if (!(await node.etcd.txn({ compare, success, failure: [] })).succeeded) return lost
+        if (!(await node.etcd.txn({ compare, success, failure: [] })).succeeded) return err(restoreLost)
       }
       return ok({})
     }

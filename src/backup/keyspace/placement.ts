@@ -37,7 +37,7 @@ export function copiedRules(rules: readonly RuleJson[], fromId: number, toId: nu
 /** Call it before rows are written, while PD can move the regions cheaply. @returns the number of rules */
 export async function copyPlacement(link: ClusterLink, fromId: number, toId: number): Promise<number> {
   const copies = copiedRules(await rulesOf(link.pd), fromId, toId)
-  if (copies.length > 0) await link.callPd('SetPlacement', { rules: JSON.stringify(copies) })
+  if (copies.length > 0) await link.pdWrites.setPlacement(JSON.stringify(copies))
   return copies.length
 }
 

@@ -1,6 +1,7 @@
 /** The record of an unfinished restore. `karst backup` writes it (backup/restore-state.ts), and PD reports it as a health problem. */
-import { fromUtf8 } from '../../common/encoding/bytes.js'
+import { fromHex, fromUtf8 } from '../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
+import type { ServerError } from '../../common/errors.js'
 import { shellWord } from '../../common/shell.js'
 
 /** The key of the restore record in PD's etcd store. An empty value means that there is none. */
@@ -57,14 +58,18 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   return (Array.isArray(prefixes) && prefixes.every(isPrefix) ? value : rest) as unknown as RestoreRecord
 }
 
-const isPrefix = (text: unknown): boolean => typeof text === 'string' && /^([\da-f]{2})+$/.test(text)
+const isPrefix = (text: unknown): boolean => typeof text === 'string' && text !== '' && fromHex(text) !== undefined
 
 /** The `restoreRun` of the command that has written a record. */
 export const runNumberOf = ({ run }: Pick<RestoreRecord, 'run'>): number =>
   1 + Number.parseInt(run.substring(0, 12), 16)
 
 /** Why PD or a store refuses a request with a `restoreRun`. */
-export const lostRestoreText = 'another command has the restore, or it has ended'
+export const restoreLost: ServerError = {
+  kind: 'InvalidArgument',
+  reason: 'another command has the restore, or it has ended',
+  code: 'RestoreLost',
+}
 
 export const unfinishedRestoreText = ({ name, location, ts, point, keyspace }: RestoreRecord): string =>
   `the restore of backup ${name}${point ? ' and its log' : ''} is unfinished, so the cluster's data may be incomplete. ` +

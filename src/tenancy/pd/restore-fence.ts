@@ -2,7 +2,7 @@
 import type { ServerError } from '../../common/errors.js'
 import { utf8 } from '../../common/encoding/bytes.js'
 import { err, ok } from '../../common/result.js'
-import { lostRestoreText, parseRestoreRecord, restoreRecordKey, runNumberOf } from '../../meta/files/restore-record.js'
+import { parseRestoreRecord, restoreLost, restoreRecordKey, runNumberOf } from '../../meta/files/restore-record.js'
 import { removalRuns, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import { keyspacesOf } from '../../meta/keyspaces.js'
 import { etcdErrorOf } from '../../pd/backup-handlers.js'
@@ -88,7 +88,7 @@ export class PdRestoreFence {
       restores.some(one => one.run === run && one.job.isWritten !== true) ||
       (keyspacesOf(registry).byId(removedId)?.state === 'tombstone' &&
         !restores.some(one => one.id === removedId && one.run !== 0))
-    return mayWrite ? undefined : { kind: 'InvalidArgument', reason: lostRestoreText }
+    return mayWrite ? undefined : restoreLost
   }
 
   /** The key stays when the restore ends. Its revision so never returns to one that a delayed request names. */
