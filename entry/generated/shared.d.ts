@@ -499,7 +499,9 @@ type RefusalCode =
 /** The store that sent a heartbeat has been removed. */
  | 'StoreTombstone'
 /** The store that registers has since run from another copy of its folder. */
- | 'OutdatedCopy';
+ | 'OutdatedCopy'
+/** The command that sent a restore's write no longer has the restore. */
+ | 'RestoreLost';
 /** The causes of ServerIsBusy that a program can react to. */
 type BusyCode = 
 /** The caller requests too many timestamps. */
@@ -2266,10 +2268,12 @@ interface ChangeKeyspaceRequest {
     readonly id?: number | undefined;
     readonly config: Readonly<Record<string, string>>;
     readonly deletedSettings: readonly string[];
+    readonly abandonedRestore?: string | undefined;
 }
 interface ChangeKeyspaceResponse {
     readonly keyspace: KeyspaceInfo$1;
     readonly unconfirmedStoreIds: readonly number[];
+    readonly abandonedRestore?: string | undefined;
 }
 interface SurveyKeyspacesRequest {
     readonly ids: readonly number[];

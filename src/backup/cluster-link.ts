@@ -110,6 +110,10 @@ export function refusalCodeOf(error: unknown): RefusalCode | undefined {
   return refusal instanceof InvalidArgumentError ? (refusal.cause as RefusalCode | undefined) : undefined
 }
 
+/** Whether a command failed because another has taken over or ended its restore, or its removal of a keyspace. */
+export const isFenceRefusal = (error: unknown): boolean =>
+  error instanceof Error && (refusalCodeOf(error) === 'RestoreLost' || isFenceRefusal(error.cause))
+
 export class ClusterLink {
   readonly env: Env
   readonly pd: PdClient

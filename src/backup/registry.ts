@@ -13,7 +13,7 @@ import { firstHistory, historyChange } from '../meta/histories.js'
 import type { HistoryStart } from '../meta/histories.js'
 import { memberRefreshMs, PdRefusedError } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
-import { refusalCodeOf } from './cluster-link.js'
+import { isFenceRefusal } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import type { RegistryAt } from './registry-at.js'
@@ -55,7 +55,7 @@ async function send(
       ...options,
     })
   } catch (cause) {
-    if (!(cause instanceof PdRefusedError) || refusalCodeOf(cause) === 'RestoreLost') throw cause
+    if (!(cause instanceof PdRefusedError) || isFenceRefusal(cause)) throw cause
     const reason = cause.error.kind === 'Unimplemented' ? 'upgrade every node' : errorText(cause.error)
     throw new BackupError('TargetMismatch', `the target refuses the backup's keyspaces or grants: ${reason}`, { cause })
   }

@@ -7,6 +7,7 @@
  */
 import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError } from '../client/errors.js'
+import { restoreLost } from '../meta/files/restore-record.js'
 import { removalRuns } from '../meta/keyspace-restores.js'
 import { keyspaceRanges } from '../meta/keyspaces.js'
 import type { KeyspaceInfo } from '../pd/api.js'
@@ -14,6 +15,8 @@ import type { Requests, Responses } from '../wire/messages.js'
 import type { ClusterLink } from './cluster-link.js'
 import { firstKeyIn } from './contents.js'
 import { drainRestores } from './drain.js'
+
+export { isFenceRefusal } from './cluster-link.js'
 
 /** A write that a store had accepted before the keyspace was disabled can be applied after the first round. */
 const roundsMax = 3
@@ -69,7 +72,8 @@ export async function removeKeyspace(
   const { pd, router } = link.forRestore(() => removalRuns + id)
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
-  await pd.changeKeyspace({ action: 'beginRemoval', name, id })
+  const change = { name, id, config: {}, deletedSettings: [] }
+  const { abandonedRestore } = await link.callPd('ChangeKeyspace', { ...change, action: 'beginRemoval' })
   for (let round = 1; ; round++) {
     // The removal may have ended a restore.
     await drainRestores(link, [raw, txn])
@@ -78,11 +82,13 @@ export async function removeKeyspace(
     if (((await firstKeyIn(link, 'txn', txn)) ?? (await firstKeyIn(link, 'raw', raw))) === undefined) break
     // If this command was suspended, the rows may be those of a restore that has brought the number back.
     if ((await pd.listKeyspaces({ startId: id })).keyspaces.find(one => one.id === id)?.state !== 'tombstone')
-      throw new InvalidArgumentError(`another command has finished the removal of keyspace "${name}"`)
+      throw new InvalidArgumentError(`another command has finished the removal of keyspace "${name}"`, {
+        cause: restoreLost.code,
+      })
     if (round === roundsMax)
       throw new InvalidArgumentError(`rows keep arriving in keyspace "${name}": stop the import that writes them`)
   }
-  await pd.changeKeyspace({ action: 'finishRemoval', name, id })
+  await link.callPd('ChangeKeyspace', { ...change, action: 'finishRemoval', abandonedRestore })
   // Stores reclaim the space by themselves too, only later. So one that refuses is no failure.
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
   await Promise.all(

@@ -13,7 +13,7 @@ import { shellWord } from '../common/shell.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import { PdRefusedError } from '../pd/api.js'
 import { nameOf } from './catalog.js'
-import { refusalCodeOf } from './cluster-link.js'
+import { isFenceRefusal } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import { drainRestores } from './drain.js'
 import { BackupError } from './errors.js'
@@ -38,9 +38,6 @@ export class DisplacedError extends BackupError {
     )
   }
 }
-
-const isFenceRefusal = (error: unknown): boolean =>
-  error instanceof Error && (refusalCodeOf(error) === 'RestoreLost' || isFenceRefusal(error.cause))
 
 export class RestoreState {
   readonly #link: ClusterLink

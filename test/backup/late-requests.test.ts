@@ -4,7 +4,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
 import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
+import { isFenceRefusal } from '../../src/backup/cluster-link.js'
 import type { ClusterLink } from '../../src/backup/cluster-link.js'
+import { firstKeyIn } from '../../src/backup/contents.js'
 import { createBackup } from '../../src/backup/create.js'
 import { abandonKeyspace, restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
 import { fetchRegistry } from '../../src/backup/registry.js'
@@ -515,4 +517,28 @@ await t.test("the late last step of an abandon does not end the keyspace's next 
   const late = target.client().pd.changeKeyspace({ action: 'finishRemoval', name, id })
   await t.rejects(late, /another command has finished/)
   t.match(await onCluster(target, fill), { isResumed: true })
+})
+
+await t.test("the late last step of an abandon does not end the next restore's abandon", async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await halfFilled.first(target)
+  const suspended = onCluster(target, link => {
+    const callPd = link.callPd.bind(link)
+    link.callPd = async (name, request) => {
+      if (name === 'ChangeKeyspace' && (request as { action: string }).action === 'finishRemoval') {
+        await onCluster(target, abandonFill)
+        await halfFilled.first(target)
+        const keyspace = keyspacesOf(await fetchRegistry(link)).byId(1)!
+        await link.pd.changeKeyspace({ action: 'beginRemoval', name: keyspace.name, id: 1 })
+      }
+      return await callPd(name, request)
+    }
+    return abandonFill(link)
+  })
+  t.ok(isFenceRefusal(await suspended.catch((error: unknown) => error)))
+  const firstKey = (link: ClusterLink) => firstKeyIn(link, 'raw', keyspaceRanges(1)[0])
+  t.ok(await onCluster(target, firstKey), 'the second restore has left rows')
+  await onCluster(target, abandonFill)
+  t.equal(await onCluster(target, firstKey), undefined)
 })

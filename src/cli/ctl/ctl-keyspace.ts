@@ -125,7 +125,7 @@ async function confirm({ name, id }: KeyspaceInfo, given: string | undefined): P
 }
 
 async function remove(name: string, given: RemoveOptions, command: Command): Promise<void> {
-  await onLink(command, async (link, { removeKeyspace }, { json, timeout }) => {
+  await onLink(command, async (link, { isFenceRefusal, removeKeyspace }, { json, timeout }) => {
     const keyspace = await findKeyspace(link.pd, name)
     if (keyspace.id === 0) throw new CommandError('Refused', `keyspace ${name} cannot be removed`)
     if (keyspace.state === 'enabled')
@@ -139,6 +139,8 @@ async function remove(name: string, given: RemoveOptions, command: Command): Pro
     try {
       await removeKeyspace(link, keyspace, { ignoresFeeds: given.ignoreFeeds === true, timeoutMs })
     } catch (error) {
+      // The name may be that of a later restore by now, which the same command would abandon.
+      if (isFenceRefusal(error)) throw error
       const state = (await findKeyspace(link.pd, name).catch(() => undefined))?.state
       if (error instanceof Error)
         error.message +=

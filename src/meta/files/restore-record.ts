@@ -65,7 +65,7 @@ export const runNumberOf = ({ run }: Pick<RestoreRecord, 'run'>): number =>
   1 + Number.parseInt(run.substring(0, 12), 16)
 
 /** Why PD or a store refuses a request with a `restoreRun`. */
-export const restoreLost: ServerError = {
+export const restoreLost: Extract<ServerError, { kind: 'InvalidArgument' }> = {
   kind: 'InvalidArgument',
   reason: 'another command has the restore, or it has ended',
   code: 'RestoreLost',

@@ -2,10 +2,11 @@
 import { grantChange, grantedNames } from '../../meta/grants.js'
 import { guardChange } from '../../meta/guards.js'
 import { restoreChange, restoresOf, unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import type { KeyspaceRestore } from '../../meta/keyspace-restores.js'
 import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace, Keyspaces } from '../../meta/keyspaces.js'
 import type { ServerError } from '../../common/errors.js'
-import { restoreRecordKey } from '../../meta/files/restore-record.js'
+import { restoreLost, restoreRecordKey } from '../../meta/files/restore-record.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { firstHistory, historyChange } from '../../meta/histories.js'
@@ -23,6 +24,10 @@ type Change = Requests['ChangeKeyspace']
 
 const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
+
+/** Successive restores get the same number and name. `beginRemoval` sets the run to 0. A command of 0.7.0 names no restore. */
+const isOfEarlierRemoval = ({ abandonedRestore }: Change, restore: KeyspaceRestore | undefined): boolean =>
+  restore?.job !== undefined && (restore.run !== 0 || (abandonedRestore ?? restore.job.beganTs) !== restore.job.beganTs)
 
 function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
   if (name !== undefined) return { keyspaces: [keyspaces.byName(name) ?? []].flat(), nextId: undefined }
@@ -61,7 +66,7 @@ export class KeyspaceService {
       const obstacle = await this.#removalObstacle(change)
       if (obstacle !== undefined) return obstacle
     }
-    const made: { keyspace?: Keyspace; isNew?: boolean } = {}
+    const made: { keyspace?: Keyspace; isNew?: boolean; abandonedRestore?: string } = {}
     const delivered = await this.#registry.change(async registry => {
       const keyspaces = keyspacesOf(registry)
       const planned = await this.#plan(keyspaces, change)
@@ -69,11 +74,12 @@ export class KeyspaceService {
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       const restore = restoresOf(registry).get(keyspace.id)
-      // `beginRemoval` sets the run to 0, so this request is from the removal of an earlier keyspace with the number.
-      if (change.action === 'finishRemoval' && restore?.job !== undefined && restore.run !== 0)
-        return invalid(`another command has finished the removal of keyspace "${change.name}"`)
-      const isAbandoned = change.action === 'beginRemoval' && restore?.job !== undefined
-      if (isAbandoned) return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
+      if (change.action === 'finishRemoval' && isOfEarlierRemoval(change, restore))
+        return err({ ...restoreLost, reason: `another command has finished the removal of keyspace "${change.name}"` })
+      if (change.action === 'beginRemoval' && restore?.job !== undefined) {
+        made.abandonedRestore = restore.job.beganTs
+        return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
+      }
       // Once the operator has chosen a state, no restore may change it back.
       const released = [...restoresOf(registry)].flatMap(([id, { closedId, ...rest }]) =>
         closedId === keyspace.id && change.action !== 'configure' ? restoreChange(id, rest) : [],
@@ -99,7 +105,7 @@ export class KeyspaceService {
     const keyspace = made.keyspace!
     const { name, id, state } = keyspace
     if (made.isNew === true) this.#node.env.log('info', 'pd.keyspace-changed', { name, id, state, by })
-    return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed })
+    return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed, abandonedRestore: made.abandonedRestore })
   }
 
   async #exchange({ name, id }: Change, by: string): Promise<RpcResult<'ChangeKeyspace'>> {
