@@ -42,8 +42,8 @@ const compactedChance = 0.8
 /** The longest engine stall. Healing does not shorten a stall in progress, and a healed cluster must accept writes soon. */
 const stallMsMax = 8_000
 
-/** The free space of a disk that is not full. */
-const ampleBytes = 1e11
+/** The free space of a disk that is not full. It is enough for PD to place replicas there, however many the store has. */
+const ampleBytes = 9e11
 const capacityBytes = 1e12
 
 export const calmDisk: DiskQuality = {

@@ -8,6 +8,7 @@ import type { PdMember } from '../../pd/config.js'
 import type { PdClient } from '../../pd/api.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RpcChannel } from '../../transport/api.js'
+import { defaultBudgets } from '../../transport/limits.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { clusterSecretOf } from '../../security/cluster-secret.js'
 import { protocolVersion } from '../../wire/messages.js'
@@ -125,6 +126,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly #operatorPd: PdClient
   readonly secret = clusterSecretOf('the secret of the simulated cluster')
   isHealed = true
+  #healedAtMs = 0
   /** When a PD member was last seen to have a store marked as slow. */
   slowStoreAtMs: number | undefined
   /** Log lines above 'info'. */
@@ -356,6 +358,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   }
 
   heal(): void {
+    if (!this.isHealed) this.#healedAtMs = this.scheduler.now
     this.isHealed = true
     this.admin.stop()
     this.schedulers.stop()
@@ -528,13 +531,21 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
         `${node.name}: ${fields?.['reason']}`,
       )
     }
-    // Healing does not correct wall clocks, so a warning about them can be true in quiet times.
-    const isAboutClocks = event === 'store.clocks-disagree' || event === 'pd.tso.clock-jumped-forward'
-    const isTrue = isAboutClocks && wallClockSpreadMs(this.nodes) > wallClocksAgreeMs
-    if (level !== 'info' && !isTrue) this.complaints.push(`${node.name}: ${event}`)
+    if (level !== 'info' && !this.#outlastsFaults(event, fields)) this.complaints.push(`${node.name}: ${event}`)
     if (this.nodes.includes(node) && event !== 'request.slow') this.nemesis.onStep(node, event)
     this.#mergeFaults.onLogged(node, event)
     this.#memberFaults.onLogged(node, event, fields)
+  }
+
+  /** Whether a warning can be true in quiet times. */
+  #outlastsFaults(event: string, fields: LogFields | undefined): boolean {
+    // Healing does not correct wall clocks.
+    if (event === 'store.clocks-disagree' || event === 'pd.tso.clock-jumped-forward')
+      return wallClockSpreadMs(this.nodes) > wallClocksAgreeMs
+    // A machine that loses power within a frame does not close the connection. The server checks such frames once a second.
+    const isCutFrame =
+      event === 'transport.damaged' && String(fields?.['reason']).startsWith('a frame is still incomplete')
+    return isCutFrame && this.scheduler.now <= this.#healedAtMs + defaultBudgets.unfinishedMsMax + 1_000
   }
 
   onFailpoint(node: SimNode, name: string): void {
