@@ -72,8 +72,7 @@ export async function removeKeyspace(
   const { pd, router } = link.forRestore(() => removalRuns + id)
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
-  const change = { name, id, config: {}, deletedSettings: [] }
-  const { abandonedRestore } = await link.callPd('ChangeKeyspace', { ...change, action: 'beginRemoval' })
+  const { abandonedRestore } = await pd.changeKeyspace({ action: 'beginRemoval', name, id })
   for (let round = 1; ; round++) {
     // The removal may have ended a restore.
     await drainRestores(link, [raw, txn])
@@ -88,7 +87,7 @@ export async function removeKeyspace(
     if (round === roundsMax)
       throw new InvalidArgumentError(`rows keep arriving in keyspace "${name}": stop the import that writes them`)
   }
-  await link.callPd('ChangeKeyspace', { ...change, action: 'finishRemoval', abandonedRestore })
+  await pd.changeKeyspace({ action: 'finishRemoval', name, id, abandonedRestore })
   // Stores reclaim the space by themselves too, only later. So one that refuses is no failure.
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
   await Promise.all(

@@ -13,7 +13,10 @@ type Request<Method extends 'setGcBarrier' | 'getEvents' | 'changeScheduling' | 
 /** The methods whose argument is an options object. The others take plain values, or records that PD has returned. */
 const requestNames: ReadonlyMap<string | symbol, OptionNames> = new Map([
   ['listKeyspaces', optionNames<KeyspaceQuery>('pd.listKeyspaces', { name: true, startId: true })],
-  ['changeKeyspace', optionNames<KeyspaceChange>('pd.changeKeyspace', { action: true, name: true, id: true })],
+  [
+    'changeKeyspace',
+    optionNames<KeyspaceChange>('pd.changeKeyspace', { action: true, name: true, id: true, abandonedRestore: true }),
+  ],
   [
     'setGcBarrier',
     optionNames<Request<'setGcBarrier'>>('pd.setGcBarrier', { owner: true, ts: true, ttlMs: true, reason: true }),

@@ -105,6 +105,8 @@ export interface KeyspaceChange {
   readonly name: string
   /** With `create`, the number to take even if it has data. Otherwise the number that the keyspace must have. */
   readonly id?: number | undefined
+  /** For the last step of a removal: what its first step has returned. */
+  readonly abandonedRestore?: string | undefined
 }
 
 /** What a client knows about its network path to the PD leader. */
@@ -236,7 +238,11 @@ export interface PdClient {
   /** Creates a keyspace or changes its state. The stores in `unconfirmedStoreIds` may not enforce that yet. */
   changeKeyspace(
     change: KeyspaceChange,
-  ): Promise<{ readonly keyspace: KeyspaceInfo; readonly unconfirmedStoreIds: readonly number[] }>
+  ): Promise<{
+    readonly keyspace: KeyspaceInfo
+    readonly unconfirmedStoreIds: readonly number[]
+    readonly abandonedRestore?: string | undefined
+  }>
   /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
   configure(changes: string): Promise<Responses['Configure']>
   /** @returns all placement rule groups, in PD's JSON format */

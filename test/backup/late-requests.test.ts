@@ -519,26 +519,47 @@ await t.test("the late last step of an abandon does not end the keyspace's next 
   t.match(await onCluster(target, fill), { isResumed: true })
 })
 
+/** Runs a removal that is suspended before its last step while `meanwhile` runs. @returns its error */
+const removalAround = (target: Cluster, command: Command, meanwhile: () => Promise<unknown>): Promise<unknown> =>
+  onCluster(target, async link => {
+    const { pd } = link
+    const change = pd.changeKeyspace.bind(pd)
+    pd.changeKeyspace = async request => {
+      if (request.action === 'finishRemoval') {
+        pd.changeKeyspace = change
+        await meanwhile()
+      }
+      return await change(request)
+    }
+    return await command(link).catch((error: unknown) => error)
+  })
+
 await t.test("the late last step of an abandon does not end the next restore's abandon", async t => {
   const target = await startCluster({ stores: 1 })
   t.teardown(() => target.close())
   await halfFilled.first(target)
-  const suspended = onCluster(target, link => {
-    const callPd = link.callPd.bind(link)
-    link.callPd = async (name, request) => {
-      if (name === 'ChangeKeyspace' && (request as { action: string }).action === 'finishRemoval') {
-        await onCluster(target, abandonFill)
-        await halfFilled.first(target)
-        const keyspace = keyspacesOf(await fetchRegistry(link)).byId(1)!
-        await link.pd.changeKeyspace({ action: 'beginRemoval', name: keyspace.name, id: 1 })
-      }
-      return await callPd(name, request)
-    }
-    return abandonFill(link)
+  const outcome = await removalAround(target, abandonFill, async () => {
+    await onCluster(target, abandonFill)
+    await halfFilled.first(target)
+    const { name, id } = keyspacesOf(await onCluster(target, fetchRegistry)).byId(1)!
+    await target.client().pd.changeKeyspace({ action: 'beginRemoval', name, id })
   })
-  t.ok(isFenceRefusal(await suspended.catch((error: unknown) => error)))
+  t.ok(isFenceRefusal(outcome))
   const firstKey = (link: ClusterLink) => firstKeyIn(link, 'raw', keyspaceRanges(1)[0])
   t.ok(await onCluster(target, firstKey), 'the second restore has left rows')
   await onCluster(target, abandonFill)
   t.equal(await onCluster(target, firstKey), undefined)
 })
+
+for (const [state, next] of Object.entries({ unfinished: halfFilled.first, finished: disabled.first })) {
+  await t.test(`the late last step of a removal learns of the number's ${state} restore`, async t => {
+    const target = await startCluster({ stores: 1 })
+    t.teardown(() => target.close())
+    await disabled.first(target)
+    const outcome = await removalAround(target, remove, async () => {
+      await onCluster(target, remove)
+      await next(target)
+    })
+    t.ok(isFenceRefusal(outcome), String(outcome))
+  })
+}

@@ -47,7 +47,6 @@ async function watch(
 ): Promise<void> {
   let scraper!: Scraper
   await play(t, { members: 1, stores: 3, hasDiskSpace: true, msMax: 120 * minute, ...shape }, async c => {
-    for (const name of c.stores.keys()) c.machine(name).disk.availableBytes = 5e11
     for (const node of c.members.values()) startGc(c, node)
     scraper = new Scraper(c, metricsIn(rules))
     await c.sleep(11_000)
@@ -91,7 +90,6 @@ t.test(
       await c.startStore('store-1')
       await c.sleep(35 * minute)
       await c.split('k3', 'k6')
-      c.machine('store-4').disk.availableBytes = 5e11
       await c.startStore('store-4')
       await c.sleep(5 * minute)
       const load = await end()

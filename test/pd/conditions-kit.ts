@@ -29,7 +29,6 @@ export function playSpread(
 ): Promise<void> {
   const pd = { tolerantRegions: 1, cooldownMs: 1_000, maxStoreDownMs: 25_000 }
   return play(t, { members: 1, stores: 3, hasDiskSpace: true, hasEvents: true, pd, ...more }, async c => {
-    for (const name of names) c.machine(name).disk.availableBytes = 5e11
     await c.split(...'bcdef')
     await c.until('even leaders', () => c.sleep(450).then(() => leaderCounts(c).join() === '2,2,2'))
     const { raw } = c.client()

@@ -70,12 +70,17 @@ export class KeyspaceService {
     const delivered = await this.#registry.change(async registry => {
       const keyspaces = keyspacesOf(registry)
       const planned = await this.#plan(keyspaces, change)
+      const isLate =
+        change.action === 'finishRemoval' &&
+        (!planned.ok || isOfEarlierRemoval(change, restoresOf(registry).get(planned.value.id)))
+      if (isLate) {
+        const reason = `another command has finished the removal of keyspace "${change.name}", or it has not begun`
+        return err({ ...restoreLost, reason })
+      }
       if (!planned.ok) return planned
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       const restore = restoresOf(registry).get(keyspace.id)
-      if (change.action === 'finishRemoval' && isOfEarlierRemoval(change, restore))
-        return err({ ...restoreLost, reason: `another command has finished the removal of keyspace "${change.name}"` })
       if (change.action === 'beginRemoval' && restore?.job !== undefined) {
         made.abandonedRestore = restore.job.beganTs
         return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
