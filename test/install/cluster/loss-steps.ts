@@ -1,7 +1,7 @@
 /** The steps in which a host, the operator's folder or the whole cluster is lost, and the check of the ports after them. */
 import assert from 'node:assert/strict'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
-import { checkSqlPort, openPorts, servedTo } from './ports.js'
+import { checkSqlPort, harmlessMethods, openPorts, servedTo } from './ports.js'
 import type { Credential } from './ports.js'
 import {
   allScraped,
@@ -124,6 +124,8 @@ export function checkPorts(): Promise<void> {
 
 /** A port must serve the right credential, or else the probes would prove nothing about it. */
 async function checkPortsRefuse(refused: Record<string, Credential>, what: string): Promise<void> {
+  const pids = (): Promise<string[][]> => Promise.all([pidsOf(remaining), pidsOf(remaining, () => ['karst-tidb'])])
+  const before = await pids()
   let count = 0
   for (const host of remaining) {
     const ports = await openPorts(host)
@@ -136,7 +138,11 @@ async function checkPortsRefuse(refused: Record<string, Credential>, what: strin
         continue
       }
       const right = credentialOf(port === 9100 ? 'monitor-10.0.0.3' : 'admin')
-      assert.notDeepEqual(await servedTo(right, host, port), [], `${host.address}:${port} serves nobody`)
+      assert.notDeepEqual(
+        await servedTo(right, host, port, port === 10080 ? harmlessMethods : undefined),
+        [],
+        `${host.address}:${port} serves nobody`,
+      )
       const others = { ...refused, ...(port === 10080 && { 'read-only': credentialOf('monitor') }) }
       for (const [name, credential] of Object.entries(others)) {
         // An exporter accepts its own certificate, for the check of its readiness.
@@ -146,6 +152,7 @@ async function checkPortsRefuse(refused: Record<string, Credential>, what: strin
       }
     }
   }
+  assert.deepEqual(await pids(), before, 'no probe has stopped a service')
   await ok(`all ${count} listening ports refuse ${what}`)
 }
 

@@ -15,8 +15,9 @@ import { account } from './sql-load.js'
 export type Credential = { readonly cert?: string; readonly key?: string } | undefined
 
 const paths = ['/', '/metrics', '/status', '/pd/api/v1/stores']
-/** Not Coprocessor: an empty request from a client that TiDB's status port accepts makes TiDB exit. */
-const methods = ['/pdpb.PD/GetMembers', '/tikvpb.Tikv/RawGet']
+/** TiDB exits if a client that its status port accepts calls a method of tikvpb that it lacks. */
+export const harmlessMethods = ['/pdpb.PD/GetMembers']
+const allMethods = [...harmlessMethods, '/tikvpb.Tikv/RawGet']
 /** Go responds to plaintext on a TLS port with 400. */
 const refusals = ['400', '401', '403', 'grpc 7', 'grpc 16']
 const patienceMs = 20_000
@@ -76,7 +77,12 @@ async function grpcStatus(host: string, port: number, path: string, credential: 
 }
 
 /** The responses to HTTP and gRPC requests that are not refusals. */
-export async function servedTo(credential: Credential, { address }: Machine, port: number): Promise<string[]> {
+export async function servedTo(
+  credential: Credential,
+  { address }: Machine,
+  port: number,
+  methods = allMethods,
+): Promise<string[]> {
   const statuses = await Promise.all([
     ...paths.map(path => httpStatus(address, port, path, credential)),
     ...methods.map(path => grpcStatus(address, port, path, credential)),
