@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { isolateProcess } from '../../../backup/s3-server.js'
 import { runBank } from '../bank.js'
 import { connectSql, Testbed } from '../kit.js'
@@ -28,11 +27,11 @@ async function keepVersions(sql: Sql): Promise<void> {
     insert ignore into mysql.tidb values ('tikv_gc_safe_point', '20200101-00:00:00 +0000', '')`)
 }
 
-async function replicate(testbed: Testbed, ticdc: TicdcServer, tidb: TidbProcess, seconds: number): Promise<void> {
-  const standby = await testbed.startUnistore()
+/** The target is a karst cluster too. With unistore, a wrong row or a wrong historical read there could not be told from a fault of the feed. */
+async function replicate(testbed: Testbed, other: Testbed, ticdc: TicdcServer, seconds: number): Promise<void> {
+  await other.startCluster({ stores: 1 })
+  const [tidb, standby] = [testbed.servers[0]!, await other.startTidb()]
   const [source, target] = [await connectSql(tidb), await connectSql(standby)]
-  // unistore cannot ingest files.
-  await target.query('set global tidb_enable_dist_task = off; set global tidb_ddl_enable_fast_reorg = off')
   await Promise.all([source, target].map(keepVersions))
   const config = `enable-sync-point = true\nsync-point-interval = "${syncPointSeconds}s"\n`
   await ticdc.create(changefeed, `mysql://root@127.0.0.1:${standby.port}/`, config)
@@ -53,7 +52,6 @@ async function replicate(testbed: Testbed, ticdc: TicdcServer, tidb: TidbProcess
   const during = (await compareAtSyncPoints(source, target)).filter(ts => ts > firstTs && ts < lastTs).length
   assert.ok(during >= Math.max(1, seconds / syncPointSeconds - 1), `only ${during} sync points lie within the faults`)
   for (const sql of [source, target]) sql.destroy()
-  await standby.kill()
 }
 
 async function withTicdc(
@@ -100,9 +98,9 @@ export const check: Check = {
     if (chosen.some(name => sharedParts.includes(name))) {
       await Testbed.run(async testbed => {
         await (chosen.includes('replicate') ? startMovingCluster(testbed) : testbed.startCluster())
-        const tidb = await testbed.startTidb()
+        await testbed.startTidb()
         await withTicdc(testbed, program, async (ticdc, sql) => {
-          if (chosen.includes('replicate')) await replicate(testbed, ticdc, tidb, seconds)
+          if (chosen.includes('replicate')) await Testbed.run(other => replicate(testbed, other, ticdc, seconds))
           if (chosen.includes('import')) await checkImport(testbed, ticdc, sql)
           if (chosen.includes('gc')) await checkSafePoint(testbed, ticdc, sql)
           if (chosen.includes('rewind')) await checkRewind(testbed, ticdc, sql)
