@@ -27,7 +27,7 @@ async function keepVersions(sql: Sql): Promise<void> {
     insert ignore into mysql.tidb values ('tikv_gc_safe_point', '20200101-00:00:00 +0000', '')`)
 }
 
-/** The target is a karst cluster too. With unistore, a wrong row or a wrong historical read there could not be told from a fault of the feed. */
+/** The target is a karst cluster, because unistore's compactions lose old versions, which looks like a fault of the feed. */
 async function replicate(testbed: Testbed, other: Testbed, ticdc: TicdcServer, seconds: number): Promise<void> {
   await other.startCluster({ stores: 1 })
   const [tidb, standby] = [testbed.servers[0]!, await other.startTidb()]
