@@ -2268,12 +2268,12 @@ interface ChangeKeyspaceRequest {
     readonly id?: number | undefined;
     readonly config: Readonly<Record<string, string>>;
     readonly deletedSettings: readonly string[];
-    readonly abandonedRestore?: string | undefined;
+    readonly removal?: string | undefined;
 }
 interface ChangeKeyspaceResponse {
     readonly keyspace: KeyspaceInfo$1;
     readonly unconfirmedStoreIds: readonly number[];
-    readonly abandonedRestore?: string | undefined;
+    readonly removal?: string | undefined;
 }
 interface SurveyKeyspacesRequest {
     readonly ids: readonly number[];
@@ -4859,7 +4859,7 @@ interface KeyspaceChange {
     /** With `create`, the number to take even if it has data. Otherwise the number that the keyspace must have. */
     readonly id?: number | undefined;
     /** For the last step of a removal: what its first step has returned. */
-    readonly abandonedRestore?: string | undefined;
+    readonly removal?: string | undefined;
 }
 /** What a client knows about its network path to the PD leader. */
 interface PdPath {
@@ -4982,7 +4982,7 @@ interface PdClient {
     changeKeyspace(change: KeyspaceChange): Promise<{
         readonly keyspace: KeyspaceInfo;
         readonly unconfirmedStoreIds: readonly number[];
-        readonly abandonedRestore?: string | undefined;
+        readonly removal?: string | undefined;
     }>;
     /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
     configure(changes: string): Promise<Responses['Configure']>;

@@ -72,7 +72,7 @@ export async function removeKeyspace(
   const { pd, router } = link.forRestore(() => removalRuns + id)
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
-  const { abandonedRestore } = await pd.changeKeyspace({ action: 'beginRemoval', name, id })
+  const { removal } = await pd.changeKeyspace({ action: 'beginRemoval', name, id })
   for (let round = 1; ; round++) {
     // The removal may have ended a restore.
     await drainRestores(link, [raw, txn])
@@ -87,7 +87,7 @@ export async function removeKeyspace(
     if (round === roundsMax)
       throw new InvalidArgumentError(`rows keep arriving in keyspace "${name}": stop the import that writes them`)
   }
-  await pd.changeKeyspace({ action: 'finishRemoval', name, id, abandonedRestore })
+  await pd.changeKeyspace({ action: 'finishRemoval', name, id, removal })
   // Stores reclaim the space by themselves too, only later. So one that refuses is no failure.
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
   await Promise.all(

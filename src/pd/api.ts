@@ -106,7 +106,7 @@ export interface KeyspaceChange {
   /** With `create`, the number to take even if it has data. Otherwise the number that the keyspace must have. */
   readonly id?: number | undefined
   /** For the last step of a removal: what its first step has returned. */
-  readonly abandonedRestore?: string | undefined
+  readonly removal?: string | undefined
 }
 
 /** What a client knows about its network path to the PD leader. */
@@ -236,12 +236,10 @@ export interface PdClient {
     query?: KeyspaceQuery,
   ): Promise<{ readonly keyspaces: readonly KeyspaceInfo[]; readonly nextId?: number | undefined }>
   /** Creates a keyspace or changes its state. The stores in `unconfirmedStoreIds` may not enforce that yet. */
-  changeKeyspace(
-    change: KeyspaceChange,
-  ): Promise<{
+  changeKeyspace(change: KeyspaceChange): Promise<{
     readonly keyspace: KeyspaceInfo
     readonly unconfirmedStoreIds: readonly number[]
-    readonly abandonedRestore?: string | undefined
+    readonly removal?: string | undefined
   }>
   /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
   configure(changes: string): Promise<Responses['Configure']>

@@ -563,3 +563,26 @@ for (const [state, next] of Object.entries({ unfinished: halfFilled.first, finis
     t.ok(isFenceRefusal(outcome), String(outcome))
   })
 }
+
+await t.test('the late last step of a removal does not end the removal of the restored keyspace', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await disabled.first(target)
+  const outcome = await removalAround(target, remove, async () => {
+    await onCluster(target, remove)
+    await disabled.first(target)
+    await target.client().pd.changeKeyspace({ action: 'beginRemoval', name: 'shop', id: 1 })
+  })
+  t.ok(isFenceRefusal(outcome), String(outcome))
+  const firstKey = (link: ClusterLink) => firstKeyIn(link, 'raw', keyspaceRanges(1)[0])
+  t.ok(await onCluster(target, firstKey), 'the keyspace has rows again')
+  await onCluster(target, remove)
+  t.equal(await onCluster(target, firstKey), undefined)
+})
+
+await t.test('the last step of a removal can be repeated', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await disabled.first(target)
+  t.equal(await removalAround(target, remove, () => onCluster(target, remove)), undefined)
+})

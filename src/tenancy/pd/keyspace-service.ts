@@ -25,9 +25,14 @@ type Change = Requests['ChangeKeyspace']
 const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 
-/** Successive restores get the same number and name. `beginRemoval` sets the run to 0. A command of 0.7.0 names no restore. */
-const isOfEarlierRemoval = ({ abandonedRestore }: Change, restore: KeyspaceRestore | undefined): boolean =>
-  restore?.job !== undefined && (restore.run !== 0 || (abandonedRestore ?? restore.job.beganTs) !== restore.job.beganTs)
+/** Tells the removals of one number and name apart. Only a restore brings the number back in between. */
+const removalOf = (restore: KeyspaceRestore | undefined): string => restore?.job?.beganTs ?? restore?.finishedTs ?? '0'
+
+/** `beginRemoval` sets the run of an unfinished restore to 0. A command of 0.7.0 names no removal. */
+function isOfEarlierRemoval({ removal }: Change, restore: KeyspaceRestore | undefined): boolean {
+  if (restore === undefined) return false
+  return (restore.job !== undefined && restore.run !== 0) || (removal !== undefined && removal !== removalOf(restore))
+}
 
 function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
   if (name !== undefined) return { keyspaces: [keyspaces.byName(name) ?? []].flat(), nextId: undefined }
@@ -66,13 +71,15 @@ export class KeyspaceService {
       const obstacle = await this.#removalObstacle(change)
       if (obstacle !== undefined) return obstacle
     }
-    const made: { keyspace?: Keyspace; isNew?: boolean; abandonedRestore?: string } = {}
+    const made: { keyspace?: Keyspace; isNew?: boolean; removal?: string } = {}
     const delivered = await this.#registry.change(async registry => {
       const keyspaces = keyspacesOf(registry)
       const planned = await this.#plan(keyspaces, change)
       const isLate =
         change.action === 'finishRemoval' &&
-        (!planned.ok || isOfEarlierRemoval(change, restoresOf(registry).get(planned.value.id)))
+        (planned.ok
+          ? isOfEarlierRemoval(change, restoresOf(registry).get(planned.value.id))
+          : planned.error.kind === 'InvalidArgument')
       if (isLate) {
         const reason = `another command has finished the removal of keyspace "${change.name}", or it has not begun`
         return err({ ...restoreLost, reason })
@@ -81,9 +88,9 @@ export class KeyspaceService {
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       const restore = restoresOf(registry).get(keyspace.id)
-      if (change.action === 'beginRemoval' && restore?.job !== undefined) {
-        made.abandonedRestore = restore.job.beganTs
-        return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
+      if (change.action === 'beginRemoval') {
+        made.removal = removalOf(restore)
+        if (restore?.job !== undefined) return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
       }
       // Once the operator has chosen a state, no restore may change it back.
       const released = [...restoresOf(registry)].flatMap(([id, { closedId, ...rest }]) =>
@@ -110,7 +117,7 @@ export class KeyspaceService {
     const keyspace = made.keyspace!
     const { name, id, state } = keyspace
     if (made.isNew === true) this.#node.env.log('info', 'pd.keyspace-changed', { name, id, state, by })
-    return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed, abandonedRestore: made.abandonedRestore })
+    return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed, removal: made.removal })
   }
 
   async #exchange({ name, id }: Change, by: string): Promise<RpcResult<'ChangeKeyspace'>> {

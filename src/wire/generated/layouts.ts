@@ -803,7 +803,7 @@ export const changeKeyspaceRequestLayout: Layout = {
     { path: 'id', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'config', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => labelLayout },
     { path: 'deletedSettings', slot: 12, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
-    { path: 'abandonedRestore', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'removal', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -813,7 +813,7 @@ export const changeKeyspaceResponseLayout: Layout = {
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'keyspace', slot: 6, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => keyspaceInfoLayout },
     { path: 'unconfirmedStoreIds', slot: 8, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
-    { path: 'abandonedRestore', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'removal', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

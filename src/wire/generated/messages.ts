@@ -578,12 +578,12 @@ export interface ChangeKeyspaceRequest {
   readonly id?: number | undefined
   readonly config: Readonly<Record<string, string>>
   readonly deletedSettings: readonly string[]
-  readonly abandonedRestore?: string | undefined
+  readonly removal?: string | undefined
 }
 export interface ChangeKeyspaceResponse {
   readonly keyspace: KeyspaceInfo
   readonly unconfirmedStoreIds: readonly number[]
-  readonly abandonedRestore?: string | undefined
+  readonly removal?: string | undefined
 }
 export interface SurveyKeyspacesRequest {
   readonly ids: readonly number[]
