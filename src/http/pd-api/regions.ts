@@ -161,9 +161,11 @@ async function holesIn(
 export const holes: Handler = async call => (await holesIn(call, call.shown)).map(hole => call.keys.hex(hole))
 
 export const replicated: Handler = async call => {
-  const { scheduler, config, placement, operators } = call.informedLeader()
-  const stores = scheduler.storeViews()
+  const { coordinator, scheduler, config, placement, operators } = call.leader
   const range = call.keys.range(call.query('startKey').or('').hex(), call.query('endKey').or('').hex())
+  // An error would fail TiDB's SHOW TABLE REGIONS and SHOW PLACEMENT, which do not retry.
+  if (coordinator.unknown() !== undefined) return 'PENDING'
+  const stores = scheduler.storeViews()
   let state = 'REPLICATED'
   const unknown = await holesIn(call, range, region => {
     if (state === 'INPROGRESS' || regionViolations(region, stores, config, placement.rules).length === 0) return

@@ -56,6 +56,7 @@ t.test('a long list comes in small pieces, whole although the leader dies on the
       { code: 503, text: /no store has confirmed/ },
       'ignorance is not health',
     )
+    t.match(await http(cluster, 'GET regions/replicated'), { code: 200, json: 'PENDING' }, 'TiDB does not retry this')
     const pieces: number[] = []
     const { json } = await http(cluster, 'GET regions', {
       onPiece: bytes => {
