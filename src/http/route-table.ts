@@ -199,7 +199,8 @@ export const pdRows = {
       response: 'whole', keys: ['response'], follows: 'v8.5', doc: 'The first 1024 key ranges for which PD knows no region.' },
     'GET regions/replicated': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false,
       response: 'whole', keys: ['query'], follows: 'v8.5',
-      doc: 'Placement state of `?startKey=&endKey=` (hex): REPLICATED, INPROGRESS or PENDING.' },
+      doc: 'Placement state of `?startKey=&endKey=` (hex): REPLICATED, INPROGRESS or PENDING ' +
+        '(also while stores report to a new leader).' },
     'POST regions/split': { server: 'pdLeader', role: 'read-write', access: 'tidb', writes: true,
       response: 'whole', keys: ['body'], follows: 'v8.5',
       doc: 'Splits at `{"split_keys": [hex]}` and returns the regions that start at those keys.' },

@@ -1,6 +1,7 @@
 /** Once a restore has ended, no request of an earlier command, or an earlier attempt of its own, changes the cluster. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import type { Test } from 'tap'
 import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
@@ -564,21 +565,32 @@ for (const [state, next] of Object.entries({ unfinished: halfFilled.first, finis
   })
 }
 
-await t.test('the late last step of a removal does not end the removal of the restored keyspace', async t => {
-  const target = await startCluster({ stores: 1 })
-  t.teardown(() => target.close())
-  await disabled.first(target)
-  const outcome = await removalAround(target, remove, async () => {
-    await onCluster(target, remove)
+const comebacks = {
+  keyspace: disabled.first,
+  cluster: async (target: Cluster) => {
+    await onCluster(target, restore)
+    await target.client().pd.changeKeyspace({ action: 'disabled', name: 'shop' })
+    // The time of a keyspace's change is in seconds.
+    await sleep(1_000)
+  },
+}
+for (const [restored, comeBack] of Object.entries(comebacks)) {
+  await t.test(`the late last step of a removal does not end the one after a restore of the ${restored}`, async t => {
+    const target = await startCluster({ stores: 1 })
+    t.teardown(() => target.close())
     await disabled.first(target)
-    await target.client().pd.changeKeyspace({ action: 'beginRemoval', name: 'shop', id: 1 })
+    const outcome = await removalAround(target, remove, async () => {
+      await onCluster(target, remove)
+      await comeBack(target)
+      await target.client().pd.changeKeyspace({ action: 'beginRemoval', name: 'shop', id: 1 })
+    })
+    t.ok(isFenceRefusal(outcome), String(outcome))
+    const firstKey = (link: ClusterLink) => firstKeyIn(link, 'raw', keyspaceRanges(1)[0])
+    t.ok(await onCluster(target, firstKey), 'the keyspace has rows again')
+    await onCluster(target, remove)
+    t.equal(await onCluster(target, firstKey), undefined)
   })
-  t.ok(isFenceRefusal(outcome), String(outcome))
-  const firstKey = (link: ClusterLink) => firstKeyIn(link, 'raw', keyspaceRanges(1)[0])
-  t.ok(await onCluster(target, firstKey), 'the keyspace has rows again')
-  await onCluster(target, remove)
-  t.equal(await onCluster(target, firstKey), undefined)
-})
+}
 
 await t.test('the last step of a removal can be repeated', async t => {
   const target = await startCluster({ stores: 1 })

@@ -5,6 +5,7 @@ import { restoreChange, restoresOf, unfinishedKeyspaceText, unfinishedRestores }
 import type { KeyspaceRestore } from '../../meta/keyspace-restores.js'
 import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace, Keyspaces } from '../../meta/keyspaces.js'
+import type { Registry } from '../../meta/registry.js'
 import type { ServerError } from '../../common/errors.js'
 import { restoreLost, restoreRecordKey } from '../../meta/files/restore-record.js'
 import { err, ok } from '../../common/result.js'
@@ -25,13 +26,15 @@ type Change = Requests['ChangeKeyspace']
 const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 
-/** Tells the removals of one number and name apart. Only a restore brings the number back in between. */
-const removalOf = (restore: KeyspaceRestore | undefined): string => restore?.job?.beganTs ?? restore?.finishedTs ?? '0'
+/** Distinguishes the removals of one number and name. A restore of the keyspace or of the cluster brings both back in between. */
+const removalOf = ({ stateChangedAt }: Keyspace, restore: KeyspaceRestore | undefined): string =>
+  `${stateChangedAt}/${restore?.job?.beganTs ?? restore?.finishedTs ?? ''}`
 
 /** `beginRemoval` sets the run of an unfinished restore to 0. A command of 0.7.0 names no removal. */
-function isOfEarlierRemoval({ removal }: Change, restore: KeyspaceRestore | undefined): boolean {
-  if (restore === undefined) return false
-  return (restore.job !== undefined && restore.run !== 0) || (removal !== undefined && removal !== removalOf(restore))
+function isOfEarlierRemoval({ removal }: Change, registry: Registry, id: number): boolean {
+  const [keyspace, restore] = [keyspacesOf(registry).byId(id)!, restoresOf(registry).get(id)]
+  if (restore?.job !== undefined && restore.run !== 0) return true
+  return keyspace.state !== 'removed' && removal !== undefined && removal !== removalOf(keyspace, restore)
 }
 
 function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
@@ -77,9 +80,7 @@ export class KeyspaceService {
       const planned = await this.#plan(keyspaces, change)
       const isLate =
         change.action === 'finishRemoval' &&
-        (planned.ok
-          ? isOfEarlierRemoval(change, restoresOf(registry).get(planned.value.id))
-          : planned.error.kind === 'InvalidArgument')
+        (planned.ok ? isOfEarlierRemoval(change, registry, planned.value.id) : planned.error.kind === 'InvalidArgument')
       if (isLate) {
         const reason = `another command has finished the removal of keyspace "${change.name}", or it has not begun`
         return err({ ...restoreLost, reason })
@@ -89,7 +90,7 @@ export class KeyspaceService {
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       const restore = restoresOf(registry).get(keyspace.id)
       if (change.action === 'beginRemoval') {
-        made.removal = removalOf(restore)
+        made.removal = removalOf(keyspace, restore)
         if (restore?.job !== undefined) return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
       }
       // Once the operator has chosen a state, no restore may change it back.
