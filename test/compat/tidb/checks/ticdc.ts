@@ -8,6 +8,7 @@ import { connectSql, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { checkChangeFeedPage } from '../manual/change-feed-page.js'
+import { checkChangeFeedWithTls } from '../manual/change-feed-tls.js'
 import { checkMigrationPage } from '../manual/migration-page.js'
 import { runProgram } from '../programs.js'
 import { compareAtEnd, compareAtSyncPoints } from '../ticdc/compare.js'
@@ -18,7 +19,7 @@ import { createTables, syncPointSeconds, Workload } from '../ticdc/workload.js'
 
 /** These share a cluster and a TiCDC server. */
 const sharedParts = ['replicate', 'import', 'gc', 'rewind']
-const parts = [...sharedParts, 'index', 'manual', 'migration']
+const parts = [...sharedParts, 'index', 'manual', 'tls', 'migration']
 const changefeed = 'standby'
 
 /** Lets `tidb_snapshot` read the whole run. It needs a safe point in this table, which TiDB writes only at its first GC. */
@@ -109,6 +110,7 @@ export const check: Check = {
     }
     if (chosen.includes('index')) await Testbed.run(testbed => inOneRegion(testbed, program))
     if (chosen.includes('manual')) await Testbed.run(source => checkChangeFeedPage(source, program))
+    if (chosen.includes('tls')) await Testbed.run(source => checkChangeFeedWithTls(source, program))
     if (chosen.includes('migration')) await Testbed.run(source => checkMigrationPage(source, program))
   },
 }

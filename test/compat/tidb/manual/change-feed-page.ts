@@ -174,7 +174,7 @@ export async function checkChangeFeedPage(source: Testbed, cdc: string): Promise
     await procedures.undoMistakes()
     await shell.block(page, 'Pause, resume and remove')
     await assert.rejects(shell.run('catch_up'), /the changefeed is not running/)
-    assert.deepEqual(shell.omitted(page), [])
+    assert.deepEqual(shell.omitted(page, ['With TLS']), [])
   })
   standby.destroy()
 }
