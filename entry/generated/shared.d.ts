@@ -2268,12 +2268,11 @@ interface ChangeKeyspaceRequest {
     readonly id?: number | undefined;
     readonly config: Readonly<Record<string, string>>;
     readonly deletedSettings: readonly string[];
-    readonly removal?: string | undefined;
+    readonly incarnation?: string | undefined;
 }
 interface ChangeKeyspaceResponse {
     readonly keyspace: KeyspaceInfo$1;
     readonly unconfirmedStoreIds: readonly number[];
-    readonly removal?: string | undefined;
 }
 interface SurveyKeyspacesRequest {
     readonly ids: readonly number[];
@@ -4858,8 +4857,8 @@ interface KeyspaceChange {
     readonly name: string;
     /** With `create`, the number to take even if it has data. Otherwise the number that the keyspace must have. */
     readonly id?: number | undefined;
-    /** For the last step of a removal: what its first step has returned. */
-    readonly removal?: string | undefined;
+    /** For the steps of a removal, which are refused if a restore has changed the keyspace since the command chose it. */
+    readonly incarnation?: string | undefined;
 }
 /** What a client knows about its network path to the PD leader. */
 interface PdPath {

@@ -8,8 +8,9 @@
 import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError } from '../client/errors.js'
 import { restoreLost } from '../meta/files/restore-record.js'
-import { removalRuns } from '../meta/keyspace-restores.js'
+import { incarnationOf, removalRuns } from '../meta/keyspace-restores.js'
 import { keyspaceRanges } from '../meta/keyspaces.js'
+import type { Registry } from '../meta/registry.js'
 import type { KeyspaceInfo } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { ClusterLink } from './cluster-link.js'
@@ -17,6 +18,7 @@ import { firstKeyIn } from './contents.js'
 import { drainRestores } from './drain.js'
 
 export { isFenceRefusal } from './cluster-link.js'
+export { fetchRegistry } from './registry.js'
 
 /** A write that a store had accepted before the keyspace was disabled can be applied after the first round. */
 const roundsMax = 3
@@ -56,6 +58,8 @@ async function checkFeeds(link: ClusterLink, { id, name }: KeyspaceInfo): Promis
 }
 
 export interface RemovalOptions {
+  /** As read before the keyspace was chosen and confirmed. The rows of a later restore are not deleted. */
+  readonly registry: Registry
   readonly ignoresFeeds: boolean
   /** The time limit for one round of deletion. */
   readonly timeoutMs: number
@@ -72,7 +76,8 @@ export async function removeKeyspace(
   const { pd, router } = link.forRestore(() => removalRuns + id)
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
-  const { removal } = await pd.changeKeyspace({ action: 'beginRemoval', name, id })
+  const incarnation = incarnationOf(options.registry, id)
+  await pd.changeKeyspace({ action: 'beginRemoval', name, id, incarnation })
   for (let round = 1; ; round++) {
     // The removal may have ended a restore.
     await drainRestores(link, [raw, txn])
@@ -87,7 +92,7 @@ export async function removeKeyspace(
     if (round === roundsMax)
       throw new InvalidArgumentError(`rows keep arriving in keyspace "${name}": stop the import that writes them`)
   }
-  await pd.changeKeyspace({ action: 'finishRemoval', name, id, removal })
+  await pd.changeKeyspace({ action: 'finishRemoval', name, id, incarnation })
   // Stores reclaim the space by themselves too, only later. So one that refuses is no failure.
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
   await Promise.all(

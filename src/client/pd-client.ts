@@ -424,9 +424,9 @@ class RemotePdClient extends PdWrites implements PdClient {
     return await this.#call('GetHistory', { keyspace: toUint32(keyspace, 'keyspace') })
   }
 
-  async changeKeyspace({ action, name, id, removal }: KeyspaceChange): Promise<Responses['ChangeKeyspace']> {
+  async changeKeyspace({ action, name, id, incarnation }: KeyspaceChange): Promise<Responses['ChangeKeyspace']> {
     const request = { action, name, id: id === undefined ? id : toUint32(id, 'id'), config: {}, deletedSettings: [] }
-    return await this.#call('ChangeKeyspace', { ...request, removal }, keyspaceChangeMs)
+    return await this.#call('ChangeKeyspace', { ...request, incarnation }, keyspaceChangeMs)
   }
 
   async askSplit(region: Region, count: number): Promise<Responses['AskSplit']['ids']> {

@@ -15,7 +15,7 @@ const requestNames: ReadonlyMap<string | symbol, OptionNames> = new Map([
   ['listKeyspaces', optionNames<KeyspaceQuery>('pd.listKeyspaces', { name: true, startId: true })],
   [
     'changeKeyspace',
-    optionNames<KeyspaceChange>('pd.changeKeyspace', { action: true, name: true, id: true, removal: true }),
+    optionNames<KeyspaceChange>('pd.changeKeyspace', { action: true, name: true, id: true, incarnation: true }),
   ],
   [
     'setGcBarrier',

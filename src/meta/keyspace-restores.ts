@@ -8,6 +8,7 @@ import { isObject, parseJson } from '../common/encoding/json.js'
 import type { Ts } from '../common/ids.js'
 import { shellWord } from '../common/shell.js'
 import { grantChange, grantsOf } from './grants.js'
+import { historyStartOf } from './histories.js'
 import { keyspaceChange, keyspacesOf } from './keyspaces.js'
 import type { Keyspace } from './keyspaces.js'
 import { Registry } from './registry.js'
@@ -111,6 +112,10 @@ export function restoresOf(registry: Registry): ReadonlyMap<number, KeyspaceRest
   indexes.set(registry, { index, at })
   return index
 }
+
+/** Changes when a restore of the keyspace or of the cluster may have given a number other rows. */
+export const incarnationOf = (registry: Registry, id: number): string =>
+  `${historyStartOf(registry, id).beganTs}/${restoresOf(registry).get(id)?.job?.beganTs ?? ''}`
 
 export interface UnfinishedRestore extends KeyspaceRestore {
   readonly id: number

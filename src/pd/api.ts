@@ -105,8 +105,8 @@ export interface KeyspaceChange {
   readonly name: string
   /** With `create`, the number to take even if it has data. Otherwise the number that the keyspace must have. */
   readonly id?: number | undefined
-  /** For the last step of a removal: what its first step has returned. */
-  readonly removal?: string | undefined
+  /** For the steps of a removal, which are refused if a restore has changed the keyspace since the command chose it. */
+  readonly incarnation?: string | undefined
 }
 
 /** What a client knows about its network path to the PD leader. */

@@ -2,6 +2,7 @@
 import { BackupError } from '../../src/backup/errors.js'
 import { abandonKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
 import type { KeyspaceOptions, RestoredKeyspace } from '../../src/backup/keyspace/restore.js'
+import { fetchRegistry } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
@@ -30,7 +31,7 @@ export const write = (site: Site, rows: Readonly<Record<string, string | null>>,
 export async function remove(site: Site, name: string): Promise<void> {
   await site.operate('remove', async link => {
     const { keyspace } = await link.pd.changeKeyspace({ action: 'disabled', name })
-    await removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 })
+    await removeKeyspace(link, keyspace, { registry: await fetchRegistry(link), ignoresFeeds: true, timeoutMs: 10_000 })
   })
 }
 export async function restore(site: Site, options: Partial<KeyspaceOptions>, source = site): Promise<RestoredKeyspace> {

@@ -1,7 +1,6 @@
 /** Once a restore has ended, no request of an earlier command, or an earlier attempt of its own, changes the cluster. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import type { Test } from 'tap'
 import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
@@ -74,8 +73,10 @@ const toPoint: Command = link => restorePoint(link, storage, { ...work, to: { fr
 const abandon: Command = link => abandonRestore(link, storage, { ...work, isForced: true })
 const fill: Command = link => restoreKeyspace(link, storage, { ...work, keyspace: 'shop' })
 const abandonFill: Command = async link => await abandonKeyspace(link, (await restoreToAbandon(link, storage, 'shop'))!)
-const remove: Command = async link =>
-  await removeKeyspace(link, keyspacesOf(await fetchRegistry(link)).byId(1)!, { ignoresFeeds: true, timeoutMs: 60_000 })
+const remove: Command = async link => {
+  const registry = await fetchRegistry(link)
+  await removeKeyspace(link, keyspacesOf(registry).byId(1)!, { registry, ignoresFeeds: true, timeoutMs: 60_000 })
+}
 /** Stores accept a replay only during a GC pause, such as that of the next restore. */
 const abandonAndPause: Command = async link => {
   await abandon(link)
@@ -520,13 +521,18 @@ await t.test("the late last step of an abandon does not end the keyspace's next 
   t.match(await onCluster(target, fill), { isResumed: true })
 })
 
-/** Runs a removal that is suspended before its last step while `meanwhile` runs. @returns its error */
-const removalAround = (target: Cluster, command: Command, meanwhile: () => Promise<unknown>): Promise<unknown> =>
+/** Runs a removal that is suspended before `step` while `meanwhile` runs. @returns its error */
+const removalAround = (
+  target: Cluster,
+  command: Command,
+  meanwhile: () => Promise<unknown>,
+  step = 'finishRemoval',
+): Promise<unknown> =>
   onCluster(target, async link => {
     const { pd } = link
     const change = pd.changeKeyspace.bind(pd)
     pd.changeKeyspace = async request => {
-      if (request.action === 'finishRemoval') {
+      if (request.action === step) {
         pd.changeKeyspace = change
         await meanwhile()
       }
@@ -570,8 +576,6 @@ const comebacks = {
   cluster: async (target: Cluster) => {
     await onCluster(target, restore)
     await target.client().pd.changeKeyspace({ action: 'disabled', name: 'shop' })
-    // The time of a keyspace's change is in seconds.
-    await sleep(1_000)
   },
 }
 for (const [restored, comeBack] of Object.entries(comebacks)) {
@@ -590,7 +594,64 @@ for (const [restored, comeBack] of Object.entries(comebacks)) {
     await onCluster(target, remove)
     t.equal(await onCluster(target, firstKey), undefined)
   })
+
+  await t.test(`the late first step of a removal deletes no rows of a restore of the ${restored}`, async t => {
+    const target = await startCluster({ stores: 1 })
+    t.teardown(() => target.close())
+    await disabled.first(target)
+    const meanwhile = () => onCluster(target, remove).then(() => comeBack(target))
+    const outcome = await removalAround(target, remove, meanwhile, 'beginRemoval')
+    t.ok(isFenceRefusal(outcome), String(outcome))
+    await target.client().pd.changeKeyspace({ action: 'enabled', name: 'shop' })
+    t.same(await target.client({ keyspace: 1 }).raw.get('raw'), utf8('restored'))
+  })
 }
+
+await t.test('the late first step of an abandon does not end the next restore', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await halfFilled.first(target)
+  const chosen = await onCluster(target, link => restoreToAbandon(link, storage, 'shop'))
+  const meanwhile = () => onCluster(target, abandonFill).then(() => halfFilled.first(target))
+  const outcome = await removalAround(target, abandonFill, meanwhile, 'beginRemoval')
+  t.ok(isFenceRefusal(outcome), String(outcome))
+  await t.rejects(
+    onCluster(target, link => abandonKeyspace(link, chosen!)),
+    /has ended meanwhile/,
+  )
+  t.match(await onCluster(target, fill), { isResumed: true })
+})
+
+await t.test('the late last step of a removal leaves a tombstone that a cluster restore brings back', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await target.client().pd.changeKeyspace({ action: 'create', name: 'shop', id: 1 })
+  await target.client({ keyspace: 1 }).raw.put('raw', 'own')
+  for (const action of ['disabled', 'beginRemoval']) await target.client().pd.changeKeyspace({ action, name: 'shop' })
+  const own = new DirectoryStorage(t.testdir())
+  await onCluster(target, link =>
+    createBackup(link, own, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test' }),
+  )
+  const outcome = await removalAround(target, remove, async () => {
+    await onCluster(target, remove)
+    await onCluster(target, link => restoreBackup(link, own, work))
+  })
+  t.ok(isFenceRefusal(outcome), String(outcome))
+  const firstKey = (link: ClusterLink) => firstKeyIn(link, 'raw', keyspaceRanges(1)[0])
+  t.ok(await onCluster(target, firstKey), 'the tombstone has rows again')
+  await onCluster(target, remove)
+  t.equal(await onCluster(target, firstKey), undefined)
+})
+
+await t.test('a removal does not end while a restore of the cluster is unfinished', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await disabled.first(target)
+  t.match(String(await removalAround(target, remove, () => markOther(target))), /a restore is unfinished/)
+  await onCluster(target, forgetRestore)
+  await onCluster(target, remove)
+  t.equal(keyspacesOf(await onCluster(target, fetchRegistry)).byId(1)!.state, 'removed')
+})
 
 await t.test('the last step of a removal can be repeated', async t => {
   const target = await startCluster({ stores: 1 })

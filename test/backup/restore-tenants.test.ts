@@ -6,6 +6,7 @@ import { taskStatus } from '../../src/backup/continuous.js'
 import { BackupError } from '../../src/backup/errors.js'
 import { readDocument, writeDocument } from '../../src/backup/format.js'
 import type { Manifest } from '../../src/backup/format.js'
+import { fetchRegistry } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { openTable } from '../../src/client/table/table.js'
@@ -26,7 +27,9 @@ const disable = (site: Site, name: string) =>
   site.operate('disable', ({ pd }) => pd.changeKeyspace({ action: 'disabled', name }))
 async function remove(site: Site, name: string): Promise<void> {
   const { keyspace } = await disable(site, name)
-  await site.operate('remove', link => removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 }))
+  await site.operate('remove', async link =>
+    removeKeyspace(link, keyspace, { registry: await fetchRegistry(link), ignoresFeeds: true, timeoutMs: 10_000 }),
+  )
 }
 async function restore(target: Site, ...given: Parameters<Site['restore']>): Promise<string> {
   const restored = await target.restore(...given)

@@ -2,6 +2,7 @@ import t from 'tap'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { firstKeyIn } from '../../src/backup/contents.js'
 import { RegistryRestore } from '../../src/backup/registry.js'
+import { fetchRegistry } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { findKeyspace } from '../../src/client/keyspace-names.js'
@@ -35,7 +36,11 @@ function linkOf({ env, pd }: Cluster): ClusterLink {
   return new ClusterLink({ env, pd, timeoutMs: 10_000, openChannel: address => openChannel({ env, address, hello }) })
 }
 const remove = async (c: Cluster, link = linkOf(c), ignoresFeeds = false): Promise<void> => {
-  await removeKeyspace(link, await findKeyspace(c.pd, 'shop'), { ignoresFeeds, timeoutMs: 10_000 })
+  await removeKeyspace(link, await findKeyspace(c.pd, 'shop'), {
+    registry: await fetchRegistry(link),
+    ignoresFeeds,
+    timeoutMs: 10_000,
+  })
 }
 
 async function fill(client: KarstClient): Promise<void> {

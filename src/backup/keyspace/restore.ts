@@ -365,12 +365,15 @@ export async function restoreToAbandon(
 }
 
 /** Deletes the rows of an unfinished restore. No client could write there. @returns warnings */
-export async function abandonKeyspace(link: ClusterLink, { id, name }: UnfinishedRestore): Promise<string[]> {
+export async function abandonKeyspace(link: ClusterLink, { id, name, job }: UnfinishedRestore): Promise<string[]> {
   const registry = await fetchRegistry(link)
-  if (restoresOf(registry).get(id)?.job === undefined)
+  if (restoresOf(registry).get(id)?.job?.beganTs !== job.beganTs)
     throw new BackupError('NoRestore', `the restore of keyspace "${name}" has ended meanwhile. Nothing was changed`)
-  // The removal names the temporary name, so it fails if the restore finishes first.
-  await removeKeyspace(link, keyspacesOf(registry).byId(id)!, { ignoresFeeds: true, timeoutMs: link.timeoutMs })
+  await removeKeyspace(link, keyspacesOf(registry).byId(id)!, {
+    registry,
+    ignoresFeeds: true,
+    timeoutMs: link.timeoutMs,
+  })
   await dropCopiedPlacement(link.pd, id)
   const holder = keyspacesOf(await fetchRegistry(link)).byName(name)
   return holder?.state === 'disabled'

@@ -125,7 +125,8 @@ async function confirm({ name, id }: KeyspaceInfo, given: string | undefined): P
 }
 
 async function remove(name: string, given: RemoveOptions, command: Command): Promise<void> {
-  await onLink(command, async (link, { isFenceRefusal, removeKeyspace }, { json, timeout }) => {
+  await onLink(command, async (link, { fetchRegistry, isFenceRefusal, removeKeyspace }, { json, timeout }) => {
+    const registry = await fetchRegistry(link)
     const keyspace = await findKeyspace(link.pd, name)
     if (keyspace.id === 0) throw new CommandError('Refused', `keyspace ${name} cannot be removed`)
     if (keyspace.state === 'enabled')
@@ -137,7 +138,7 @@ async function remove(name: string, given: RemoveOptions, command: Command): Pro
     if (hasTimeout(command)) startTimeLimit(timeout)
     const timeoutMs = Math.min(removalMs, timeLeftMs())
     try {
-      await removeKeyspace(link, keyspace, { ignoresFeeds: given.ignoreFeeds === true, timeoutMs })
+      await removeKeyspace(link, keyspace, { registry, ignoresFeeds: given.ignoreFeeds === true, timeoutMs })
     } catch (error) {
       // The name may be that of a later restore by now, which the same command would abandon.
       if (isFenceRefusal(error)) throw error

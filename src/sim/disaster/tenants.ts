@@ -6,10 +6,12 @@
  * The steps run one after another, amid random faults, so the state between two of them is known exactly.
  */
 import { BackupError } from '../../backup/errors.js'
+import { fetchRegistry } from '../../backup/registry.js'
 import { removeKeyspace } from '../../backup/remove-keyspace.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { restoreModes } from '../../meta/keyspace-restores.js'
+import { keyspacesOf } from '../../meta/keyspaces.js'
 import { OracleFailure } from '../failure.js'
 import type { SimRandom } from '../random.js'
 import { Application, ordersIn } from './application.js'
@@ -193,8 +195,10 @@ export class TenantDrill {
   async #remove(name: string): Promise<void> {
     await this.#take('disable', name)
     await this.#site.operate('keyspace remove', async link => {
-      for (const keyspace of (await link.pd.listKeyspaces({ name })).keyspaces)
-        await removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 })
+      const registry = await fetchRegistry(link)
+      const keyspace = keyspacesOf(registry).byName(name)
+      if (keyspace !== undefined)
+        await removeKeyspace(link, keyspace, { registry, ignoresFeeds: true, timeoutMs: 10_000 })
     })
   }
 

@@ -1,8 +1,13 @@
 /** PD's requests for named keyspaces (docs/design/keyspaces.md). The HTTP and gRPC APIs are translations of these. */
 import { grantChange, grantedNames } from '../../meta/grants.js'
 import { guardChange } from '../../meta/guards.js'
-import { restoreChange, restoresOf, unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
-import type { KeyspaceRestore } from '../../meta/keyspace-restores.js'
+import {
+  incarnationOf,
+  restoreChange,
+  restoresOf,
+  unfinishedKeyspaceText,
+  unfinishedRestores,
+} from '../../meta/keyspace-restores.js'
 import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace, Keyspaces } from '../../meta/keyspaces.js'
 import type { Registry } from '../../meta/registry.js'
@@ -25,16 +30,21 @@ type Change = Requests['ChangeKeyspace']
 
 const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
+const restoringText = 'a restore is unfinished: finish or abandon it before you remove a keyspace'
 
-/** Distinguishes the removals of one number and name. A restore of the keyspace or of the cluster brings both back in between. */
-const removalOf = ({ stateChangedAt }: Keyspace, restore: KeyspaceRestore | undefined): string =>
-  `${stateChangedAt}/${restore?.job?.beganTs ?? restore?.finishedTs ?? ''}`
-
-/** `beginRemoval` sets the run of an unfinished restore to 0. A command of 0.7.0 names no removal. */
-function isOfEarlierRemoval({ removal }: Change, registry: Registry, id: number): boolean {
-  const [keyspace, restore] = [keyspacesOf(registry).byId(id)!, restoresOf(registry).get(id)]
-  if (restore?.job !== undefined && restore.run !== 0) return true
-  return keyspace.state !== 'removed' && removal !== undefined && removal !== removalOf(keyspace, restore)
+/** @returns why a step of a removal comes too late; undefined if it does not. A command of 0.7.0 names no incarnation. */
+function latenessOf({ action, name, id, incarnation }: Change, registry: Registry): string | undefined {
+  const keyspaces = keyspacesOf(registry)
+  const keyspace = id === undefined ? keyspaces.byName(name) : keyspaces.byId(id)
+  if (keyspace?.state === 'removed') return undefined
+  if (keyspace !== undefined && incarnation !== undefined && incarnation !== incarnationOf(registry, keyspace.id))
+    return `a restore has changed keyspace "${name}" since this command began. Check its rows before you run the command again`
+  if (action === 'beginRemoval') return undefined
+  // `beginRemoval` sets the run of an unfinished restore to 0.
+  const restore = keyspace && restoresOf(registry).get(keyspace.id)
+  return keyspace?.name === name && keyspace.state === 'tombstone' && (restore?.job === undefined || restore.run === 0)
+    ? undefined
+    : `another command has finished the removal of keyspace "${name}", or it has not begun`
 }
 
 function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
@@ -74,25 +84,21 @@ export class KeyspaceService {
       const obstacle = await this.#removalObstacle(change)
       if (obstacle !== undefined) return obstacle
     }
-    const made: { keyspace?: Keyspace; isNew?: boolean; removal?: string } = {}
+    const made: { keyspace?: Keyspace; isNew?: boolean } = {}
     const delivered = await this.#registry.change(async registry => {
+      const isRemoval = change.action === 'beginRemoval' || change.action === 'finishRemoval'
+      const reason = isRemoval ? latenessOf(change, registry) : undefined
+      if (reason !== undefined) return err({ ...restoreLost, reason })
       const keyspaces = keyspacesOf(registry)
       const planned = await this.#plan(keyspaces, change)
-      const isLate =
-        change.action === 'finishRemoval' &&
-        (planned.ok ? isOfEarlierRemoval(change, registry, planned.value.id) : planned.error.kind === 'InvalidArgument')
-      if (isLate) {
-        const reason = `another command has finished the removal of keyspace "${change.name}", or it has not begun`
-        return err({ ...restoreLost, reason })
-      }
       if (!planned.ok) return planned
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
+      // A restore of the cluster changes the incarnation only when it ends.
+      if (isRemoval && made.isNew && this.#isRestoring) return invalid(restoringText)
       const restore = restoresOf(registry).get(keyspace.id)
-      if (change.action === 'beginRemoval') {
-        made.removal = removalOf(keyspace, restore)
-        if (restore?.job !== undefined) return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
-      }
+      if (change.action === 'beginRemoval' && restore?.job !== undefined)
+        return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
       // Once the operator has chosen a state, no restore may change it back.
       const released = [...restoresOf(registry)].flatMap(([id, { closedId, ...rest }]) =>
         closedId === keyspace.id && change.action !== 'configure' ? restoreChange(id, rest) : [],
@@ -118,7 +124,7 @@ export class KeyspaceService {
     const keyspace = made.keyspace!
     const { name, id, state } = keyspace
     if (made.isNew === true) this.#node.env.log('info', 'pd.keyspace-changed', { name, id, state, by })
-    return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed, removal: made.removal })
+    return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed })
   }
 
   async #exchange({ name, id }: Change, by: string): Promise<RpcResult<'ChangeKeyspace'>> {
@@ -141,7 +147,7 @@ export class KeyspaceService {
       return changed.ok ? ok([]) : invalid(changed.error)
     })
     if (!delivered.ok) return delivered
-    if (this.#isRestoring) return invalid('a restore is unfinished: finish or abandon it before you remove a keyspace')
+    if (this.#isRestoring) return invalid(restoringText)
     const { unconfirmed } = delivered.value
     // No store has served the number of an unfinished restore to the clients of its name.
     return unconfirmed.length === 0 || unfinishedRestores(this.#node.state.registry).some(({ id }) => id === change.id)

@@ -1232,8 +1232,8 @@ export function writeChangeKeyspaceRequest(w: FrameWriter, v: Requests['ChangeKe
     for (let i = 0; i < names.length; i++) w.link(list + i * 4, writeLabel(w, { name: names[i]!, value: v.config[names[i]!]! }))
   }
   w.strings(t + 20, v.deletedSettings)
-  if (v.removal === undefined) w.absent(t, 14)
-  else w.string(t + 24, v.removal)
+  if (v.incarnation === undefined) w.absent(t, 14)
+  else w.string(t + 24, v.incarnation)
   return t
 }
 
@@ -1245,7 +1245,7 @@ export function readChangeKeyspaceRequest(r: BodyReader, t: number): Requests['C
     id: r.fieldU32OrNone(t, vt, 8),
     config: r.record(t, vt, 10, readLabel),
     deletedSettings: r.strings(t, vt, 12),
-    removal: r.stringOrNone(t, vt, 14),
+    incarnation: r.stringOrNone(t, vt, 14),
   }
 }
 
@@ -1254,8 +1254,6 @@ export function writeChangeKeyspaceResponse(w: FrameWriter, v: Responses['Change
   w.absent(t, 4)
   w.link(t + 8, writeKeyspaceInfo(w, v.keyspace))
   w.u64s(t + 12, v.unconfirmedStoreIds)
-  if (v.removal === undefined) w.absent(t, 10)
-  else w.string(t + 16, v.removal)
   return t
 }
 
@@ -1264,7 +1262,6 @@ export function readChangeKeyspaceResponse(r: BodyReader, t: number): Responses[
   return {
     keyspace: readKeyspaceInfo(r, r.target(t, vt, 6)),
     unconfirmedStoreIds: r.u64s(t, vt, 8) as never,
-    removal: r.stringOrNone(t, vt, 10),
   }
 }
 

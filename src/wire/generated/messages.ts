@@ -578,12 +578,11 @@ export interface ChangeKeyspaceRequest {
   readonly id?: number | undefined
   readonly config: Readonly<Record<string, string>>
   readonly deletedSettings: readonly string[]
-  readonly removal?: string | undefined
+  readonly incarnation?: string | undefined
 }
 export interface ChangeKeyspaceResponse {
   readonly keyspace: KeyspaceInfo
   readonly unconfirmedStoreIds: readonly number[]
-  readonly removal?: string | undefined
 }
 export interface SurveyKeyspacesRequest {
   readonly ids: readonly number[]
