@@ -4981,7 +4981,6 @@ interface PdClient {
     changeKeyspace(change: KeyspaceChange): Promise<{
         readonly keyspace: KeyspaceInfo;
         readonly unconfirmedStoreIds: readonly number[];
-        readonly removal?: string | undefined;
     }>;
     /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
     configure(changes: string): Promise<Responses['Configure']>;

@@ -599,7 +599,7 @@ for (const [restored, comeBack] of Object.entries(comebacks)) {
     const target = await startCluster({ stores: 1 })
     t.teardown(() => target.close())
     await disabled.first(target)
-    const meanwhile = () => onCluster(target, remove).then(() => comeBack(target))
+    const meanwhile = () => onCluster(target, remove).then(async () => await comeBack(target))
     const outcome = await removalAround(target, remove, meanwhile, 'beginRemoval')
     t.ok(isFenceRefusal(outcome), String(outcome))
     await target.client().pd.changeKeyspace({ action: 'enabled', name: 'shop' })
