@@ -63,6 +63,8 @@ export interface RemovalOptions {
   readonly ignoresFeeds: boolean
   /** The time limit for one round of deletion. */
   readonly timeoutMs: number
+  /** Runs once the rows are gone. PD and the stores accept the link's writes only during a removal of the keyspace. */
+  readonly cleanUp?: (fenced: ClusterLink) => Promise<void>
 }
 
 /** Rejects with KarstError, PdUnavailableError or PdRefusedError. */
@@ -73,7 +75,8 @@ export async function removeKeyspace(
 ): Promise<void> {
   const { id, name } = keyspace
   // A later restore may fill the same number, and a late destruction must not reach its rows.
-  const { pd, router } = link.forRestore(() => removalRuns + id)
+  const fenced = link.forRestore(() => removalRuns + id)
+  const { pd, router } = fenced
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
   const incarnation = incarnationOf(options.registry, id)
@@ -92,6 +95,7 @@ export async function removeKeyspace(
     if (round === roundsMax)
       throw new InvalidArgumentError(`rows keep arriving in keyspace "${name}": stop the import that writes them`)
   }
+  await options.cleanUp?.(fenced)
   await pd.changeKeyspace({ action: 'finishRemoval', name, id, incarnation })
   // Stores reclaim the space by themselves too, only later. So one that refuses is no failure.
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')

@@ -1,8 +1,11 @@
 /** Once a restore has ended, no request of an earlier command, or an earlier attempt of its own, changes the cluster. */
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
+import { programPath } from '#package'
 import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
 import { isFenceRefusal } from '../../src/backup/cluster-link.js'
 import type { ClusterLink } from '../../src/backup/cluster-link.js'
@@ -606,6 +609,76 @@ for (const [restored, comeBack] of Object.entries(comebacks)) {
     t.same(await target.client({ keyspace: 1 }).raw.get('raw'), utf8('restored'))
   })
 }
+
+await t.test('a removal that waits at its prompt learns of a restore', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await disabled.first(target)
+  const onTerminal = '--import=data:text/javascript,process.stdin.isTTY=true'
+  const args = ['ctl', 'keyspace', 'remove', 'shop', '--pd', target.pdAddresses.join()]
+  const command = spawn(process.execPath, [onTerminal, programPath, ...args])
+  t.teardown(() => command.kill())
+  let text = ''
+  command.stderr.on('data', chunk => (text += String(chunk)))
+  await waitFor('the prompt', patienceMs, () => Promise.resolve(text.includes('Type its name') || undefined))
+  await onCluster(target, remove)
+  await onCluster(target, fill)
+  command.stdin.end('shop\n')
+  t.same(await once(command, 'close'), [1, null])
+  t.match(text, /a restore has changed keyspace "shop"/)
+  t.same(await target.client({ keyspace: 1 }).raw.get('raw'), utf8('restored'))
+})
+
+await t.test('the late first step of a removal learns that another command has finished it', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await halfFilled.first(target)
+  const outcome = await removalAround(target, abandonFill, () => onCluster(target, abandonFill), 'beginRemoval')
+  t.ok(isFenceRefusal(outcome), String(outcome))
+})
+
+await t.test('the late first step of a removal spares a number that an abandoned restore has brought back', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  const { pd } = target.client()
+  await pd.changeKeyspace({ action: 'create', name: 'shop', id: 1 })
+  await pd.changeKeyspace({ action: 'disabled', name: 'shop' })
+  const meanwhile = async () => {
+    await onCluster(target, remove)
+    await interrupt(target)
+    await onCluster(target, abandon)
+    await target.client({ keyspace: 1 }).raw.put('raw', 'client')
+    await pd.changeKeyspace({ action: 'disabled', name: 'shop' })
+  }
+  const outcome = await removalAround(target, remove, meanwhile, 'beginRemoval')
+  t.ok(isFenceRefusal(outcome), String(outcome))
+  await pd.changeKeyspace({ action: 'enabled', name: 'shop' })
+  t.same(await target.client({ keyspace: 1 }).raw.get('raw'), utf8('client'))
+})
+
+await t.test("a late abandon leaves the next restore's placement rules", async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await halfFilled.first(target)
+  const { pd } = target.client()
+  const copy = () => pd.setPlacement(JSON.stringify([{ ...rule, id: 'all-keyspace-1-raw' }]))
+  await copy()
+  const outcome = await onCluster(target, link => {
+    const getPlacement = link.pd.getPlacement.bind(link.pd)
+    link.pd.getPlacement = async () => {
+      link.pd.getPlacement = getPlacement
+      await onCluster(target, abandonFill)
+      await halfFilled.first(target)
+      await copy()
+      return await getPlacement()
+    }
+    return abandonFill(link).catch((error: unknown) => error)
+  })
+  t.ok(isFenceRefusal(outcome), String(outcome))
+  t.match(await pd.getPlacement(), 'all-keyspace-1-raw')
+  await onCluster(target, abandonFill)
+  t.notMatch(await pd.getPlacement(), 'all-keyspace-1-raw')
+})
 
 await t.test('the late first step of an abandon does not end the next restore', async t => {
   const target = await startCluster({ stores: 1 })

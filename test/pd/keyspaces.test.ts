@@ -1,8 +1,7 @@
 import t from 'tap'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { firstKeyIn } from '../../src/backup/contents.js'
-import { RegistryRestore } from '../../src/backup/registry.js'
-import { fetchRegistry } from '../../src/backup/registry.js'
+import { fetchRegistry, RegistryRestore } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { findKeyspace } from '../../src/client/keyspace-names.js'
@@ -186,7 +185,10 @@ t.test('a removal needs a disabled keyspace and every store, survives an interru
     t.match(await refusalOf(create(c, 'next', 1)), /is not used again/)
     t.equal(await create(c, 'shop'), 3)
     await c.pd.changeKeyspace({ action: 'finishRemoval', name: 'shop', id: 1 })
-    t.match(await refusalOf(c.pd.changeKeyspace({ action: 'beginRemoval', name: 'shop', id: 1 })), /from removed/)
+    t.match(
+      await refusalOf(c.pd.changeKeyspace({ action: 'beginRemoval', name: 'shop', id: 1 })),
+      /another command has finished the removal/,
+    )
     t.equal(
       (await findKeyspace(c.pd, 'shop')).state,
       'enabled',

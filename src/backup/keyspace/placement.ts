@@ -63,9 +63,9 @@ export async function followReplacements(
   return warnings
 }
 
-export async function dropCopiedPlacement(pd: PdClient, id: number): Promise<void> {
-  const changes = (await rulesOf(pd))
+export async function dropCopiedPlacement(link: ClusterLink, id: number): Promise<void> {
+  const changes = (await rulesOf(link.pd))
     .filter(rule => rule.id.replace(/-(raw|txn)$/, '').endsWith(suffixOf(id)))
     .map(rule => ({ action: 'del', group_id: rule.group_id, id: rule.id }))
-  if (changes.length > 0) await pd.setPlacement(JSON.stringify(changes))
+  if (changes.length > 0) await link.pdWrites.setPlacement(JSON.stringify(changes))
 }

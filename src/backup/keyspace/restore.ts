@@ -372,9 +372,9 @@ export async function abandonKeyspace(link: ClusterLink, { id, name, job }: Unfi
   await removeKeyspace(link, keyspacesOf(registry).byId(id)!, {
     registry,
     ignoresFeeds: true,
+    cleanUp: fenced => dropCopiedPlacement(fenced, id),
     timeoutMs: link.timeoutMs,
   })
-  await dropCopiedPlacement(link.pd, id)
   const holder = keyspacesOf(await fetchRegistry(link)).byName(name)
   return holder?.state === 'disabled'
     ? [`keyspace "${name}" is disabled: \`karst ctl keyspace enable ${name}\` opens it`]

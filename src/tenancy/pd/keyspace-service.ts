@@ -32,19 +32,28 @@ const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 const restoringText = 'a restore is unfinished: finish or abandon it before you remove a keyspace'
 
-/** @returns why a step of a removal comes too late; undefined if it does not. A command of 0.7.0 names no incarnation. */
-function latenessOf({ action, name, id, incarnation }: Change, registry: Registry): string | undefined {
+/** Refuses a step of a removal that comes too late. A command of 0.7.0 names no incarnation. */
+function lateRefusal(
+  { action, name, id, incarnation }: Change,
+  registry: Registry,
+): Result<never, ServerError> | undefined {
+  if (action !== 'beginRemoval' && action !== 'finishRemoval') return undefined
+  const refusal = (reason: string): Result<never, ServerError> => err({ ...restoreLost, reason })
   const keyspaces = keyspacesOf(registry)
   const keyspace = id === undefined ? keyspaces.byName(name) : keyspaces.byId(id)
-  if (keyspace?.state === 'removed') return undefined
+  const finished = `another command has finished the removal of keyspace "${name}"`
+  if (keyspace?.state === 'removed') return action === 'beginRemoval' ? refusal(finished) : undefined
   if (keyspace !== undefined && incarnation !== undefined && incarnation !== incarnationOf(registry, keyspace.id))
-    return `a restore has changed keyspace "${name}" since this command began. Check its rows before you run the command again`
+    return refusal(
+      `a restore has changed keyspace "${name}" since this command began, so it was not removed. Another removal would delete the ` +
+        'rows that it has now',
+    )
   if (action === 'beginRemoval') return undefined
   // `beginRemoval` sets the run of an unfinished restore to 0.
   const restore = keyspace && restoresOf(registry).get(keyspace.id)
   return keyspace?.name === name && keyspace.state === 'tombstone' && (restore?.job === undefined || restore.run === 0)
     ? undefined
-    : `another command has finished the removal of keyspace "${name}", or it has not begun`
+    : refusal(`${finished}, or it has not begun`)
 }
 
 function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
@@ -86,15 +95,15 @@ export class KeyspaceService {
     }
     const made: { keyspace?: Keyspace; isNew?: boolean } = {}
     const delivered = await this.#registry.change(async registry => {
-      const isRemoval = change.action === 'beginRemoval' || change.action === 'finishRemoval'
-      const reason = isRemoval ? latenessOf(change, registry) : undefined
-      if (reason !== undefined) return err({ ...restoreLost, reason })
+      const late = lateRefusal(change, registry)
+      if (late !== undefined) return late
       const keyspaces = keyspacesOf(registry)
       const planned = await this.#plan(keyspaces, change)
       if (!planned.ok) return planned
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
-      // A restore of the cluster changes the incarnation only when it ends.
+      // A restore of the cluster may be filling this keyspace, and begins its history only at the end.
+      const isRemoval = change.action === 'beginRemoval' || change.action === 'finishRemoval'
       if (isRemoval && made.isNew && this.#isRestoring) return invalid(restoringText)
       const restore = restoresOf(registry).get(keyspace.id)
       if (change.action === 'beginRemoval' && restore?.job !== undefined)
@@ -144,7 +153,7 @@ export class KeyspaceService {
   async #removalObstacle(change: Change): Promise<Result<never, ServerError> | undefined> {
     const delivered = await this.#registry.change(registry => {
       const changed = changedKeyspace(keyspacesOf(registry), change, 0)
-      return changed.ok ? ok([]) : invalid(changed.error)
+      return lateRefusal(change, registry) ?? (changed.ok ? ok([]) : invalid(changed.error))
     })
     if (!delivered.ok) return delivered
     if (this.#isRestoring) return invalid(restoringText)

@@ -1,12 +1,13 @@
 /** Puts a backup's keyspaces and grants into the registry, and records the histories that a restore begins. It runs on PD's leader. */
 import { StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { grantChange, grantsOf } from '../../meta/grants.js'
 import { guardedSince } from '../../meta/guards.js'
-import { firstHistory, historyChange } from '../../meta/histories.js'
-import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
+import { firstHistory, historyChange, historyStartOf } from '../../meta/histories.js'
+import { keyspaceChange, keyspaceOfEntry, keyspacesOf } from '../../meta/keyspaces.js'
 import { Registry } from '../../meta/registry.js'
 import type { RegistryChange } from '../../meta/registry.js'
 import { planRestore, singlyAdvice } from '../../pd/core/registry-restore.js'
@@ -40,6 +41,21 @@ const movesText = (moves: readonly Move[]): string =>
     .map(({ from, toId }) => `"${from.name}" ${toId} instead of ${from.id}`)
     .join(', ') +
   `${moves.length > listedMovesMax ? `, and ${moves.length - listedMovesMax} more` : ''}. Restart the clients that are connected to them`
+
+/**
+ * Gives each removed number that returns a new history, so that a late removal is refused even if the restore begins none. It is one tick
+ * after the old one, so any history of the restore is later.
+ */
+function withRevivals(registry: Registry, changes: readonly RegistryChange[]): RegistryChange[] {
+  const revived = changes.flatMap(({ table, key, value }) => {
+    const keyspace = table === 'keyspaces' && value !== undefined ? keyspaceOfEntry(key, value) : undefined
+    if (keyspace === undefined || keyspace.state === 'removed') return []
+    if (keyspacesOf(registry).byId(keyspace.id)?.state !== 'removed') return []
+    const start = historyStartOf(registry, keyspace.id)
+    return historyChange(keyspace.id, { ...start, beganTs: (start.beganTs + 1n) as Ts })
+  })
+  return [...revived, ...changes]
+}
 
 export class RestoreService {
   readonly #node: MemberNode
@@ -82,7 +98,7 @@ export class RestoreService {
     if (request.isCheck) return ok({ warnings: [], ...counted })
     const refusal = changes.length > 0 ? await this.#renumber(incoming, moves, inTerm) : undefined
     if (refusal !== undefined) return err(refusal)
-    const added = await this.#add(backup, inTerm)
+    const added = await this.#add(backup, isUpgraded, inTerm)
     if (!added.ok) return added
     const histories = isUpgraded ? backup.entries().filter(({ table }) => table === 'histories') : []
     const delivered = await this.#registry.change(
@@ -162,14 +178,15 @@ export class RestoreService {
         const began = await this.#registry.timestamp()
         if (!began.ok) return began
         const start = { ...firstHistory, beganTs: began.value }
-        return ok([...planned.value.changes, ...planned.value.moves.map(({ from }) => historyChange(from.id, start))])
+        const { changes, moves: made } = planned.value
+        return ok([...withRevivals(target, changes), ...made.map(({ from }) => historyChange(from.id, start))])
       }),
     )
     return committed.ok ? undefined : committed.error
   }
 
   /** Adds the entries that the target lacks. @returns warnings */
-  async #add(backup: Registry, inTerm: InTerm): Promise<Result<readonly string[], ServerError>> {
+  async #add(backup: Registry, isUpgraded: boolean, inTerm: InTerm): Promise<Result<readonly string[], ServerError>> {
     const writable = grantsOf(backup).all.filter(({ access }) => access === 'read-write')
     const refusal = await this.#registry.guard(writable.map(({ keyspace }) => keyspace))
     // The caller repeats the request after any other error, such as a change of leader.
@@ -187,7 +204,8 @@ export class RestoreService {
           if (!planned.ok) return planned
           step.warnings = planned.value.warnings
           step.isLast = planned.value.changes.length <= restoredPerCommand
-          return ok(planned.value.changes.slice(0, restoredPerCommand))
+          const changes = planned.value.changes.slice(0, restoredPerCommand)
+          return ok(isUpgraded ? withRevivals(registry, changes) : changes)
         }),
       )
       if (!committed.ok) return committed

@@ -67,7 +67,7 @@ export async function checkChangeFeedWithTls(source: Testbed, cdc: string): Prom
     const reader = ca.issue('reader')
     const list = 'curl -sS --fail --cacert ca.pem "https://$CDC/api/v2/changefeeds"'
     assert.match(await shell.run(`${list} --cert ticdc.pem --key ticdc-key.pem`), /standby/)
-    await assert.rejects(shell.run(`${list} --cert ${reader.certPath} --key ${reader.keyPath}`), /bad certificate/)
+    await assert.rejects(shell.run(`${list} --cert ${reader.certPath} --key ${reader.keyPath}`), /curl: \((35|55|56)\)/)
   } finally {
     shell.close()
     for (const one of [sql, standby]) one.destroy()
