@@ -29,6 +29,7 @@ import { overlaps } from '../../src/common/keys/key-range.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { err } from '../../src/common/result.js'
 import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
+import { firstReadTimes } from '../../src/meta/histories.js'
 import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
 import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'
 import type { PdClient } from '../../src/pd/api.js'
@@ -38,7 +39,7 @@ import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { noResponse, onFaultyLink } from './faulty-link.js'
+import { losingResponse, noResponse, onFaultyLink } from './faulty-link.js'
 import type { Fault, Sent } from './faulty-link.js'
 import { checksumOf, onCluster } from './kit.js'
 import { LogMaker } from './log-kit.js'
@@ -678,6 +679,36 @@ await t.test("a late abandon leaves the next restore's placement rules", async t
   t.match(await pd.getPlacement(), 'all-keyspace-1-raw')
   await onCluster(target, abandonFill)
   t.notMatch(await pd.getPlacement(), 'all-keyspace-1-raw')
+})
+
+await t.test('a number that returns does not inherit the point of an earlier restore', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await onCluster(target, toPoint)
+  const registry = (await onCluster(source, fetchRegistry)).encode()
+  await target.client().pd.changeKeyspace({ action: 'disabled', name: 'shop' })
+  await onCluster(target, remove)
+  await onCluster(target, link => link.callPd('RestoreRegistry', { registry, isCheck: false }))
+  const revived = await onCluster(target, fetchRegistry)
+  t.equal(keyspacesOf(revived).byId(1)!.state, 'enabled')
+  t.equal(firstReadTimes(revived).get(1), undefined)
+})
+
+await t.test('an abandon finishes if PD refuses to delete the copied placement rules', async t => {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  const abandonWith = async (fault: Fault) => {
+    await halfFilled.first(target)
+    await target.client().pd.setPlacement(JSON.stringify([{ ...rule, id: 'all-keyspace-1-raw' }]))
+    let count = 0
+    const first: Fault = sent => (sent.name === 'SetPlacement' && ++count === 1 ? fault(sent) : undefined)
+    const warnings = await onFaultyLink(target, first, abandonFill)
+    t.equal(keyspacesOf(await onCluster(target, fetchRegistry)).byId(1)!.state, 'removed')
+    return warnings
+  }
+  t.same(await abandonWith(losingResponse), [], 'the repetition finds no rule')
+  const refused = { answered: true, result: err({ kind: 'InvalidArgument', reason: 'no voter' } as const) } as const
+  t.match(await abandonWith(() => refused), [/all-keyspace-1-raw.*no voter/])
 })
 
 await t.test('the late first step of an abandon does not end the next restore', async t => {

@@ -5,6 +5,7 @@ import { Registry } from '../../meta/registry.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
+import { isFenceRefusal } from '../cluster-link.js'
 import type { ClusterLink } from '../cluster-link.js'
 import type { Manifest } from '../format.js'
 import type { RegistryAt } from '../registry-at.js'
@@ -63,9 +64,18 @@ export async function followReplacements(
   return warnings
 }
 
-export async function dropCopiedPlacement(link: ClusterLink, id: number): Promise<void> {
-  const changes = (await rulesOf(link.pd))
-    .filter(rule => rule.id.replace(/-(raw|txn)$/, '').endsWith(suffixOf(id)))
-    .map(rule => ({ action: 'del', group_id: rule.group_id, id: rule.id }))
-  if (changes.length > 0) await link.pdWrites.setPlacement(JSON.stringify(changes))
+/** @returns warnings */
+export async function dropCopiedPlacement(link: ClusterLink, id: number): Promise<string[]> {
+  const copies = async (): Promise<RuleJson[]> =>
+    (await rulesOf(link.pd)).filter(rule => rule.id.replace(/-(raw|txn)$/, '').endsWith(suffixOf(id)))
+  const changes = (await copies()).map(rule => ({ action: 'del', group_id: rule.group_id, id: rule.id }))
+  try {
+    if (changes.length > 0) await link.pdWrites.setPlacement(JSON.stringify(changes))
+    return []
+  } catch (error) {
+    if (!(error instanceof PdRefusedError) || isFenceRefusal(error)) throw error
+    // PD also refuses the repetition of a request whose response was lost.
+    const left = (await copies()).map(rule => `${rule.group_id}/${rule.id}`)
+    return left.length === 0 ? [] : [`the placement rules ${left.join(', ')} were not deleted: ${error.message}`]
+  }
 }

@@ -369,14 +369,15 @@ export async function abandonKeyspace(link: ClusterLink, { id, name, job }: Unfi
   const registry = await fetchRegistry(link)
   if (restoresOf(registry).get(id)?.job?.beganTs !== job.beganTs)
     throw new BackupError('NoRestore', `the restore of keyspace "${name}" has ended meanwhile. Nothing was changed`)
+  const warnings: string[] = []
   await removeKeyspace(link, keyspacesOf(registry).byId(id)!, {
     registry,
     ignoresFeeds: true,
-    cleanUp: fenced => dropCopiedPlacement(fenced, id),
+    cleanUp: async fenced => void warnings.push(...(await dropCopiedPlacement(fenced, id))),
     timeoutMs: link.timeoutMs,
   })
   const holder = keyspacesOf(await fetchRegistry(link)).byName(name)
-  return holder?.state === 'disabled'
-    ? [`keyspace "${name}" is disabled: \`karst ctl keyspace enable ${name}\` opens it`]
-    : []
+  if (holder?.state === 'disabled')
+    warnings.push(`keyspace "${name}" is disabled: \`karst ctl keyspace enable ${name}\` opens it`)
+  return warnings
 }

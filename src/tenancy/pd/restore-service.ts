@@ -52,7 +52,7 @@ function withRevivals(registry: Registry, changes: readonly RegistryChange[]): R
     if (keyspace === undefined || keyspace.state === 'removed') return []
     if (keyspacesOf(registry).byId(keyspace.id)?.state !== 'removed') return []
     const start = historyStartOf(registry, keyspace.id)
-    return historyChange(keyspace.id, { ...start, beganTs: (start.beganTs + 1n) as Ts })
+    return historyChange(keyspace.id, { ...firstHistory, beganTs: (start.beganTs + 1n) as Ts })
   })
   return [...revived, ...changes]
 }
