@@ -76,6 +76,9 @@ export async function dropCopiedPlacement(link: ClusterLink, id: number): Promis
     if (!(error instanceof PdRefusedError) || isFenceRefusal(error)) throw error
     // PD also refuses the repetition of a request whose response was lost.
     const left = (await copies()).map(rule => `${rule.group_id}/${rule.id}`)
-    return left.length === 0 ? [] : [`the placement rules ${left.join(', ')} were not deleted: ${error.message}`]
+    if (left.length === 0) return []
+    return [
+      `the placement rules ${left.join(', ')} remain: ${error.message}. Delete them with \`karst ctl placement delete GROUP ID\``,
+    ]
   }
 }
