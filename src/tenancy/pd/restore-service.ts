@@ -48,7 +48,7 @@ const movesText = (moves: readonly Move[]): string =>
  */
 function withRevivals(registry: Registry, changes: readonly RegistryChange[]): RegistryChange[] {
   const revived = changes.flatMap(({ table, key, value }) => {
-    const keyspace = table === 'keyspaces' && value !== undefined ? keyspaceOfEntry(key, value) : undefined
+    const keyspace = table === 'keyspaces' ? keyspaceOfEntry(key, value) : undefined
     if (keyspace === undefined || keyspace.state === 'removed') return []
     if (keyspacesOf(registry).byId(keyspace.id)?.state !== 'removed') return []
     const start = historyStartOf(registry, keyspace.id)
