@@ -4,24 +4,18 @@ import { copyFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { packageRoot } from '#package'
-import { clientTls, openConnection } from '../../../../src/client/connect/connection.js'
 import { TestAuthority } from '../../../../src/security/test-authority.js'
 import type { CertificateFiles } from '../../../../src/security/test-authority.js'
-import { noLog } from '../../../../src/runtime/process/logging.js'
-import { untilSettled } from '../../../../src/server/settled.js'
-import { TidbProcess, tidbProgram } from '../../../../src/supervisor/tidb-process.js'
+import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { freePorts } from '../../../../src/verify/free-ports.js'
-import { ProcessCluster } from '../../../../src/verify/process-cluster.js'
+import type { ProcessCluster } from '../../../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { patientElections } from '../../../cli/kit.js'
 import { connectSql, rows, scalar, Testbed } from '../kit.js'
 import type { Check } from '../main.js'
+import { startTlsCluster, startTlsTidb } from '../tls-cluster.js'
 
 const run = promisify(execFile)
-const roleFlags = ['admin-cn=tidb', 'read-write-cn=writer', 'read-only-cn=reader'].flatMap(key => [
-  '--set',
-  `security.${key}`,
-])
 
 async function curl({ caPath, certPath, keyPath }: CertificateFiles, url: string): Promise<string> {
   return (await run('curl', ['-sS', '--cacert', caPath, '--cert', certPath, '--key', keyPath, url])).stdout
@@ -87,14 +81,8 @@ async function checkRotation(tidb: TidbProcess, cluster: ProcessCluster, ca: Tes
 }
 
 async function checkTidb(testbed: Testbed, cluster: ProcessCluster, ca: TestAuthority): Promise<void> {
-  const tidb = await TidbProcess.spawn({
-    program: await tidbProgram(),
-    folder: join(testbed.folder, 'tidb'),
-    pd: cluster.pdAddresses,
-    tls: ca.filesOf('tidb'),
-  })
-  testbed.servers.push(tidb)
-  const sql = await connectSql(await tidb.ready())
+  const tidb = await startTlsTidb(testbed, ca.filesOf('tidb'))
+  const sql = await connectSql(tidb)
   await sql.query(`create table t (id int primary key, n int); insert into t values (1, 0), (2, 0), (3, 0), (4, 0);
     alter table t add index (n); split table t by (3); admin check table t;
     create placement policy p followers = 2; alter table t placement policy p`)
@@ -113,23 +101,15 @@ export const check: Check = {
       const { folder } = testbed
       const ca = new TestAuthority(join(folder, 'tls')).create()
       for (const name of ['node', 'tidb', 'writer', 'reader']) ca.issue(name)
-      const node = ca.filesOf('node')
-      const flags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath, ...roleFlags]
       const extra = `127.0.0.1:${(await freePorts(1))[0]}`
-      const cluster = (testbed.cluster = await ProcessCluster.start({
-        folder,
+      const cluster = await startTlsCluster(testbed, {
         stores: 3,
-        flags: [...flags, ...patientElections, '--grpc-addr', '127.0.0.1:0'],
-        pdFlags: [...flags, '--grpc-addr', extra],
-      }))
-      const { pd } = (testbed.connection = openConnection({
-        name: 'check',
-        log: noLog,
-        pdAddresses: cluster.pdAddresses,
-        timeoutMs: patienceMs,
-        tls: clientTls(ca.filesOf('reader')),
-      }))
-      await untilSettled(pd, 3, patienceMs)
+        node: ca.filesOf('node'),
+        client: ca.filesOf('reader'),
+        roles: ['admin-cn=tidb', 'read-write-cn=writer', 'read-only-cn=reader'],
+        flags: patientElections,
+        pdFlags: ['--grpc-addr', extra],
+      })
       assert.match(
         await curl(ca.filesOf('reader'), `https://${cluster.pd.address}/pd/api/v1/members`),
         /"https:\/\/127/,

@@ -3,48 +3,26 @@ import assert from 'node:assert/strict'
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { clientTls, openConnection } from '../../../../src/client/connect/connection.js'
-import { noLog } from '../../../../src/runtime/process/logging.js'
 import { TestAuthority } from '../../../../src/security/test-authority.js'
-import { untilSettled } from '../../../../src/server/settled.js'
-import { TidbProcess, tidbProgram } from '../../../../src/supervisor/tidb-process.js'
 import { freePorts } from '../../../../src/verify/free-ports.js'
-import { ProcessCluster } from '../../../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { connectSql } from '../kit.js'
 import type { Testbed } from '../kit.js'
+import { startTlsCluster, startTlsTidb } from '../tls-cluster.js'
 import { contentsOf, namesOf, shellFor } from './stage.js'
 
 const page = 'tidb/change-feed.md'
 
-async function startSource(source: Testbed, ca: TestAuthority): Promise<TidbProcess> {
-  const { caPath, certPath, keyPath } = ca.issue('node-1')
-  const roles = ['--set', 'security.admin-cn=tidb,ticdc', '--set', 'security.read-only-cn=reader']
-  const flags = ['--ca-path', caPath, '--cert-path', certPath, '--key-path', keyPath, ...roles]
-  const { pdAddresses } = (source.cluster = await ProcessCluster.start({
-    folder: source.folder,
-    stores: 1,
-    flags: [...flags, '--grpc-addr', '127.0.0.1:0'],
-    pdFlags: flags,
-  }))
-  const tls = ca.issue('tidb')
-  source.connection = openConnection({
-    name: 'check',
-    log: noLog,
-    pdAddresses,
-    timeoutMs: patienceMs,
-    tls: clientTls(tls),
-  })
-  await untilSettled(source.connection.pd, 1, patienceMs)
-  const folder = join(source.folder, 'tidb')
-  const tidb = await TidbProcess.spawn({ program: await tidbProgram(), folder, pd: pdAddresses, tls })
-  source.servers.push(tidb)
-  return await tidb.ready()
-}
-
 export async function checkChangeFeedWithTls(source: Testbed, cdc: string): Promise<void> {
   const ca = new TestAuthority(join(source.folder, 'tls')).create()
-  const sql = await connectSql(await startSource(source, ca))
+  const [node, tidb] = [ca.issue('node-1'), ca.issue('tidb')]
+  await startTlsCluster(source, {
+    stores: 1,
+    node,
+    client: tidb,
+    roles: ['admin-cn=tidb,ticdc', 'read-only-cn=reader'],
+  })
+  const sql = await connectSql(await startTlsTidb(source, tidb))
   const target = await source.startUnistore()
   const standby = await connectSql(target)
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
