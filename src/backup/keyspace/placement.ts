@@ -77,8 +77,7 @@ export async function dropCopiedPlacement(link: ClusterLink, id: number): Promis
     // PD also refuses the repetition of a request whose response was lost.
     const left = (await copies()).map(rule => `${rule.group_id}/${rule.id}`)
     if (left.length === 0) return []
-    return [
-      `the placement rules ${left.join(', ')} remain: ${error.message}. Delete them with \`karst ctl placement delete GROUP ID\``,
-    ]
+    const advice = 'Correct that, then delete each with `karst ctl placement delete GROUP ID`'
+    return [`the placement rules ${left.join(', ')} remain: ${error.message}. ${advice}`]
   }
 }
