@@ -19,26 +19,16 @@ import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { losingResponse, onFaultyLink } from './faulty-link.js'
 import type { Fault } from './faulty-link.js'
 import { onCluster } from './kit.js'
-import {
-  abandon,
-  abandonFill,
-  disabled,
-  fill,
-  halfFilled,
-  interrupt,
-  markOther,
-  remove,
-  restore,
-  rule,
-  source,
-  storage,
-  toPoint,
-  work,
-} from './late-kit.js'
+import { markOther, remove, rule, startSource, work } from './late-kit.js'
 import type { Command } from './late-kit.js'
+
+useSteadyClock()
+const { source, storage, restore, toPoint, abandon, fill, abandonFill, interrupt, halfFilled, disabled } =
+  await startSource(t)
 
 await t.test('a suspended removal does not begin again once its number is restored', async t => {
   const target = await startCluster({ stores: 1 })
@@ -252,7 +242,7 @@ await t.test('an abandon finishes if PD refuses to delete the copied placement r
   }
   t.same(await abandonWith(losingResponse), [], 'the repetition finds no rule')
   const refused = { answered: true, result: err({ kind: 'InvalidArgument', reason: 'no voter' } as const) } as const
-  t.match(await abandonWith(() => refused), [/all-keyspace-1-raw.*no voter/])
+  t.match(await abandonWith(() => refused), [/all-keyspace-1-raw.*no voter.*placement delete/])
 })
 
 await t.test('the late first step of an abandon does not end the next restore', async t => {

@@ -23,29 +23,16 @@ import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { noResponse, onFaultyLink } from './faulty-link.js'
 import type { Fault, Sent } from './faulty-link.js'
 import { checksumOf, onCluster } from './kit.js'
-import {
-  abandon,
-  abandonFill,
-  disabled,
-  fill,
-  halfFilled,
-  interrupt,
-  markOther,
-  other,
-  putEtcd,
-  remove,
-  restore,
-  rule,
-  source,
-  storage,
-  toPoint,
-  unimplemented,
-  work,
-} from './late-kit.js'
+import { markOther, other, putEtcd, remove, rule, startSource, unimplemented, work } from './late-kit.js'
 import type { Command } from './late-kit.js'
+
+useSteadyClock()
+const { source, storage, restore, toPoint, abandon, fill, abandonFill, interrupt, halfFilled, disabled } =
+  await startSource(t)
 
 const onlyDefault: Command = link => restoreBackup(link, storage, { ...work, keyspace: 'DEFAULT' })
 /** Stores accept a replay only during a GC pause, such as that of the next restore. */
