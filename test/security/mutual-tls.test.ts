@@ -6,7 +6,6 @@ import { openTable } from '../../src/client/table/index.js'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { storeId } from '../../src/common/ids.js'
-import { dialRefusalOf } from '../../src/common/old-messages.js'
 import type * as pdpb from '../../src/kvproto/generated/pdpb.js'
 import type { BatchCommandsResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
@@ -96,17 +95,14 @@ t.test('every port refuses a client without a valid certificate, and names the c
   t.match(of('security.refused')[earlier], { remote: /^127\.0\.0\.1:/, reason: /plaintext/ })
 })
 
-t.test('a refused connection has a code, and the sentence that old clients parse', async t => {
-  const cases: readonly [As, code: string, parsed?: string][] = [
+t.test('a refused connection has a code', async t => {
+  const cases: readonly [As, code: string][] = [
     [undefined, 'Tls'],
-    [foreign, 'CertificateRefused', 'Tls'],
+    [foreign, 'CertificateRefused'],
     [{ ...admin, caPath: otherCa.filesOf('admin').caPath }, 'Tls'],
     [unlisted, 'NameRefused'],
   ]
-  for (const [as, code, parsed = code] of cases) {
-    const { refusal, reason } = await dial(store.address, as)
-    t.strictSame([refusal, dialRefusalOf(undefined, reason)], [code, parsed])
-  }
+  for (const [as, code] of cases) t.equal((await dial(store.address, as)).refusal, code)
 })
 
 t.test('the client names what is wrong with a certificate', async t => {

@@ -3,7 +3,6 @@ import type { ServerError } from '../../common/errors.js'
 import { physicalOf, tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { isLimited } from '../../common/flow/quota.js'
-import { codeOf } from '../../common/old-messages.js'
 import type { Identity } from '../../common/roles.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -22,7 +21,7 @@ const mergedCountMax = 10_000
 
 /** Whether PD throttled the request. It also returns ServerIsBusy while it waits for the stores after a restart. */
 const isThrottled = (error: ServerError): boolean =>
-  error.kind === 'ServerIsBusy' && (error.estimatedWaitMs !== undefined || codeOf(error) === 'Throttled')
+  error.kind === 'ServerIsBusy' && (error.estimatedWaitMs !== undefined || error.code === 'Throttled')
 
 export interface TsoSources {
   readonly env: Env

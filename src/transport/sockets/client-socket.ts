@@ -7,7 +7,6 @@ import type { TLSSocket } from 'node:tls'
 import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
 import type { DialRefusal } from '../../common/errors.js'
 import { knobValue } from '../../common/knobs.js'
-import { dialRefusalOf } from '../../common/old-messages.js'
 import { formatAddress } from '../address.js'
 import type { HostAndPort } from '../address.js'
 import { maxMessageHeader } from '../memory/large-messages.js'
@@ -31,6 +30,12 @@ const shownBytesMax = 48
 const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
 const refusalCodePattern = new RegExp(`^${refusalCodeHeader}: *(\\w+)`, 'im')
 const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
+
+/** Why a server has refused to open a WebSocket. @param code  the value of `refusalCodeHeader` */
+function refusalOf(code: string | undefined, status: string | undefined): DialRefusal | undefined {
+  if (code === 'Tls') return status === '401' ? 'CertificateRefused' : 'Tls'
+  return code === 'NameRefused' ? code : undefined
+}
 
 function httpProblem(status: string, response: string): string {
   const server = /^server: *([ -~]{1,48})/im.exec(response)?.[1]
@@ -158,10 +163,8 @@ export class DialledSocket implements Connection, MessageSink {
     const response = unread.toString('latin1', 0, end)
     const status = /^HTTP\/1\.1 (\d{3})/.exec(response)?.[1]
     const refusal = refusalPattern.exec(response)?.[1]
-    if (refusal !== undefined) {
-      const code = dialRefusalOf(refusalCodePattern.exec(response)?.[1], refusal)
-      this.#fail(refusal, code === 'Tls' && status === '401' ? 'CertificateRefused' : code)
-    } else if (status !== '101')
+    if (refusal !== undefined) this.#fail(refusal, refusalOf(refusalCodePattern.exec(response)?.[1], status))
+    else if (status !== '101')
       this.#fail(status === undefined ? 'not a WebSocket handshake' : httpProblem(status, response))
     else if (/^sec-websocket-accept: *(\S+)/im.exec(response)?.[1] !== accept)
       this.#fail('Invalid Sec-WebSocket-Accept header')
