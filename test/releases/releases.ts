@@ -1,4 +1,4 @@
-/** The releases that this tree stays compatible with, and how to get a runnable copy of one. */
+/** The releases whose stored data this tree opens, and how to get a runnable copy of one. */
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,8 +8,20 @@ import { pinnedNode } from '#scripts/install/pinned-node.mjs'
 import type * as karst from '../../src/index.js'
 
 /** Commit ids, oldest first. README.md has their versions. */
-export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09', '30611a33', '41f8f037', '2f1d7745'] as const
+export const releases = [
+  'e87673d',
+  '290b2f5',
+  'e0780dfb',
+  'f6f19e09',
+  '30611a33',
+  '41f8f037',
+  '2f1d7745',
+  '4a1f4840',
+] as const
 export type ReleaseName = (typeof releases)[number]
+
+/** The previous release: the only one whose nodes, clients and commands work together with this tree's. */
+export const floorCommit: ReleaseName = '4a1f4840'
 
 export const isSince = (release: ReleaseName, first: ReleaseName): boolean =>
   releases.indexOf(release) >= releases.indexOf(first)
