@@ -27,8 +27,7 @@ export interface AdvancerPorts {
   readonly storeIds: () => readonly number[]
   /** Whether the advancer's leadership lasts. */
   readonly isLeading: () => boolean
-  /** Undefined while a node of the cluster could not log it. */
-  readonly registry: () => Registry | undefined
+  readonly registry: () => Registry
 }
 
 /** A store's latest report. Its spans are durable once its head is. */

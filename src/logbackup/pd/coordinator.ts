@@ -1,6 +1,6 @@
 import { ignore } from '../../common/assert.js'
 import type { KnownProblem, ProblemKind } from '../../meta/problems.js'
-import { boundsOfGaps, keepsOnlyBounds } from '../../meta/tso-gaps.js'
+import { boundsOfGaps } from '../../meta/tso-gaps.js'
 import type { ServerError } from '../../common/errors.js'
 import { physicalOf } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
@@ -16,7 +16,6 @@ import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import { handlersOf } from '../../transport/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
-import { hasFeature } from '../../wire/features.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { Advancer } from './advancer.js'
@@ -112,7 +111,6 @@ export class LogCoordinator {
 
   /** @throws EtcdError if the outcome is unknown */
   async #record(breaks: Partial<HistoryBreaks>): Promise<void> {
-    if (!hasFeature(this.#node.state.features, 'tuning')) return
     const result = await new Promise(resolve => {
       this.#node.propose(recordBreaks(breaks), resolve)
     })
@@ -157,13 +155,10 @@ export class LogCoordinator {
           const task = this.#advancerOf(leadership)?.task
           const hasEnded = task?.hasEnded ?? this.#breaks.logTaskLostMs > 0
           const { rewoundMs, recoveredMs } = this.#breaks
-          const { version = '' } = this.#node.state.stores.get(request.stats.storeId) ?? {}
-          const isInBounds = recoveredMs > 0 && keepsOnlyBounds(version)
           const response = {
             ...result.value,
             ...(rewoundMs !== undefined && { rewoundMs }),
             ...(recoveredMs > 0 && { recoveredMs }),
-            ...(isInBounds && { tsoGapsMs: [...(result.value.tsoGapsMs ?? []), recoveredMs] }),
           }
           if (hasEnded) respond(ok({ ...response, hasEndedLogTask: true }))
           else respond(ok(task === undefined ? response : { ...response, hasLogTask: true }))
@@ -202,26 +197,17 @@ export class LogCoordinator {
     }, context)
   }
 
-  get #isEnabled(): boolean {
-    return hasFeature(this.#node.state.features, 'logBackup')
-  }
-
-  /** @returns undefined if there is no task, or while a node of the cluster could not run it */
+  /** @returns undefined if there is no task */
   #advancerOf(leadership: Leadership): Advancer | undefined {
     const { env, etcd } = this.#node
     leadership.health.logBackupProblems = () => this.#problems(leadership)
-    const task = this.#isEnabled ? TaskRecord.current(etcd) : undefined
+    const task = TaskRecord.current(etcd)
     if (task === undefined) this.#current = undefined
     else if (this.#current?.leadership !== leadership || this.#current.advancer.task.revision !== task.revision) {
       const storeIds = (): number[] =>
         [...this.#node.state.stores.values()].filter(one => one.state !== 'tombstone').map(one => one.storeId)
       const isLeading = (): boolean => this.#node.leadership === leadership
-      const registry = (): Registry | undefined => {
-        const { state } = this.#node
-        // The first change of an unused registry enables both features.
-        const isLogged = hasFeature(state.features, 'registryLog') || !hasFeature(state.features, 'registry')
-        return isLogged ? state.registry : undefined
-      }
+      const registry = (): Registry => this.#node.state.registry
       this.#current = {
         leadership,
         advancer: new Advancer(
@@ -258,13 +244,7 @@ export class LogCoordinator {
     const task = this.#advancerOf(leadership)?.task
     // A change that does not apply has no effect. The caller sees that in the task of the response, so it may repeat a request.
     if (action === 'start') {
-      if (!this.#isEnabled) return err({ kind: 'Unimplemented', what: 'log backup, until every node is upgraded' })
-      const isWriteOnce = task === undefined && request.isWriteOnce === true && !leadership.obstacleTo('writeOnceLog')
-      const refusal =
-        isWriteOnce &&
-        (await new Promise<ServerError | undefined>(resolve => leadership.demand('writeOnceLog', resolve)))
-      if (refusal) return err(refusal)
-      if (await TaskRecord.create(this.#node.etcd, info, isWriteOnce))
+      if (await TaskRecord.create(this.#node.etcd, info, request.isWriteOnce === true))
         await holdGc(leadership.gc, continuousTaskName, startTs, tsZero)
     } else if (action === 'resume') {
       if (task?.revision === revision && task.isContinuous && !task.hasEnded) await task.resume(info)

@@ -26,7 +26,7 @@ import { brKeys } from './task-keys.js'
 
 export interface GuardPorts {
   readonly env: Env
-  readonly store: Pick<RegionStore, 'supports' | 'ingestHistory'>
+  readonly store: Pick<RegionStore, 'ingestHistory'>
   readonly pd: Pick<PdClient, 'tso'>
   readonly log: LogBackup
   readonly dropped: Pick<DroppedRanges, 'has'>
@@ -38,8 +38,8 @@ const waitMsMax = 10_000
 /** A request waits for an older checkpoint to advance. So a stalled log collects no destructions, which keep regions from merging. */
 const checkpointAgeMsMax = 60_000
 /**
- * A request also waits if its region has this many destructions above the checkpoint. A replica of 0.7.0 coalesces two neighbours of one
- * kind when its history has over 64 ranges of all kinds. With so few unlogged ones, it finds a pair that the log already has.
+ * A request also waits if its region has this many destructions above the checkpoint. That bounds the ranges that a region's ingest
+ * history must keep apart until the log has them.
  */
 const unloggedMax = 8
 const waitingMax = 1_024
@@ -146,12 +146,11 @@ export function guardDestructions(
   ports: GuardPorts,
   destroy: RpcHandler<'KvDeleteRange'>,
 ): RpcHandler<'KvDeleteRange'> {
-  const { env, store, log } = ports
+  const { env, log } = ports
   let waiting = 0
   let refusal: { readonly response: Response; readonly untilMs: number } | undefined
   return (request, respond, context) => {
-    if (!store.supports('logBackup') || !txnRanges.some(range => overlaps(range, request)))
-      return destroy(request, respond, context)
+    if (!txnRanges.some(range => overlaps(range, request))) return destroy(request, respond, context)
     const mistake = checkBounds(request.start, request.end)
     if (mistake !== undefined) return respond(err(mistake))
     if (waiting >= waitingMax) return respond(err(busy(`${waitingMax} range destructions are waiting`)))

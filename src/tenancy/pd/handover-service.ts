@@ -30,7 +30,6 @@ import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
 import { KeyspaceNumbers } from './keyspace-numbers.js'
-import { awaitsReports } from './registry-service.js'
 import type { Delivery, RegistryService } from './registry-service.js'
 
 type Request = Requests['RestoreKeyspace']
@@ -92,24 +91,8 @@ export class HandoverService {
     return invalid('the action must be check, begin, resume, advance or finish')
   }
 
-  /** @param isCheck  does not enable the feature, after which older nodes cannot join */
-  async #enable(isCheck = false): Promise<ServerError | undefined> {
-    const { leadership } = this.#node
-    if (leadership === undefined) return this.#node.notLeader()
-    const refusal = await new Promise<ServerError | undefined>(resolve => {
-      if (isCheck) resolve(leadership.obstacleTo('keyspaceRestores'))
-      else leadership.demand('keyspaceRestores', resolve)
-    })
-    // A store that has yet to report to a new leader is not known to be old.
-    return refusal?.kind === 'InvalidArgument' && awaitsReports(this.#node, leadership)
-      ? { kind: 'ServerIsBusy', reason: refusal.reason, backoffMs: 200 }
-      : refusal
-  }
-
   /** Refuses a new restore that could not begin, or could not finish as things are. It changes nothing. */
   async #check(restore: KeyspaceRestore): Promise<Response> {
-    const refusal = await this.#enable(true)
-    if (refusal !== undefined) return err(refusal)
     const { name, job } = restore
     const probed = await this.#registry.change(registry => {
       const obstacle = job!.mode === 'fill' ? undefined : this.#beginObstacle(registry, restore)
@@ -142,8 +125,6 @@ export class HandoverService {
       if (obstacle !== undefined) return invalid(obstacle)
       const id = await this.#numberFor(registry, restore.name, wantedId)
       if (!id.ok) return id
-      const refusal = await this.#enable()
-      if (refusal !== undefined) return err(refusal)
       const moment = await this.#moment()
       if (!moment.ok) return moment
       Object.assign(begun, { id: id.value, ts: moment.value.ts })
@@ -265,11 +246,8 @@ export class HandoverService {
         closedId = holderId
         return []
       },
-      plan: async (registry, holder, moment) => {
-        const refusal = await this.#enable()
-        if (refusal !== undefined) return err(refusal)
-        return ok(exchangeChanges(registry, holder!, keyspacesOf(registry).byId(id)!, moment))
-      },
+      plan: (registry, holder, moment) =>
+        ok(exchangeChanges(registry, holder!, keyspacesOf(registry).byId(id)!, moment)),
     })
     if (!delivered.ok && closedId !== undefined)
       await this.#registry.change(registry => {

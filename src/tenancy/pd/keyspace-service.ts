@@ -178,8 +178,6 @@ export class KeyspaceService {
     }
     const created = createdKeyspace(keyspaces, change, now)
     if (!created.ok) return invalid(created.error)
-    const obstacle = leadership.obstacleTo('registry')
-    if (obstacle !== undefined) return err(obstacle)
     if (this.#isRestoring) return invalid('a restore is unfinished: finish or abandon it before you create a keyspace')
     const restore = unfinishedRestores(this.#node.state.registry).find(({ name }) => name === change.name)
     if (restore !== undefined) return invalid(unfinishedKeyspaceText(restore))

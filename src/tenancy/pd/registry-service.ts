@@ -35,17 +35,6 @@ const waitingMax = 256
 const confirmMs = 2_000
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 
-/** Whether a store that has not reported to this leader may yet show that it is upgraded. */
-export function awaitsReports({ env, state }: MemberNode, { liveness, config }: Leadership): boolean {
-  const nowMs = env.clock.monotonicMs()
-  return [...state.stores.values()].some(
-    store =>
-      store.state !== 'tombstone' &&
-      liveness.of(store.storeId, nowMs) === 'unheard' &&
-      liveness.silentMs(store.storeId, nowMs) < config.storeDisconnectMs,
-  )
-}
-
 export class RegistryService {
   readonly #node: MemberNode
   readonly #loggedTs: () => Ts | undefined
@@ -150,10 +139,6 @@ export class RegistryService {
     const actual = registry.excessOf(changes)
     if (actual !== undefined)
       return err({ kind: 'LimitExceeded', limit: 'registryLengthMax', actual, max: registryLengthMax })
-    const refusal = await new Promise<ServerError | undefined>(resolve => {
-      leading.value.demand('registry', resolve)
-    })
-    if (refusal !== undefined) return err(refusal)
     // A log that starts after this check has the change in its first base, because both go through PD's Raft log.
     const storedTs = this.#loggedTs()
     if (storedTs !== undefined) {

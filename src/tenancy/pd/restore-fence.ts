@@ -102,12 +102,11 @@ export class PdRestoreFence {
       failure: [],
     })
     await this.#drain()
-    const { leadership } = node
-    if (leadership === undefined) return err(node.notLeader())
+    if (node.leadership === undefined) return err(node.notLeader())
     return ok({
       isStored: succeeded,
       revision: BigInt(node.state.etcd.history.get(restoreRecordKey)?.modRevision ?? 0),
-      isFenced: leadership.obstacleTo('keyspaceRestores') === undefined,
+      isFenced: true,
     })
   }
 }

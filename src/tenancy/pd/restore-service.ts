@@ -17,7 +17,6 @@ import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
 import { KeyspaceNumbers } from './keyspace-numbers.js'
-import { awaitsReports } from './registry-service.js'
 import type { RegistryPlan, RegistryService } from './registry-service.js'
 
 /** A restore commits this many entries at a time. */
@@ -85,29 +84,24 @@ export class RestoreService {
     // Under another leader, another command may have taken the restore over.
     const inTerm: InTerm = plan => registry =>
       this.#node.leadership === leadership ? plan(registry) : err(this.#node.notLeader())
-    const isUpgraded = leadership.obstacleTo('registryLog') === undefined
-    // Otherwise a change of leader would leave a restore without its history.
-    if (!isUpgraded && backup.table('histories').size > 0 && awaitsReports(this.#node, leadership))
-      return busy("not every store has reported its features to PD's new leader")
-    const renumbers = isUpgraded && request.renumbers === true
     const incoming = { backup, unnamed: new Set(request.unnamedIds) }
-    const checked = await this.#check(incoming, renumbers)
+    const checked = await this.#check(incoming, request.renumbers === true)
     if (!checked.ok) return checked
     const { moves, changes } = checked.value
-    const counted = isUpgraded && { renumbered: moves.length }
-    if (request.isCheck) return ok({ warnings: [], ...counted })
+    const renumbered = moves.length
+    if (request.isCheck) return ok({ warnings: [], renumbered })
     const refusal = changes.length > 0 ? await this.#renumber(incoming, moves, inTerm) : undefined
     if (refusal !== undefined) return err(refusal)
-    const added = await this.#add(backup, isUpgraded, inTerm)
+    const added = await this.#add(backup, inTerm)
     if (!added.ok) return added
-    const histories = isUpgraded ? backup.entries().filter(({ table }) => table === 'histories') : []
+    const histories = backup.entries().filter(({ table }) => table === 'histories')
     const delivered = await this.#registry.change(
       inTerm(registry => ok(histories.filter(({ key, value }) => registry.table('histories').get(key) !== value))),
     )
     if (!delivered.ok) return delivered
     const awaited = histories.length > 0 ? this.#registry.awaitedStores(leadership, delivered.value.unconfirmed) : []
     if (awaited.length > 0) return busy(`store ${awaited.join(', ')} has not confirmed the new history`)
-    return ok({ warnings: [...(moves.length > 0 ? [movesText(moves)] : []), ...added.value], ...counted })
+    return ok({ warnings: [...(moves.length > 0 ? [movesText(moves)] : []), ...added.value], renumbered })
   }
 
   /** Plans the whole restore, and changes nothing. */
@@ -118,9 +112,7 @@ export class RestoreService {
       if (!planned.ok) return planned
       renumbering = planned.value
       const rest = planRestore(Registry.of(1, [...target.entries(), ...renumbering.changes]), incoming.backup)
-      if (!rest.ok) return rest
-      const obstacle = rest.value.changes.length > 0 ? this.#node.leadership?.obstacleTo('registry') : undefined
-      return obstacle === undefined ? ok([]) : err(obstacle)
+      return rest.ok ? ok([]) : rest
     })
     return checked.ok ? ok(renumbering) : checked
   }
@@ -186,7 +178,7 @@ export class RestoreService {
   }
 
   /** Adds the entries that the target lacks. @returns warnings */
-  async #add(backup: Registry, isUpgraded: boolean, inTerm: InTerm): Promise<Result<readonly string[], ServerError>> {
+  async #add(backup: Registry, inTerm: InTerm): Promise<Result<readonly string[], ServerError>> {
     const writable = grantsOf(backup).all.filter(({ access }) => access === 'read-write')
     const refusal = await this.#registry.guard(writable.map(({ keyspace }) => keyspace))
     // The caller repeats the request after any other error, such as a change of leader.
@@ -205,7 +197,7 @@ export class RestoreService {
           step.warnings = planned.value.warnings
           step.isLast = planned.value.changes.length <= restoredPerCommand
           const changes = planned.value.changes.slice(0, restoredPerCommand)
-          return ok(isUpgraded ? withRevivals(registry, changes) : changes)
+          return ok(withRevivals(registry, changes))
         }),
       )
       if (!committed.ok) return committed
