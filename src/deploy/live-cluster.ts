@@ -8,7 +8,6 @@ import { programPath } from '#package'
 import type { Grant } from '../meta/grants.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import type { ObstacleLists } from '../common/obstacles.js'
-import { obstaclesIn } from '../common/old-messages.js'
 import type { Problem } from '../meta/problems.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { commandTls, tlsEnvironment } from '../security/command-tls.js'
@@ -115,8 +114,8 @@ export const allowsRestart = (kind: string, stopsPd: boolean): boolean =>
 const targetOf = (node: string | undefined, member: string | undefined): string[] =>
   [node ?? [], member === undefined ? [] : `--member=${member}`].flat()
 
-const againstRestart = (lists: ObstacleLists, member: string | undefined): string[] =>
-  obstaclesIn(lists).flatMap(obstacle => (allowsRestart(obstacle.kind, member !== undefined) ? [] : obstacle.text))
+const againstRestart = ({ obstacles, obstacleKinds }: ObstacleLists, member: string | undefined): string[] =>
+  obstacles.filter((_, at) => !allowsRestart(obstacleKinds?.[at] ?? 'other', member !== undefined))
 
 /** @param tlsFolder  the cluster's folder, if it has TLS */
 async function getPage(target: string, path: string, tlsFolder: string | undefined): Promise<IncomingMessage> {

@@ -2,18 +2,15 @@
  * The decision whether a node, a store or a PD member can stop. `/can-stop`, `karst ctl` and `karst cluster` all use it.
  *
  * PD's leader counts the quorums, because only it knows all regions. Its knowledge is some seconds old, so the stores and the members are
- * also asked directly. Whatever cannot be found out is an obstacle. The cluster may run older releases.
+ * also asked directly. Whatever cannot be found out is an obstacle.
  */
 import type { Connection } from '../client/connect/connection.js'
 import { noStoreText } from '../common/error-text.js'
 import { obstaclesOf } from '../common/obstacles.js'
 import type { Obstacle } from '../common/obstacles.js'
-import { obstaclesIn, withSubjects } from '../common/old-messages.js'
 import { hasImpact, isKnownKind } from '../meta/problems.js'
-import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
+import { PdUnavailableError } from '../pd/api.js'
 import { Nodes, noNodeText } from '../pd/core/stores/nodes.js'
-import type { NodeView } from '../pd/core/stores/nodes.js'
 import { CommandError } from '../runtime/process/command-error.js'
 import type { StoreMeta } from '../wire/messages.js'
 import type { Explanation, SchedulingStatus } from '../wire/schedule-messages.js'
@@ -30,6 +27,10 @@ export interface StopTarget {
 }
 
 const problemsShownMax = 5
+
+/** The obstacles in one of PD's explanations. */
+export const obstaclesIn = ({ obstacles, obstacleKinds }: Explanation): Obstacle[] =>
+  obstacles.map((text, at) => ({ kind: obstacleKinds?.[at] ?? 'other', text }))
 
 /** Why the target cannot stop now; empty if it can. @throws CommandError NotFound if the cluster has no such target */
 export async function obstaclesToStop(connection: Connection, target: StopTarget): Promise<readonly Obstacle[]> {
@@ -67,8 +68,10 @@ async function obstaclesUnder(
   const stores = node?.stores ?? (store === undefined || store.state === 'tombstone' ? [] : [store])
 
   const [ofStores, ofMember] = await Promise.all([
-    node === undefined ? explainStore(pd, store && nodes.of(store.storeId), store) : explainNode(pd, node),
-    target.member === undefined ? undefined : explainIfKnown(pd, 'member-stop', target.member),
+    node === undefined
+      ? stores[0] && pd.explain('store-stop', String(stores[0].storeId))
+      : pd.explain('node-stop', node.name),
+    target.member === undefined ? undefined : pd.explain('member-stop', target.member),
   ])
   const members = [...new Set([...(ofStores?.stoppedMembers ?? []), target.member ?? []].flat())]
   const ofPd = [ofStores, ofMember].flatMap(one => (one === undefined ? [] : obstaclesIn(one)))
@@ -78,7 +81,7 @@ async function obstaclesUnder(
   ])
   const storeIds = stores.map(({ storeId }) => storeId)
   // A later PD leader reports among its own obstacles what a kind of its release means for a stop.
-  const known = health.problems.filter(({ kind }) => isKnownKind(kind)).map(withSubjects)
+  const known = health.problems.filter(({ kind }) => isKnownKind(kind))
   const problems = holdingUp(known, { storeIds, members })
   const ofProblems = problems
     .filter(one => rules === 'cluster' || hasImpact(one, 'unrestartable'))
@@ -104,28 +107,6 @@ async function obstaclesUnder(
   const faults = problems.filter(one => hasImpact(one, 'fault'))
   const ofCatchUp = await catchUpObstacles(connection, serving, { stopping: storeIds, excused, faults })
   return [...obstacles, ...obstaclesOf('other', ofCatchUp)]
-}
-
-/** @returns undefined from a PD leader whose release does not know the subject */
-const explainIfKnown = (pd: PdClient, subject: string, name: string): Promise<Explanation | undefined> =>
-  pd.explain(subject, name).catch((error: unknown) => {
-    if (error instanceof PdRefusedError && error.error.kind === 'InvalidArgument') return undefined
-    throw error
-  })
-
-async function explainNode(pd: PdClient, { name }: NodeView): Promise<Explanation> {
-  const explanation = await explainIfKnown(pd, 'node-stop', name)
-  if (explanation !== undefined) return explanation
-  throw new CommandError(
-    'Infeasible',
-    `PD's leader cannot check the stop of node ${name}, which needs release 0.4.0 or later. Upgrade PD first, or use karst ctl status`,
-  )
-}
-
-/** An older PD leader can only count the quorums without the store's whole node, which errs on the safe side. */
-async function explainStore(pd: PdClient, node?: NodeView, store?: StoreMeta): Promise<Explanation | undefined> {
-  if (node === undefined || store === undefined) return undefined
-  return (await explainIfKnown(pd, 'store-stop', String(store.storeId))) ?? (await explainNode(pd, node))
 }
 
 /** Pings the stores that PD counts towards quorums, unless no store stops. */

@@ -51,7 +51,7 @@ export async function catchUpObstacles(
   const { stopping, excused, faults } = stop
   const sampler = new Sampler(connection)
   const suspects = await sampler.sample(stores, { suspectsMax })
-  const [cut] = [...suspects].find(([id, peers]) => peers.size >= suspectsMax && !sampler.oldStores.has(id)) ?? []
+  const [cut] = [...suspects].find(([, peers]) => peers.size >= suspectsMax) ?? []
   if (cut !== undefined) return [`store ${cut} has ${suspectsMax} or more regions with a replica that may be behind`]
   const regions = new Map<number, Region>()
   for (const peers of suspects.values())

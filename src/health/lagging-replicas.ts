@@ -2,8 +2,8 @@
  * Finds replicas that lack committed entries and are not receiving them. PD cannot see a follower that was restored from a disk
  * snapshot: its leader still counts the entries that it acknowledged before.
  *
- * Each store names its suspect regions, and only those are compared. If there are too many, or a store of 0.6.0 or earlier cannot name
- * them, all replicas are compared once, and after that only the stores of the regions that lag.
+ * Each store names its suspect regions, and only those are compared. If there are too many, all replicas are compared once, and
+ * after that only the stores of the regions that lag.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorText, listText } from '../common/error-text.js'
@@ -69,8 +69,6 @@ export class Sampler {
   readonly #connection: Pick<Connection, 'channel'>
   /** Why each store did not list its replicas. */
   readonly failures = new Map<number, string>()
-  /** The stores that ignore filters. */
-  readonly oldStores = new Set<number>()
 
   constructor(connection: Pick<Connection, 'channel'>) {
     this.#connection = connection
@@ -87,11 +85,7 @@ export class Sampler {
         .call('ListPeers', request, attemptOf(requestMsMax))
       if (!call.answered) this.failures.set(storeId, call.failure.reason)
       else if (!call.result.ok) this.failures.set(storeId, errorText(call.result.error))
-      else {
-        const { peers, isFiltered } = call.result.value
-        if (filter.suspectsMax !== undefined && isFiltered !== true) this.oldStores.add(storeId)
-        sample.set(storeId, new Map(peers.map(peer => [peer.region.regionId, peer])))
-      }
+      else sample.set(storeId, new Map(call.result.value.peers.map(peer => [peer.region.regionId, peer])))
     })
     return sample
   }
@@ -101,11 +95,6 @@ const filterOf = (regionIds: readonly number[]): Filter => (regionIds.length <= 
 
 async function firstLags(sampler: Sampler, stores: readonly StoreMeta[]): Promise<Lag[]> {
   const suspects = await sampler.sample(stores, { suspectsMax: regionsMax + 1 })
-  if (sampler.oldStores.size > 0) {
-    const newer = stores.filter(({ storeId }) => !sampler.oldStores.has(storeId))
-    const listed = [...suspects].filter(([storeId]) => sampler.oldStores.has(storeId))
-    return lagsOf(new Map([...listed, ...(await sampler.sample(newer, {}))]))
-  }
   const regionIds = [...new Set([...suspects.values()].flatMap(peers => [...peers.keys()]))]
   return regionIds.length === 0 ? [] : lagsOf(await sampler.sample(stores, filterOf(regionIds)))
 }

@@ -17,7 +17,7 @@ const probeMsMax = 1_500
 
 /**
  * Why stopping a node's host, or some members, would cost PD its quorum. If PD's leader sees no such obstacle, this asks the members
- * directly: one may have failed too recently for the leader to know, and one of release 0.4.0 does not check at all.
+ * directly: one may have failed too recently for the leader to know.
  * @param ofPd  all obstacles that the leader has reported
  * @param stopped  the names of members that stop, wherever they run
  */

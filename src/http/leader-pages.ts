@@ -1,6 +1,5 @@
 import type { Env } from '../common/env.js'
 import { limits } from '../common/flow/limits.js'
-import { isUnknownPrefix } from '../common/old-messages.js'
 import { ok } from '../common/result.js'
 import type { RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Responses } from '../wire/messages.js'
@@ -23,10 +22,7 @@ const responseMsMax = 30_000
 const notLeader = 0
 /** The limit on forwarded requests in progress. The senders' own limits do not bound them, because senders time out and send more. */
 const forwardedMax = 512
-/**
- * Marks a forwarded request to the standard port. A leader of release 290b2f5 has no such page and fails the request, whereas
- * it would ignore a new field and interpret the keys in the wrong view.
- */
+/** Marks a forwarded request to the standard port, whose keys the leader interprets in TiKV's view. */
 const standardPrefix = '/standard-port'
 
 interface Member {
@@ -94,16 +90,6 @@ export class LeaderPages {
     if (!response.result.ok)
       return unavailable(`the PD leader rejected forwarding (${response.result.error.kind}): contact it directly`)
     const { value } = response.result
-    // TiDB would treat the 404 as success.
-    if (
-      path !== requestedPath &&
-      value.code === 404 &&
-      isUnknownPrefix(Buffer.from(value.body).toString(), standardPrefix)
-    ) {
-      return unavailable(
-        'the PD leader runs an older version, which has no HTTP API for the client port: finish the upgrade',
-      )
-    }
     return value.code === notLeader ? forwardToLeader : { kind: 'bytes', ...value }
   }
 

@@ -9,7 +9,7 @@ import { suspectsMax } from '../../src/health/catch-up.js'
 import { regionsMax } from '../../src/health/lagging-replicas.js'
 import { nodeLabel } from '../../src/meta/nodes.js'
 import { problemKinds, problemRowOf } from '../../src/meta/problems.js'
-import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'
+import { PdUnavailableError } from '../../src/pd/api.js'
 import type { Requests } from '../../src/wire/messages.js'
 
 interface Case {
@@ -28,13 +28,9 @@ interface Case {
   readonly stale?: 'removed' | 'merged'
   /** What PD adds to its explanation, by subject. */
   readonly explained?: Readonly<Record<string, object>>
-  /** PD does not know `node-stop` either. */
-  readonly isAncient?: boolean
   readonly isMaintenance?: boolean
   /** It responds to pings only. */
   readonly starting?: number
-  /** Stores ignore filters, and PD knows only `node-stop`, which it answers with this. */
-  readonly old?: readonly string[]
   readonly suspects?: number
   readonly problems?: readonly object[]
   readonly target?: StopTarget
@@ -44,7 +40,7 @@ const roleNames: Readonly<Record<string, string>> = { v: 'voter', l: 'learner', 
 
 /** Stores 1 and 4 are on node a. PD's own count finds nothing. Under load, each follower lacks the leader's latest entries. */
 async function check(given: Case): Promise<{ readonly why: string; readonly compared: number }> {
-  const { roles = 'vvv', behind = [], old, suspects = 1, problems = [], target = { node: 'a' } } = given
+  const { roles = 'vvv', behind = [], suspects = 1, problems = [], target = { node: 'a' } } = given
   const stores = ['a', 'b', 'c', 'a', 'e'].map((node, at) => ({
     storeId: at + 1,
     address: `h${at + 1}`,
@@ -80,14 +76,12 @@ async function check(given: Case): Promise<{ readonly why: string; readonly comp
       region: { ...region, regionId },
       ...{ peerId: storeId === given.replaced ? 9 : storeId + 10, role, term: 1, committed, lastIndex },
     })
-    if (storeId === 5 && given.stale !== undefined)
-      return { peers: [{ ...replica(7), region: staleRegion }], isFiltered: true }
+    if (storeId === 5 && given.stale !== undefined) return { peers: [{ ...replica(7), region: staleRegion }] }
     const all = (length: number): object[] => Array.from({ length }, (_, at) => replica(7 + at))
     const own = peers.some(peer => peer.storeId === storeId) ? all(Math.max(1, suspects)) : []
-    if (old !== undefined) return { peers: own }
     if (request.suspectsMax === undefined) compared++
     const named = storeId === 2 ? all(suspects) : []
-    return { peers: request.suspectsMax === undefined ? own : named, isFiltered: true }
+    return { peers: request.suspectsMax === undefined ? own : named }
   }
   const respond = (storeId: number, name: string, request: Requests['ListPeers']): object => {
     if (storeId === given.silent) return { answered: false, failure: { reason: 'refused' } }
@@ -114,11 +108,7 @@ async function check(given: Case): Promise<{ readonly why: string; readonly comp
           leaders: storeId === 2 ? 1 : 0,
         })),
       }),
-      explain: async (subject: string) => {
-        if (given.isAncient !== true && (old === undefined || subject === 'node-stop'))
-          return { obstacles: old ?? [], ...given.explained?.[subject] }
-        throw new PdRefusedError('Explain', { kind: 'InvalidArgument', reason: 'cannot explain' })
-      },
+      explain: async (subject: string) => ({ obstacles: [], ...given.explained?.[subject] }),
     },
     channel: (address: string) => ({
       call: async (name: string, request: Requests['ListPeers']) => respond(Number(address[1]), name, request),
@@ -162,9 +152,16 @@ t.test('what PD does not know yet', async t => {
     ['a store is starting', { starting: 3 }, 'store 3 did not list its replicas'],
     ['a list is cut', { suspects: suspectsMax }, `store 2 has ${suspectsMax} or more regions`],
     ['a full disk', { problems: [{ kind: 'store-disk-full', subject: 3, storeIds: [3], text: 'full' }] }, 'full'],
-    ['older releases', { old: ['all scheduling is paused: resume it'] }, ''],
-    ['older stores', { old: [], behind: [3] }, lagsOn(3)],
-    ['an older PD counts the whole node of a store', { old: ['no quorum'], target: { store: 1 } }, 'no quorum'],
+    [
+      'paused scheduling',
+      { explained: { 'node-stop': { obstacles: ['paused'], obstacleKinds: ['scheduling-paused'] } } },
+      '',
+    ],
+    [
+      'PD bars a store',
+      { target: { store: 1 }, explained: { 'store-stop': { obstacles: ['no quorum'] } } },
+      'no quorum',
+    ],
     ['the stopping leader is silent', { ...leader, silent: 2 }, 'store 2 does not respond at h2'],
     ['or lists nothing', { ...leader, starting: 2 }, 'store 2 did not list its replicas'],
     ['PD has noticed that', { target: { store: 2 }, silent: 2, down: 2 }, ''],
@@ -216,12 +213,6 @@ t.test('a later PD decides what its new kinds of problem hold up', async t => {
     ],
     'before you add a kind here, make it an obstacle of Explain, because older releases skip it',
   )
-})
-
-t.test('a PD leader that knows no nodes', async t => {
-  for (const target of [{ node: 'a' }, { store: 1 }])
-    await t.rejects(check({ isAncient: true, target }), { message: /needs release 0\.4\.0 or later/ })
-  t.equal((await check({ isAncient: true, target: { member: 'pd-2' } })).why, '')
 })
 
 t.test('full lists are fetched once', async t => {

@@ -10,8 +10,6 @@ const regions = 2_000
 const stores = [1, 2, 3, 4, 5, 6].map(storeId => ({ storeId, address: String(storeId) }) as StoreMeta)
 
 interface Cluster {
-  /** The stores of 0.6.0, which ignore filters. */
-  readonly old?: readonly number[]
   readonly silent?: number
   /** Store 2 has lost entries of region 7. */
   readonly isBehind?: boolean
@@ -22,7 +20,6 @@ interface Cluster {
 
 /** Stores 1 to 3 have the odd regions, and 4 to 6 the even ones. The command has time for one more poll. */
 async function check({
-  old = [],
   silent,
   isBehind,
   busy = 0,
@@ -41,7 +38,7 @@ async function check({
   }
   const respond = (storeId: number, { regionIds, suspectsMax }: Requests['ListPeers']): unknown => {
     if (storeId === silent) return { answered: false, failure: { kind: 'Timeout', reason: 'timed out' } }
-    const isFiltered = !old.includes(storeId) && (regionIds ?? suspectsMax) !== undefined
+    const isFiltered = (regionIds ?? suspectsMax) !== undefined
     const [all, wanted] = [replicasOf(storeId), regionIds && new Set(regionIds)]
     const others = isFiltered && suspectsMax !== undefined && storeId === 2 ? all.slice(replicas - busy) : []
     const peers = [
@@ -49,7 +46,7 @@ async function check({
       ...all.filter(({ region, lastIndex }) => !isFiltered || (wanted?.has(region.regionId) ?? lastIndex < 9)),
     ].slice(0, isFiltered ? suspectsMax : undefined)
     listed += peers.length
-    return { answered: true, result: { ok: true, value: { peers, ...(isFiltered && { isFiltered }) } } }
+    return { answered: true, result: { ok: true, value: { peers } } }
   }
   const channel = (address: string): unknown => ({
     call: async (_name: string, request: Requests['ListPeers']) => respond(Number(address), request),
@@ -64,11 +61,6 @@ const behind = /^store-behind: store 2 is behind and not catching up in regions 
 t.test('only the replicas of suspect regions are listed', async t => {
   t.strictSame(await check({}), { texts: [], listed: 0 })
   t.match(await check({ isBehind: true }), { texts: [behind], listed: 7 })
-})
-
-t.test('beside a store of 0.6.0 all replicas are listed once, and then those of the stores concerned', async t => {
-  t.match(await check({ isBehind: true, old: [1, 2, 3, 4, 5, 6] }), { texts: [behind], listed: 9 * regions })
-  t.match(await check({ isBehind: true, old: [2] }), { texts: [behind], listed: 7 * regions + 2 })
 })
 
 t.test('other suspects do not hide a replica that is stuck', async t => {

@@ -4,7 +4,6 @@ import type { Command } from 'commander'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { storeId } from '../../common/ids.js'
 import { printable } from '../../dashboard/format.js'
-import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { eventsMax } from '../../pd/core/event-history.js'
 import { Nodes, noNodeText } from '../../pd/core/stores/nodes.js'
@@ -49,14 +48,13 @@ export function addEvents(ctl: Command): void {
       if (withinMs === undefined || (withinMs <= 0 && given.since !== undefined))
         throw usageError(`--since is "${given.since}": expected a duration such as 10m or 48h`)
       await onCluster(command, async ({ pd }, options) => {
-        const { count, events, isDurable } = await fetchEvents(pd, given, withinMs).catch(explainOldPd)
+        const { count, events, isDurable } = await fetchEvents(pd, given, withinMs)
         const shown = events.toReversed()
         if (options.json) return printJson({ count, events: shown.map(jsonOf), isDurable })
         if (count > shown.length) printLine(`${count - shown.length} earlier events are not shown; raise --limit`)
         if (count === 0) printLine('no events')
         else printTable(['time', 'level', 'kind', 'node', 'event'], shown.map(rowOf))
         if (count === 0) printFilters({ since: given.since, kind: given.kind, store: given.store, node: given.node })
-        if (!isDurable) printLine("! until every node is upgraded, a change of PD's leader clears the history")
       })
     })
 }
@@ -70,7 +68,7 @@ async function record(json: string, command: Command): Promise<void> {
   const events: unknown = parsed.ok ? parsed.value : undefined
   if (!Array.isArray(events) || !events.every(isEvent)) throw usageError('--record takes a JSON list of events')
   await onCluster(command, async ({ pd }) => {
-    await pd.reportEvents({ events, sentAtMs: Date.now(), isBySender: false }).catch(explainOldPd)
+    await pd.reportEvents({ events, sentAtMs: Date.now(), isBySender: false })
     printJson({ ok: true })
   })
 }
@@ -92,11 +90,6 @@ async function fetchEvents(pd: PdClient, given: EventOptions, withinMs: number):
   const isInHistory = name !== '' && (await pd.getEvents({ ...query, withinMs: 0, kind: '', node: name })).count > 0
   if (!isInHistory) throw new CommandError('NotFound', noNodeText(name, nodes))
   return await pd.getEvents({ ...query, node: name })
-}
-
-function explainOldPd(error: unknown): never {
-  if (!(error instanceof PdRefusedError && error.error.kind === 'Unimplemented')) throw error
-  throw new CommandError('Unimplemented', "PD's leader runs a release that keeps no event history: upgrade PD")
 }
 
 const jsonOf = ({ id, atMs, level, kind, storeId: store, node, text, by }: ClusterEvent): object => ({

@@ -2,7 +2,6 @@
 import type { Command } from 'commander'
 import { obstacleLists, obstaclesOf } from '../../common/obstacles.js'
 import type { Obstacle } from '../../common/obstacles.js'
-import { obstaclesIn } from '../../common/old-messages.js'
 import { plural } from '../../common/plural.js'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
@@ -17,7 +16,7 @@ import { printAdvice, printJson, printLine, printTable } from '../output.js'
 import { pause } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
 import { checkedChange, untilKnown, untilRemoved } from './ctl-store-lifecycle.js'
-import { obstaclesToMaintenance } from '../../health/can-stop.js'
+import { obstaclesIn, obstaclesToMaintenance } from '../../health/can-stop.js'
 import { quorumObstacles } from '../../health/pd-quorum.js'
 
 const pollMs = 250
@@ -152,11 +151,8 @@ export async function beginMaintenance(
   node: NodeView,
   isForced: boolean,
 ): Promise<readonly Obstacle[]> {
-  const { pd } = connection
   const action = isForced ? 'force-maintenance' : 'begin-maintenance'
-  const refusals = await checkedChange(pd, { action, scheduler: node.name }, () =>
-    Promise.all(evictionsOf(node).map(scheduler => pd.changeScheduling({ action: 'add', scheduler }))),
-  )
+  const refusals = await checkedChange(connection.pd, { action, scheduler: node.name })
   // A refusal is only text, so ask again for the kinds of the obstacles.
   const known = isForced || refusals.length === 0 ? [] : await stopObstacles(connection, node).catch(() => [])
   return known.length > 0 ? known : obstaclesOf('other', refusals)
@@ -203,17 +199,12 @@ async function maintenance(
   })
 }
 
-const evictionsOf = ({ stores }: NodeView): readonly string[] => stores.map(store => evictionOf(store.storeId))
-
 async function endMaintenance(pd: PdClient, node: NodeView, isJson: boolean | undefined): Promise<void> {
-  const evictions = async (): Promise<readonly string[]> =>
-    (await pd.getScheduling()).schedulers.map(one => one.name).filter(name => evictionsOf(node).includes(name))
-  const obstacles = await checkedChange(pd, { action: 'end-maintenance', scheduler: node.name }, async () =>
-    Promise.all((await evictions()).map(scheduler => pd.changeScheduling({ action: 'remove', scheduler }))),
-  )
+  const obstacles = await checkedChange(pd, { action: 'end-maintenance', scheduler: node.name })
   if (obstacles.length > 0)
     throw infeasible(node, 'stays in maintenance', obstaclesOf('other', obstacles), 'Nothing was changed')
-  const left = await evictions()
+  const evictions = node.stores.map(store => evictionOf(store.storeId))
+  const left = (await pd.getScheduling()).schedulers.map(one => one.name).filter(name => evictions.includes(name))
   if (isJson) return printJson({ ok: true, name: node.name, ...(left.length > 0 && { evictions: left }) })
   printLine(`node ${node.name} can lead regions again`)
   for (const name of left) printAdvice(`! ${name} was added separately and stays: karst ctl scheduler remove ${name}`)
@@ -244,14 +235,8 @@ async function remove(name: string, { wait }: { readonly wait?: true }, command:
     let obstacles = obstaclesIn(await pd.explain('node', node.name))
     // PD forgets a node that is removed, so ask now what stopping its host would mean for PD.
     const ofPd = await quorumObstacles(connection, node, obstaclesIn(await pd.explain('node-stop', node.name)))
-    if (obstacles.length === 0) {
-      const refusals = await checkedChange(pd, { action: 'remove-node', scheduler: node.name }, () =>
-        Promise.all(
-          node.stores.filter(store => store.state === 'up').map(store => pd.putStore({ ...store, state: 'offline' })),
-        ),
-      )
-      obstacles = obstaclesOf('other', refusals)
-    }
+    if (obstacles.length === 0)
+      obstacles = obstaclesOf('other', await checkedChange(pd, { action: 'remove-node', scheduler: node.name }))
     if (obstacles.length > 0) throw infeasible(node, 'cannot be emptied', obstacles, 'Nothing was changed')
     const storeIds = node.stores.map(store => store.storeId)
     for (const id of wait ? storeIds : [])

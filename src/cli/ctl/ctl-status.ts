@@ -1,10 +1,9 @@
 import type { Command } from 'commander'
 import { addressOf, memberAt } from '../../client/pd-leader.js'
-import { withSubjects } from '../../common/old-messages.js'
 import { majorityOf, pdVotersOf } from '../../common/quorum.js'
 import { problemRowOf, schedulingPaused } from '../../meta/problems.js'
 import type { KnownProblem, Problem } from '../../meta/problems.js'
-import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
+import { PdUnavailableError } from '../../pd/api.js'
 import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
@@ -45,15 +44,15 @@ export function addStatus(ctl: Command): void {
         const problems = [
           ...memberProblems(members, known !== undefined),
           ...storeProblems(silent, failures),
-          ...(known?.scheduling?.isPaused ? [schedulingPaused] : []),
+          ...(known?.scheduling.isPaused ? [schedulingPaused] : []),
           ...(await laggingReplicas(
             connection,
             stores.filter(store => !silent.includes(store) && !hasBadDisk(known?.health, store)),
             timeLeftMs,
           )),
-          ...(known?.health.problems.map(withSubjects) ?? []),
+          ...(known?.health.problems ?? []),
         ]
-        const nodes = new Nodes(stores, { hostParents: known?.scheduling?.hostParents })
+        const nodes = new Nodes(stores, { hostParents: known?.scheduling.hostParents })
         const view = {
           isWell: problems.length === 0,
           clusterId: connection.pd.clusterId.toString(),
@@ -64,7 +63,7 @@ export function addStatus(ctl: Command): void {
           pdLeader: members.find(member => member.isLeader)?.name ?? null,
           regions: known?.health.regions ?? null,
           regionsWithoutLeader: known?.health.withoutLeader ?? null,
-          repair: repairProgress(known?.scheduling?.stores ?? []),
+          repair: repairProgress(known?.scheduling.stores ?? []),
           gc: gcView(known?.gc),
           scheduling: schedulingView(known?.scheduling),
           problems,
@@ -74,7 +73,7 @@ export function addStatus(ctl: Command): void {
           warnings: known === undefined ? [] : nodeWarnings(nodes),
         }
         if (options.json) printJson(view)
-        else print(view, nodes, new Set(view.storesWithoutAnswer), known?.scheduling?.stores ?? [])
+        else print(view, nodes, new Set(view.storesWithoutAnswer), known?.scheduling.stores ?? [])
         if (!view.isWell) process.exitCode = exitCodes.failed
       })
     })
@@ -126,14 +125,8 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
 interface PdView {
   readonly stores: readonly StoreMeta[]
   readonly health: ClusterHealth
-  /** Undefined if PD's version does not support the request. */
-  readonly gc: GcStatus | undefined
-  readonly scheduling: SchedulingStatus | undefined
-}
-
-function ignoreUnimplemented(error: unknown): undefined {
-  if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return undefined
-  throw error
+  readonly gc: GcStatus
+  readonly scheduling: SchedulingStatus
 }
 
 /** What only a PD leader with a quorum can report; undefined when there is none. */
@@ -142,8 +135,8 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
     const [stores, health, gc, scheduling] = await Promise.all([
       pd.getStores(),
       pd.getHealth(),
-      pd.getGcStatus().catch(ignoreUnimplemented),
-      pd.getScheduling().catch(ignoreUnimplemented),
+      pd.getGcStatus(),
+      pd.getScheduling(),
     ])
     return { stores, health, gc, scheduling }
   } catch (error) {
@@ -230,7 +223,7 @@ const gcView = (status: GcStatus | undefined): GcView | null =>
         ),
       }
 
-/** Without stores there is nothing to collect, and PD's reason, that a node lacks the feature, would mislead. */
+/** Without stores there is nothing to collect, so what holds GC back does not matter. */
 const gcRows = (view: GcView | null, { all }: Nodes): readonly string[][] =>
   view === null
     ? []

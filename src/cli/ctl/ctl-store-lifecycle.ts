@@ -1,6 +1,5 @@
 import type { Command } from 'commander'
 import { storeId } from '../../common/ids.js'
-import { isUnknownAction } from '../../common/old-messages.js'
 import { plural } from '../../common/plural.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
@@ -95,34 +94,24 @@ async function statusOf(pd: PdClient, id: number): Promise<StoreStatus> {
   return mustStore((await pd.getScheduling()).stores, id)
 }
 
-/** The reasons why a store cannot be emptied. Empty if PD's version cannot report them. */
+/** The reasons why a store cannot be emptied. */
 export async function obstaclesOf(pd: PdClient, id: number): Promise<readonly string[]> {
-  try {
-    return (await pd.explain('store', String(id))).obstacles
-  } catch (error) {
-    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return []
-    throw error
-  }
+  return (await pd.explain('store', String(id))).obstacles
 }
 
 /**
  * Has PD check and perform an action in one step, so that two administrators cannot both pass the check.
- * @param unchecked  performs the action on a PD of release 0.4.0, which lacks it
  * @returns the obstacles that PD found; empty on success
  */
 export async function checkedChange(
   pd: PdClient,
   request: { readonly action: NodeAction } & Partial<SchedulingRequest>,
-  unchecked: () => Promise<unknown>,
 ): Promise<readonly string[]> {
   try {
     await pd.changeScheduling(request)
   } catch (error) {
-    if (!(error instanceof PdRefusedError)) throw error
-    const reason = error.error.kind === 'InvalidArgument' ? error.error.reason : undefined
-    if (isUnknownAction(error.error)) await unchecked()
-    else if (reason === undefined) throw error
-    else return [reason]
+    if (error instanceof PdRefusedError && error.error.kind === 'InvalidArgument') return [error.error.reason]
+    throw error
   }
   return []
 }
@@ -140,11 +129,8 @@ async function remove(id: number, { wait }: { readonly wait?: true }, command: C
     const known = mustStore(await pd.getStores(), id)
     await untilKnown(pd)
     let obstacles = await obstaclesOf(pd, id)
-    if (obstacles.length === 0 && known.state === 'up') {
-      obstacles = await checkedChange(pd, { action: 'remove-store', storeId: known.storeId }, () =>
-        pd.putStore({ ...known, state: 'offline' }),
-      )
-    }
+    if (obstacles.length === 0 && known.state === 'up')
+      obstacles = await checkedChange(pd, { action: 'remove-store', storeId: known.storeId })
     if (obstacles.length > 0)
       throw infeasible(id, obstacles, `Nothing was changed; "store offline ${id}" moves what can be moved`)
     if (wait) await untilRemoved(pd, id, options.json ? () => {} : printLine)

@@ -39,7 +39,6 @@ export function History({ kind = '', storeIds = [], node = '', tools }: HistoryP
   const [limit, setLimit] = useState(shownMax.first)
   const { value, failure } = useApi('events', { kind, stores: storeIds.join(), node, limit }, overview.atMs)
   const events = failure === undefined ? (value?.events ?? []) : []
-  const failureText = failure?.code === 404 ? "PD's leader runs a release that keeps no history." : failure?.text
   const hosts = new Set(overview.nodes?.map(({ name }) => name))
   const ifHosts = <T,>(cell: T): T[] => (overview.nodes === undefined || storeIds.length > 0 ? [] : [cell])
   return (
@@ -57,12 +56,9 @@ export function History({ kind = '', storeIds = [], node = '', tools }: HistoryP
         </>
       }
     >
-      {value?.isDurable === false && (
-        <p class="muted">Until every node is upgraded, a change of PD's leader clears the history.</p>
-      )}
       <Table
         label="History, newest first"
-        empty={failureText ?? (value === undefined ? 'Loading…' : 'No such events.')}
+        empty={failure?.text ?? (value === undefined ? 'Loading…' : 'No such events.')}
         head={['Time', 'Kind', ...ifHosts('Host'), 'Event']}
         rows={events.map(event => [
           `${dateText(event.atMs)} ${clockText(event.atMs)}`,

@@ -86,9 +86,9 @@ export class EventService {
   }
 
   list(leadership: Leadership, query: EventQuery): EventList {
-    const { events, isDurable } = this.#observerOf(leadership)
+    const { events } = this.#observerOf(leadership)
     const found = matchingEvents(events, query, this.#node.env.clock.wallMs())
-    return { count: found.length, events: found.slice(0, query.eventsMax), isDurable }
+    return { count: found.length, events: found.slice(0, query.eventsMax), isDurable: true }
   }
 
   /** Records reported events, and responds once they are committed. */
@@ -103,10 +103,6 @@ export class EventService {
       const ageMs = Math.max(0, report.sentAtMs - event.atMs) || 0
       return observer.located({ ...event, atMs: node.env.clock.wallMs() - ageMs, by: by ?? event.by })
     })
-    if (!observer.isDurable) {
-      observer.add(events)
-      return respond(ok({}))
-    }
     node.propose({ kind: 'recordEvents', batch: { events, conditions: new Map() } }, result => {
       respond(result === undefined ? err(node.notLeader()) : ok({}))
     })

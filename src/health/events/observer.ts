@@ -4,7 +4,6 @@ import { boundedEvent, withEvents } from '../../pd/core/event-history.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { ClusterEvent } from '../../wire/event-messages.js'
-import { hasFeature } from '../../wire/features.js'
 import { eventOf, info } from './draft.js'
 import type { Draft } from './draft.js'
 import { healthWatches } from './health-watches.js'
@@ -49,10 +48,6 @@ export class Observer {
     }
   }
 
-  /** Older members would stop at the command that saves events. */
-  get isDurable(): boolean {
-    return hasFeature(this.#node.state.features, 'events')
-  }
   get events(): readonly ClusterEvent[] {
     return withEvents(this.#node.state.events.events, this.#unsaved)
   }
@@ -93,7 +88,7 @@ export class Observer {
 
   /** Proposes what is not committed yet. If the leadership ends first, the next leader finds the same differences. */
   save(): void {
-    if (this.#isSaving || !this.isDurable || this.#unsaved.length + this.#unsavedConditions.size === 0) return
+    if (this.#isSaving || this.#unsaved.length + this.#unsavedConditions.size === 0) return
     this.#isSaving = true
     const batch = { events: this.#unsaved, conditions: new Map(this.#unsavedConditions) }
     this.#node.propose({ kind: 'recordEvents', batch }, result => {
@@ -134,8 +129,7 @@ export class Observer {
       else if (this.#hasLasted(name, after, watch.holdMs ?? 0)) {
         if (after === '') recorded.delete(subject)
         else recorded.set(subject, after)
-        if (after === '' && !this.isDurable) this.#unsavedConditions.delete(name)
-        else this.#unsavedConditions.set(name, after)
+        this.#unsavedConditions.set(name, after)
         const draft = watch.describe({ subject, before, after }, view)
         if (draft !== undefined) drafts.push(draft)
       }

@@ -9,7 +9,6 @@ import type { RegionRecord } from '../../pd/core/regions/region-record.js'
 import { placeOf } from '../../pd/core/schedule/moves.js'
 import { scatterQueueMax } from '../../pd/core/schedule/scatterer.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
-import { hasFeature } from '../../wire/features.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Call, Handler } from './call.js'
 import { ApiError, invalid } from '../../common/http/api-error.js'
@@ -23,8 +22,7 @@ const pauseMs = 100
 export function splitKeys(call: Call, input: Input): readonly string[] {
   const keys = input.list(call.leader.config.splitCountMax).map(one => {
     const key = call.keys.engineKey(one.hex())
-    const mistake =
-      validateBoundary(key, hasFeature(call.node.state.features, 'tidbBoundaries')) ?? call.leader.validateKey(key)
+    const mistake = validateBoundary(key, true) ?? call.leader.validateKey(key)
     if (mistake !== undefined) throw invalid(`cannot split at ${one.name}: ${mistake}`)
     return keyText(key)
   })

@@ -1,7 +1,7 @@
 /** `karst ctl node` checks PD's quorum itself, because PD's leader may not know yet that a member is down. */
 import t from 'tap'
 import { memberProblems } from '../../../src/cli/ctl/ctl-status.js'
-import { obstaclesIn } from '../../../src/common/old-messages.js'
+import type { Obstacle } from '../../../src/common/obstacles.js'
 import { quorumObstacles } from '../../../src/health/pd-quorum.js'
 import { Nodes } from '../../../src/pd/core/stores/nodes.js'
 import type { Connection } from '../../../src/client/connect/connection.js'
@@ -20,7 +20,7 @@ interface Case {
   readonly stopped?: readonly string[]
   readonly fourth?: string
   readonly evicted?: number
-  readonly ofPd?: readonly string[]
+  readonly ofPd?: readonly Obstacle[]
 }
 
 /** @returns why host `a` is not safe to stop */
@@ -52,12 +52,10 @@ async function obstacles({
       return { call: () => Promise.resolve({ answered: address !== silent, result }) }
     },
   } as unknown as Connection
-  return (await quorumObstacles(connection, new Nodes(stores).all[0]!, obstaclesIn({ obstacles: ofPd }), stopped))
-    .map(({ text }) => text)
-    .join()
+  return (await quorumObstacles(connection, new Nodes(stores).all[0]!, ofPd, stopped)).map(({ text }) => text).join()
 }
 
-t.test('a leader that reports no obstacle, as release 0.4.0 never does', async t => {
+t.test('a leader that reports no obstacle', async t => {
   t.equal(await obstacles({ hosts: 'abc' }), '')
   t.match(await obstacles({ hosts: 'aabc' }), /1 of 3 voters left: this host runs p1, p2$/)
   t.match(await obstacles({ hosts: 'abc', silent: 'c:3' }), /p3 does not respond/)
@@ -75,7 +73,11 @@ t.test('members that are known by another name, know no leader, or are being rem
 
 t.test("PD's own obstacle is not repeated", async t => {
   const own = 'PD would lose its quorum, by its own count'
-  t.equal(await obstacles({ hosts: 'aab', ofPd: ['regions 1 would lose their quorum', own] }), own)
+  const ofPd = [
+    { kind: 'other', text: 'regions 1 would lose their quorum' },
+    { kind: 'pd-quorum', text: own },
+  ]
+  t.equal(await obstacles({ hosts: 'aab', ofPd }), own)
 })
 
 t.test('ctl status does not count learners for the quorum', async t => {

@@ -1,8 +1,6 @@
 /** How `karst ctl status` groups the problems that PD's region census finds. */
-import assert from 'node:assert/strict'
 import t from 'tap'
 import type { RegionId } from '../../../src/common/ids.js'
-import { withSubjects } from '../../../src/common/old-messages.js'
 import { problemLines } from '../../../src/health/problem-lines.js'
 import { RegionCensus } from '../../../src/pd/core/regions/region-census.js'
 import type { RegionVerdict } from '../../../src/pd/core/regions/region-census.js'
@@ -24,9 +22,6 @@ function linesOf(count: number, troubleOf: (regionId: number) => Partial<RegionV
   for (let id = count; id > 0; id--) census.update(id as RegionId, verdictOf(id))
   const problems = census.problems(verdictOf)
   const { problemCount, counts: health } = census
-  // No release has named the store of a lagging replica in its text.
-  for (const { text, storeIds } of problems.filter(({ kind }) => kind !== 'region-pending-replicas'))
-    assert.deepEqual(withSubjects({ text }).storeIds, storeIds, 'the tools of old releases find the stores in the text')
   return problemLines(
     { problems: [stopped, ...problems], problemCount: problemCount + 1, health },
     new Map([[3, onStore3]]),
