@@ -47,8 +47,13 @@ const forbidden = [
   /\b(doors?|rooms?|strangers?|wish(es|ed)?|bur(y|ies|ied)|ghosts?|bearers?|judge[sd]?|plant(s|ed)?|dice|crowd(s|ed)?)\b/gi,
 ]
 
+/** A heading of the changelog, which is the one place for a date. */
+const datedRelease = /^## \d+\.\d+\.\d+ - [\d-]{10}$/gm
+
 function forbiddenWords(text: string): string[] {
-  const words = prose(text).replace(/\]\([^)]*\)|\bBearer\b|\b[\w.-]+(\/[\w.-]+)+/g, '')
+  const words = prose(text)
+    .replace(datedRelease, '')
+    .replace(/\]\([^)]*\)|\bBearer\b|\b[\w.-]+(\/[\w.-]+)+/g, '')
   return forbidden.flatMap(pattern => words.match(pattern) ?? [])
 }
 

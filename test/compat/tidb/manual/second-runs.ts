@@ -105,7 +105,7 @@ async function restoreTwice(shell: PageShell, log: Log, tableId: bigint, hasLarg
     assert.ok(await isPaused())
     const recorded = await scalar(sql, 'select upstream_cluster_id from mysql.tidb_pitr_id_map')
     assert.equal(recorded === String((1n << 63n) - 1n), hasLargeId, `BR has recorded the cluster id ${recorded}`)
-    if (hasLargeId) await shell.block('operate/upgrading.md', 'A second run of `br restore point`', 0, names)
+    if (hasLargeId) await shell.block(page, 'A second run of `br restore point`', 0, names)
 
     assert.match(await shell.block(page, logging, 1, names), /skipped due to checkpoint mode/)
     assert.deepEqual(await contentsOf(sql), log.points[0])
