@@ -15,6 +15,7 @@ import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
 import type { ListenerLimits } from '../../src/transport/incoming/admission.js'
 import { createWsNetwork } from '../../src/transport/sockets/ws-network.js'
+import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { Hello } from '../../src/wire/messages.js'
 import { context } from './samples.js'
 
@@ -40,7 +41,7 @@ function node(name: string, sockets: ListenerLimits['sockets'] = 'auto'): { read
   }
 }
 
-const hello = (role: Hello['role']): Hello => ({ protocolVersion: 1, clusterId: 0n, role, nodeId: 0 })
+const hello = (role: Hello['role']): Hello => ({ ...spoken, features: ownFeatures, clusterId: 0n, role, nodeId: 0 })
 
 async function serve(sockets: string | undefined): Promise<void> {
   const { env } = node('server', sockets === 'ws' ? 'ws' : 'auto')

@@ -89,8 +89,8 @@ export type DialRefusal =
   | 'NameRefused'
   /** The two sides have different cluster secrets. */
   | 'WrongSecret'
-  /** The other side is too old to prove a cluster secret. */
-  | 'NoSecret'
+  /** The server runs a release that is too old to be used with this one. */
+  | 'TooOld'
 
 export const refusesCertificate = (refusal: DialRefusal | undefined): boolean =>
   refusal === 'CertificateRefused' || refusal === 'NameRefused'

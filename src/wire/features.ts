@@ -76,7 +76,12 @@ export const features = {
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
-export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, bit) => sum | bit, 0n)
+/** The oldest release whose nodes can run beside this one, and its bits. Every node announces them, and refuses a node that lacks any. */
+export const floorRelease = '0.8.0'
+export const floor: bigint = Object.values<bigint>(features).reduce((sum, bit) => sum | bit, 0n)
+export const hasFloor = (bits = 0n): boolean => (bits & floor) === floor
+
+export const ownFeatures: bigint = floor
 
 /** The features that PD enables only when they are first used. Until then, they do not prevent a rollback. */
 export const onDemandFeatures: bigint =

@@ -41,19 +41,22 @@ function meet(
 
 t.test('a proof is the MAC that docs/reference/wire-protocol.md describes', async t => {
   const { greeting, answer, proof, accept } = meet(store(3), hello('pd', 9, 0n))
-  const side = ({ clusterId, role, nodeId, nonce }: Hello): Buffer => {
+  const side = ({ clusterId, role, nodeId, features, nonce }: Hello): Buffer => {
     const bytes = Buffer.alloc(65)
     bytes.writeUInt32LE(1, 0)
     bytes.writeUInt32LE(1, 4)
     bytes.writeBigUInt64LE(clusterId, 8)
     bytes[16] = { client: 0, store: 1, pd: 2 }[role]
     bytes.writeBigUInt64LE(BigInt(nodeId), 17)
+    bytes.writeBigUInt64LE(features!, 25)
     bytes.set(nonce!, 33)
     return bytes
   }
   const mac = (by: string): string =>
     createHmac('sha256', 'the secret of the nodes in these tests')
       .update(Buffer.concat([Buffer.from(`karst proof 1 ${by}`.padEnd(32, '\0')), side(greeting), side(answer)]))
+      // Neither side has an incarnation.
+      .update(Buffer.alloc(48))
       .digest('hex')
   t.equal(Buffer.from(answer.proof!).toString('hex'), mac('acceptor'))
   t.equal(Buffer.from(proof).toString('hex'), mac('dialler'))
@@ -102,11 +105,11 @@ t.test('a recorded handshake cannot be replayed, for or by another node', async 
   )
 })
 
-t.test('nodes without a challenge are of an older version; clients need none', async t => {
+t.test('nodes without a challenge are refused; clients need none', async t => {
   const accept = (): AcceptorHandshake => new AcceptorHandshake(random, () => store(1), secret)
   for (const nonce of [undefined, new Uint8Array(0), new Uint8Array(nonceBytes - 1)]) {
     t.match(accept().onHello({ ...store(3), nonce }), {
-      reason: /store 3 proves no cluster secret: it runs an older version/,
+      reason: /^store 3 proves no cluster secret$/,
     })
   }
   const dial = new DiallerHandshake(random, () => store(3), secret)
@@ -177,7 +180,7 @@ t.test('before its proof a node is served nothing, and a client never sends one'
   t.same(say([node], [proofFrame(new Uint8Array(32))]), ['Hello', 'ProtocolError', 'closed'])
   t.same(say([node], [node]), ['Hello', 'ProtocolError', 'closed'], 'a second Hello')
   t.same(say([client, proofFrame(new Uint8Array(32)), ping]), ['Hello', 'ProtocolError', 'closed'])
-  t.same(say([helloFrame(hello('pd', 2))]), ['ProtocolError', 'closed'], 'e87673d and before')
+  t.same(say([helloFrame(hello('pd', 2))]), ['ProtocolError', 'closed'], 'no nonce')
   t.same(say([client, ping]), ['Hello', 'Ping 1 →'])
   s.world.run(4_000)
   t.same(say([node]).concat(), ['Hello'])

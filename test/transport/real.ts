@@ -7,6 +7,7 @@ import { createWsNetwork } from '../../src/transport/sockets/ws-network.js'
 import { clusterSecretOf } from '../../src/security/cluster-secret.js'
 import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
 import type { WsNetworkHandle } from '../../src/transport/sockets/ws-network.js'
+import { ownFeatures } from '../../src/wire/features.js'
 import type { Hello } from '../../src/wire/messages.js'
 
 export interface LogLine {
@@ -54,6 +55,7 @@ export function realNode(name: string, limits: ListenerLimits = { ...defaultList
 
 export const hello = (role: Hello['role'], nodeId = 0, clusterId = 0n): Hello => ({
   protocolVersion: 1,
+  ...(role !== 'client' && { features: ownFeatures }),
   clusterId,
   role,
   nodeId,

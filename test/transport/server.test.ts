@@ -8,6 +8,7 @@ import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import type { FrameError } from '../../src/wire/frame.js'
 import { rowOf } from '../../src/wire/requests.js'
 import { widened } from '../wire/fuzz.js'
+import { ownFeatures } from '../../src/wire/features.js'
 import type { Hello, RaftEnvelope, RpcResult } from '../../src/wire/messages.js'
 import { crc32c } from '../../src/wire/crc32c.js'
 import { context, envelopes } from '../wire/samples.js'
@@ -237,7 +238,9 @@ t.test("handlers get the caller's identity and the arrival time", async t => {
   const raw = s.connect(hello('store', 44))
   raw.say(getFrame(1))
   raw.heard()
-  t.match(contexts, [{ remote: 'client', role: 'store', nodeId: 44, features: 0n, arrivedAtMs: s.world.nowMs - 4 }])
+  t.match(contexts, [
+    { remote: 'client', role: 'store', nodeId: 44, features: ownFeatures, arrivedAtMs: s.world.nowMs - 4 },
+  ])
 })
 
 t.test('an answer that does not fit becomes an error that names the limit', async t => {

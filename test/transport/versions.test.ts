@@ -4,8 +4,7 @@ import { ok } from '../../src/common/result.js'
 import type { CallResult } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
-import { encodeHello } from '../../src/wire/codec.js'
-import { FrameWriter } from '../../src/wire/frame-writer.js'
+import { floor } from '../../src/wire/features.js'
 import type { Hello } from '../../src/wire/messages.js'
 import { FakeWorld } from './fake.js'
 import type { FakeEnv } from './fake.js'
@@ -91,22 +90,47 @@ t.test('a refusal that goes on is said again after a minute', async t => {
   t.equal(pair.lines(pair.server, 'warn').length, 3)
 })
 
-t.test('a server that does not put frames together gets them whole', async t => {
-  const today = await new Pair(hello('client')).serve()
-  today.askFor(1)
-  t.equal(today.world.wires[0]?.dialler.isWhole, false)
-  const before = new FakeWorld()
-  await before.env('server').network.listen(address, connection => ({
-    onMessage: () => {
-      const w = new FrameWriter()
-      encodeHello(hello('store', 1), w)
-      connection.send(w.view())
-    },
-    onClose: () => undefined,
-  }))
-  const channel = openChannel({ env: before.env('client'), address, hello: () => hello('client') })
-  channel.send('Ping', { sentAtMs: 0 }, { timeoutMs: 100 }, () => undefined)
-  before.run(50)
-  t.equal(before.wires[0]?.dialler.isWhole, true)
-  channel.close()
+const tooOld = (node: string): string =>
+  `${node} runs a release of karst before 0.8.0, which is not supported. ` +
+  'Stop all nodes that run such a release, and then start them with the new one'
+/** The features of 0.7.0, of a release that had only the first, and of one that sent none. */
+const belowFloor = [floor & ~(1n << 50n) & ~(1n << 48n) & ~(1n << 46n), 1n, undefined]
+
+t.test('a node below the floor is refused, and each side logs that once', async t => {
+  for (const features of belowFloor) {
+    const pair = await new Pair({ ...hello('store', 2), features }).serve()
+    pair.askFor(50)
+    t.match(pair.answers.at(-1), { answered: false, failure: { sent: false } })
+    t.same(pair.lines(pair.client, 'warn'), [`transport.refused ${tooOld('store 2')}`])
+    t.same(pair.lines(pair.server, 'warn'), [`transport.refuses ${tooOld('store 2')}`])
+  }
+})
+
+t.test('a new node below the floor is refused before it has an id', async t => {
+  const pair = await new Pair({ ...hello('store'), features: belowFloor[0] }).serve()
+  pair.askFor(1)
+  t.same(pair.lines(pair.server, 'warn'), [`transport.refuses ${tooOld('a store without an id yet')}`])
+})
+
+t.test('clients and nodes refuse a server below the floor, with a code', async t => {
+  for (const asks of [hello('client'), hello('store', 2)]) {
+    for (const features of belowFloor) {
+      const pair = await new Pair(asks).serve()
+      pair.served = { ...pair.served, features }
+      pair.askFor(50)
+      t.match(pair.answers[0], { answered: false, failure: { sent: false, refusal: 'TooOld' } })
+      t.same(pair.lines(pair.client, 'warn'), [`transport.refused ${tooOld('store 1')}`])
+    }
+  }
+})
+
+t.test('old clients, and the probe of `karst node`, are not refused', async t => {
+  for (const asks of [
+    { ...hello('client'), features: 1n },
+    { ...hello('store'), features: undefined },
+  ]) {
+    const pair = await new Pair(asks).serve()
+    pair.askFor(1)
+    t.match(pair.answers, [{ answered: true }, { answered: true }])
+  }
 })

@@ -1,7 +1,7 @@
 import { utf8 } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
 import type { DialRefusal } from '../../common/errors.js'
-import { commonVersion, features, versionsOf } from '../../wire/features.js'
+import { commonVersion, floorRelease, hasFeature, hasFloor, versionsOf } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
 import type { Incarnations } from './incarnations.js'
 
@@ -14,8 +14,10 @@ import type { Incarnations } from './incarnations.js'
  *            ── Proof, requests, Raft … ───▶
  *
  * A proof is a MAC over both Hellos and the side that makes it. It cannot be replayed, because both nonces are fresh, nor be
- * used by or for another node, because it covers both identities. If both sides support incarnations it covers those too, so a
+ * used by or for another node, because it covers both identities. Except in a probe it covers the incarnations too, so a
  * server's report of a newer incarnation is authenticated.
+ *
+ * Both sides refuse a node that lacks a feature of the floor (wire/features.ts). Clients announce no features.
  */
 
 /** The secret that only the nodes of a cluster know. It is never sent over the network. */
@@ -28,7 +30,7 @@ export const nonceBytes = 32
 const roleNumbers = { client: 0, store: 1, pd: 2 } as const
 const sideBytes = 4 + 4 + 8 + 1 + 8 + 8 + nonceBytes
 const incarnationBytes = 8 + 8 + 8
-const hasIncarnation = (hello: Hello): boolean => ((hello.features ?? 0n) & features.incarnations) !== 0n
+const hasIncarnation = (hello: Hello): boolean => hasFeature(hello.features ?? 0n, 'incarnations')
 
 /** The bytes that a proof signs (docs/reference/wire-protocol.md, "Proof"). */
 function statement(by: 'dialler' | 'acceptor', dialler: Hello, acceptor: Hello): Uint8Array {
@@ -75,8 +77,7 @@ export const wrongSecretHint =
 const otherSecret = (theirs: Hello): string =>
   `${nameOf(theirs)} has another cluster secret than this node: ` +
   'all nodes of a cluster need the same --cluster-secret-file'
-const noProof = (theirs: Hello): string =>
-  `${nameOf(theirs)} proves no cluster secret: it runs an older version of karst, which cannot join this cluster`
+const noProof = (theirs: Hello): string => `${nameOf(theirs)} proves no cluster secret`
 
 export const staleText = (theirs: Hello): string =>
   `${nameOf(theirs)} has since been started from another copy of its folder: ` + 'the newer process now owns the id'
@@ -120,6 +121,16 @@ export interface Refusal {
   readonly code?: DialRefusal
 }
 const refuse = (reason: string, isForged = false): Refusal => ({ reason, isForged })
+const tooOld = (theirs: Hello): Refusal => ({
+  ...refuse(
+    `${nameOf(theirs)} runs a release of karst before ${floorRelease}, which is not supported. ` +
+      'Stop all nodes that run such a release, and then start them with the new one',
+  ),
+  code: 'TooOld',
+})
+
+/** `karst node` probes an address as a store that has neither an id nor features. */
+const isProbe = ({ nodeId, features }: Hello): boolean => nodeId === 0 && features === undefined
 
 /** The accepting side of the handshake. */
 export class AcceptorHandshake {
@@ -162,6 +173,7 @@ export class AcceptorHandshake {
       this.#isDone = true
       return { response: ours }
     }
+    if (!hasFloor(theirs.features) && !isProbe(theirs)) return tooOld(theirs)
     if (!hasNonce(theirs)) return refuse(noProof(theirs))
     const newerIncarnation = this.#newerThan(theirs)
     const greeting = {
@@ -219,16 +231,17 @@ export class DiallerHandshake {
     const ours = this.greeting
     const mismatch = helloMismatch(ours, theirs)
     if (mismatch !== undefined) return refuse(mismatch)
+    const secret = ours.nonce === undefined ? undefined : this.#secret
+    // The proof comes first, so that an old node of another cluster is not taken for one of this cluster.
+    if (secret && theirs.proof && !isSame(theirs.proof, secret.sign(statement('acceptor', ours, theirs))))
+      return { ...refuse(otherSecret(theirs), true), code: 'WrongSecret' }
+    if (!hasFloor(theirs.features)) return tooOld(theirs)
     if (ours.forwardTo !== undefined && theirs.forwardedFor === undefined)
-      return refuse(`${nameOf(theirs)} is too old to forward`)
+      return refuse(`${nameOf(theirs)} has not forwarded the connection`)
+    if (secret && (theirs.role === 'client' || !hasNonce(theirs) || theirs.proof === undefined))
+      return refuse(noProof(theirs))
     this.#theirs = theirs
-    if (ours.nonce === undefined || this.#secret === undefined) return { proof: undefined }
-    if (theirs.role === 'client' || !hasNonce(theirs) || theirs.proof === undefined)
-      return { ...refuse(noProof(theirs)), code: 'NoSecret' }
-    const isGenuine = isSame(theirs.proof, this.#secret.sign(statement('acceptor', ours, theirs)))
-    return isGenuine
-      ? { proof: this.#secret.sign(statement('dialler', ours, theirs)) }
-      : { ...refuse(otherSecret(theirs), true), code: 'WrongSecret' }
+    return { proof: secret?.sign(statement('dialler', ours, theirs)) }
   }
 
   /** Compares the cluster ids again if this side's was unknown at the handshake. @returns the reason to close the connection */

@@ -27,7 +27,7 @@ export class Incarnations {
    * @returns a function to call when the connection closes
    */
   enter({ nodeId, incarnation }: Hello, end: () => void): () => void {
-    // Older versions of karst send no incarnation.
+    // A node that is still starting has no incarnation.
     if (incarnation === undefined) return () => {}
     const known = this.#nodes.get(nodeId)
     const instance = known?.incarnation === incarnation ? known : { incarnation, ends: new Set<() => void>() }

@@ -3,7 +3,6 @@ import type { Env, Listener, LogFields, Network, Timer } from '../../common/env.
 import { limits } from '../../common/flow/limits.js'
 import { Quota } from '../../common/flow/quota.js'
 import { FrameDecoder } from '../../wire/codec.js'
-import { features } from '../../wire/features.js'
 import { frameErrorKinds } from '../../wire/frame.js'
 import type { Hello, RaftEnvelope } from '../../wire/messages.js'
 import { Framing } from '../../wire/segments.js'
@@ -85,13 +84,6 @@ const warningMsMin = 1_000
 const refusalAgainMs = 60_000
 const refusalsMax = 64
 
-/** Always announces the `pieces` feature, because this server reassembles frames whatever the node's own Hello says. */
-const joining = (hello: Hello, framing: number): Hello => ({
-  framing,
-  ...hello,
-  features: (hello.features ?? 0n) | features.pieces,
-})
-
 class Server implements RpcServer {
   readonly #env: Env
   readonly #parts: ServerParts<ServerConnection>
@@ -130,7 +122,7 @@ class Server implements RpcServer {
       (options.onRaft === undefined ? 0 : Framing.SteadyFrames)
     this.#parts = {
       env: options.env,
-      hello: () => joining(options.hello(), framing),
+      hello: () => ({ framing, ...options.hello() }),
       secret: options.secret,
       incarnations: options.incarnations,
       handlers: options.handlers,

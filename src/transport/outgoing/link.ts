@@ -2,7 +2,6 @@ import type { Connection, ConnectionHandler, Env, Timer } from '../../common/env
 import { copyBytes } from '../../common/encoding/bytes.js'
 import type { DialRefusal } from '../../common/errors.js'
 import { FrameDecoder, encodeHello, encodeProof, encodeProtocolError, encodeRequest } from '../../wire/codec.js'
-import { hasFeature } from '../../wire/features.js'
 import { FrameReader, describeFrameError } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
@@ -286,7 +285,6 @@ export class Link implements ConnectionHandler {
       this.#protocolError(refusal ?? '', 'reason' in outcome ? outcome.code : undefined)
       return undefined
     }
-    if (!hasFeature(hello.value.features ?? 0n, 'pieces')) this.#connection.sendWhole?.()
     if (outcome.proof !== undefined) {
       const w = new FrameWriter()
       encodeProof(outcome.proof, w)
@@ -325,7 +323,7 @@ export class Link implements ConnectionHandler {
 
   #protocolError(reason: string, refusal?: DialRefusal): void {
     if (this.#state === 'down') return
-    this.#log.failed('transport.damaged', reason)
+    this.#log.failed(refusal === 'TooOld' ? 'transport.refused' : 'transport.damaged', reason)
     const w = new FrameWriter()
     encodeProtocolError(reason, w)
     this.#connection.send(w.view())
