@@ -108,8 +108,7 @@ async function ingest(engine: Engine, selection: Selection, { commitTs, signal, 
 function poolRecords(rows: Rows, commitTs: Ts): Uint8Array {
   const values = Array.from({ length: poolRows }, (_, at) => rows.value(at))
   const [key, engineKey] = [rows.wireKey(keyOf(0)), rows.engineKey(keyOf(0))]
-  if (rows.mode === 'txn')
-    return recordsOf(PackedRows.of(values.map(value => ({ key, value }))), commitTs, shortValueBytesMax, emptyBytes)
+  if (rows.mode === 'txn') return recordsOf(PackedRows.of(values.map(value => ({ key, value }))), commitTs, emptyBytes)
   const writer = new BatchWriter()
   for (const value of values) writer.put(Cf.Default, engineKey, storedValue(value, 0))
   return writer.finish()

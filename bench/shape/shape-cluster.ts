@@ -94,7 +94,6 @@ export class ShapeCluster {
   /** Starts a new cluster, and creates the empty regions. */
   async start(empty: Readonly<Record<Mode, number>> = emptyRegions): Promise<void> {
     const cluster = await this.open()
-    await this.store.until('PD has enabled ingests', () => this.store.probe('canIngest'))
     await cluster.split(this.data.raw.boundaries(empty.raw))
     await cluster.splitTxns(this.data.txn.boundaries(empty.txn))
   }

@@ -34,7 +34,6 @@ const fromHex = (key: string): Uint8Array => Buffer.from(key, 'hex')
 
 /** Keys are engine keys in hex. */
 const probes = {
-  canIngest: (): boolean => node.store!.supports('sstIngest') && node.store!.supports('kilobyteValues'),
   stats: (): EngineStats => engine.stats(),
   logAppendedBytes: (): number => raftLog.space.appendedBytes,
   metric: (name: string): number => node.store!.metrics()[name]!,

@@ -63,7 +63,7 @@ const flag = {
 } as const
 const flagsMax = 127
 
-/** A floor is stored behind the rollbacks, followed by 0, which is no start timestamp. Releases that know no floors can read that. */
+/** A floor is stored behind the rollbacks, followed by 0, which is no start timestamp. */
 const listedTs = ({ rollbackTs, floorTs }: Lock): readonly Ts[] =>
   floorTs === undefined ? rollbackTs : [...rollbackTs, floorTs, tsZero]
 

@@ -13,8 +13,6 @@ export type WriteType = (typeof WriteType)[keyof typeof WriteType]
 
 /** The largest value stored inline. Longer values go to CF default, where they are written once but cost a second look-up. */
 export const shortValueBytesMax = 1_024
-/** The largest inline value that nodes without the feature `kilobyteValues` can read. */
-export const oldShortValueBytesMax = 255
 
 /** A commit record: what the transaction `startTs` did to the key at the commit ts in the record's own key. */
 export interface Write {

@@ -157,7 +157,7 @@ export function wireKeyOf(engineKey: Uint8Array): Uint8Array {
   return key
 }
 
-/** The smallest wire key whose engine key is not below a boundary. Older servers may have split regions at bytes that encode no key. */
+/** The smallest wire key whose engine key is not below a boundary. A stored region's boundary may be bytes that encode no key. */
 export const ceilWireKey = ceilDecoded
 
 // ---- values ----
@@ -234,7 +234,7 @@ export const rawExpiring: ExpiringRows = {
   isExpired: ({ key, value }, nowMs) => key[0] === rawMode && !isTxnValueKey(key.length) && isExpired(value, nowMs),
 }
 
-/** The largest plain TTL in a Raft entry. A larger value v encodes a `roundedDown` TTL of 2^32 - v (cluster feature `ttlRoundsDown`). */
+/** The largest plain TTL in a Raft entry. A larger value v encodes a `roundedDown` TTL of 2^32 - v. */
 export const entryTtlMax = 0xf000_0000
 
 /**

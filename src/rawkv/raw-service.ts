@@ -203,7 +203,7 @@ class RawService {
   #entryTtl(ttlSeconds: number, { protocol }: RpcHandlerContext): number {
     if (ttlSeconds === 0) return 0
     const padded = Math.min(ttlSeconds + this.#ttlClock.paddingSeconds(), entryTtlMax)
-    return protocol === 'kvproto' && this.#store.supports('ttlRoundsDown') ? roundedDown(padded) : padded
+    return protocol === 'kvproto' ? roundedDown(padded) : padded
   }
 
   /** Responds with an error if the write must not start. @returns false if it has responded */

@@ -45,7 +45,7 @@ export type { FileUpload, PreparedIngest, StoreConfig, StoreIngests, Topology }
 
 /**
  * State machine operations that are evaluated at apply. The numbers follow those of `BatchOp` (engine/api.ts). The value of
- * `NoteIngest` is an `IngestNote` (meta/files/ingest-history.ts), and it needs the feature `ingestHistory`.
+ * `NoteIngest` is an `IngestNote` (meta/files/ingest-history.ts).
  */
 export const ApplyOp = { Section: 16, CompareAndSwap: 17, PutTtl: 18, NoteIngest: 19 } as const
 

@@ -139,7 +139,6 @@ export class StoreParts {
       keepsFor: (peer, index, spentBytes) => kept.keepsFiles(peer, index, spentBytes),
       mergeTargetOf: peer => merges.mergeTargetOf(peer),
       onIngested: peer => this.#onIngested(peer),
-      write: (...call) => this.writes.write(...call),
     }))
     this.router = new RaftRouter({ shared, turn, lifecycle, hibernation, leases, heartbeats, ingests, disk })
     this.checks = new CheckPoints(shared, turn, quarantine)

@@ -13,14 +13,7 @@ import { tsBytes, writeTs } from '../common/keys/ts-codec.js'
 import { batchRecordHeaderBytes, BatchOp, Cf } from '../engine/api.js'
 import { unknownChange } from '../mvcc/last-change.js'
 import { writeHead } from '../mvcc/record-bytes.js'
-import {
-  encodeWrite,
-  newWrite,
-  oldShortValueBytesMax,
-  shortValueBytesMax,
-  writeValueAt,
-  WriteType,
-} from '../mvcc/write.js'
+import { encodeWrite, newWrite, shortValueBytesMax, writeValueAt, WriteType } from '../mvcc/write.js'
 import { allocateRecords } from '../store/api.js'
 import type { RegionStore } from '../store/api.js'
 import type { Requests } from '../wire/messages.js'
@@ -53,18 +46,13 @@ function isBelow(bytes: Uint8Array, left: number, leftEnd: number, right: number
 
 /** The same records as actions/ingest.ts writes for keys that have none. @param isDelete  has a 1 for each row that deletes its key */
 // Hot path: measure changes with npm run test:backup.
-export function recordsOf(
-  { bytes }: PackedRows,
-  commitTs: Ts,
-  shortValueBytes: number,
-  isDelete = emptyBytes,
-): Uint8Array {
+export function recordsOf({ bytes }: PackedRows, commitTs: Ts, isDelete = emptyBytes): Uint8Array {
   const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let size = 0
   for (let at = 0; at < bytes.length; ) {
     const keyBytes = rows.getUint32(at, true)
     const valueBytes = rows.getUint32(at + 4, true)
-    const count = valueBytes > shortValueBytes ? 2 : 1
+    const count = valueBytes > shortValueBytesMax ? 2 : 1
     size += count * (batchRecordHeaderBytes + encodedLength(keyBytes) + tsBytes) + writeValueAt + valueBytes
     at += rowHeaderBytes + keyBytes + valueBytes
   }
@@ -98,7 +86,7 @@ export function recordsOf(
       append(deleteRecord)
       continue
     }
-    if (valueBytes > shortValueBytes) {
+    if (valueBytes > shortValueBytesMax) {
       begin(Cf.Write, key, writeValueAt)
       append(longHead)
       begin(Cf.Default, key, valueBytes)
@@ -120,11 +108,7 @@ export function ingestDirectly(
   term: Term,
   done: (result: Result<unknown, ServerError>) => void,
 ): void {
-  const records = recordsOf(
-    rows,
-    commitTs,
-    store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax,
-  )
+  const records = recordsOf(rows, commitTs)
   const { entryBytesMax: limitBytes } = limits
   if (records.length <= limitBytes) store.write(context, range, records, done, { term })
   else done(err({ kind: 'RaftEntryTooLarge', regionId: context.regionId, entryBytes: records.length, limitBytes }))

@@ -25,7 +25,6 @@ import { BatchWriter } from '../engine/batch-writer.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../mvcc/packed-read.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
-import { oldShortValueBytesMax, shortValueBytesMax } from '../mvcc/write.js'
 import { beforeBulkWrite, confirmedRead, isBelowFloor, readFailure } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
@@ -259,11 +258,10 @@ export class Scheduler {
         const beganAt = command.action.beganAt?.(command.request) ?? safeTs
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
-        const shortValueBytes = store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax
         const { floors } = store.ingestHistory(viewed.value.region.regionId)
         let decision: ReturnType<typeof decide<Request, Value>>
         try {
-          decision = decide(command.action, adapted.value, { reads, memory, floors }, concurrency, shortValueBytes)
+          decision = decide(command.action, adapted.value, { reads, memory, floors }, concurrency)
         } catch (error) {
           return this.#end(command, held, err(readFailure(viewed.value, error)))
         }

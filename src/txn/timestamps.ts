@@ -152,7 +152,7 @@ export class Timestamps implements PdTime, RegionObserver {
   /**
    * Like `whenKnown`, for a snapshot's timestamp. PD must be known to have reached one that a client may have estimated: if PD was paused,
    * its time is behind all estimates, and commits will land below them.
-   * Only `isIssued` saves that proof, because clients up to 0.7.0 do not mark their estimates. The gateway sets it for all of TiKV's
+   * Only `isIssued` saves that proof, because a client need not set `isEstimated` on an estimate. The gateway sets it for all of TiKV's
    * clients, so a timestamp that is old when it is first seen needs the proof in any case.
    */
   whenReadable(readTs: Ts, at: Pick<ReadAt, 'isIssued' | 'isEstimated'>, then: (doubt?: Doubt) => void): void {

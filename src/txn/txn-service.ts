@@ -59,7 +59,7 @@ export interface TxnPorts extends Pick<SchedulerPorts, 'claimOf'> {
   readonly findRoute: FindRoute
   /** Whether clients need all of the event loop's time. Absent: never. */
   readonly isSaturated?: () => boolean
-  /** PD's time before which ingests may be unrecorded; undefined until PD has reported its features. Absent: 0. */
+  /** PD's time before which ingests may be unrecorded; undefined until PD has responded since the store started. Absent: 0. */
   readonly historySinceMs?: () => number | undefined
   /** Absent: there are none. */
   readonly rewinds?: KnownRewinds
@@ -85,7 +85,7 @@ export interface Txns extends RangeReads {
   /** The term of the leader that confirmed `safeTs`. A replica that missed an election can have it from a later leader. */
   safeTsTerm(region: Region): number
   /**
-   * Checks a region that this store recently led for old locks, without sending messages or waking it from hibernation.
+   * Checks a region that this store recently led for old locks, without sending messages.
    * @param done  gets true if no transaction that began at or before `maxTs` has a lock there
    */
   isFree(region: Region, maxTs: Ts, done: (isFree: boolean) => void): void
@@ -121,11 +121,10 @@ export function openTxns(ports: TxnPorts): Txns {
   const hub = new WatchHub({ ...changes, memoryBytes: watchBytes })
   const rounds = new SafeTsRounds({ env, storeId, timestamps, resolved, safe, channelTo, advanceMs })
   const calls = new LeaderCalls({ env, store, storeId, channelTo, findRoute, handlers: () => handlers })
-  const recordedSince = (): Ts => recorder.recordedSince
-  const subscriptions = new Subscriptions({ ...changes, rounds, calls, isSaturated, recordedSince })
+  const subscriptions = new Subscriptions({ ...changes, rounds, calls, isSaturated, historySinceMs })
   const recorder = new IngestRecorder({
     ...leaders,
-    historySinceMs,
+    hasPdResponded: () => historySinceMs() !== undefined,
     feedRanges: regionId => subscriptions.feedRanges(regionId),
     watchedRanges: regionId => hub.watchedRanges(regionId),
   })

@@ -12,7 +12,6 @@ import { noChange, unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import type { Pin } from '../../src/store/api.js'
 import { ingestLimits } from '../../src/store/ingest/limits.js'
-import { features, ownFeatures } from '../../src/wire/features.js'
 import { Importing } from './ingest-kit.js'
 
 const keysOf = (count: number): Uint8Array[] =>
@@ -28,10 +27,8 @@ const values = (at: bigint, of = keys): Uint8Array => rows(Cf.Default, at, new U
 const deletes = (at: bigint, of = keys): Uint8Array => rows(Cf.Write, at, record(WriteType.Delete, at), of)
 
 class Collecting extends Importing {
-  constructor(enabled = ownFeatures) {
+  constructor() {
     super({ gcCheckMs: 200 })
-    this.features = enabled
-    for (const store of [1, 2, 3]) this.restart(store)
     this.lead(1, 1)
   }
 
@@ -175,18 +172,6 @@ t.test('an ingest under more Deletes than its entry can carry is refused', async
   stores.mustIngest(deletes(20n, many))
   t.match(stores.ingest(short(10n, many)), { error: { code: 'UnderCollectedDelete', reason: /over 4194304 bytes/ } })
   t.same(stores.heldByAll(), Array(3).fill('20×1100'))
-})
-
-t.test('beside an older release, old versions need every replica to check its rows', async t => {
-  const stores = new Collecting(ownFeatures & ~features.ingestSafePoint)
-  stores.mustIngest(short(10n), deletes(20n))
-  stores.stop(3)
-  stores.collect(30n, [1, 2])
-  t.match(stores.ingest(short(10n)), { error: { kind: 'ServerIsBusy', reason: /needs all replicas/ } })
-  t.match(stores.ingest(short(40n, [encodeBytes(utf8('new'))])), { ok: true })
-  stores.resume(3)
-  t.match(stores.ingest(short(10n)), { error: { code: 'UnderCollectedDelete' } })
-  t.match(stores.ingest(short(10n, [encodeBytes(utf8('other'))])), { ok: true })
 })
 
 t.test('an ingest of two rows does not read the rows between them', async t => {

@@ -11,7 +11,6 @@ import { WriteType } from '../../src/mvcc/write.js'
 import { MessageType } from '../../src/raft/types.js'
 import { ingestFiles } from '../../src/txn/ingest/ingest-files.js'
 import type { RpcHandlerContext } from '../../src/transport/api.js'
-import { features, ownFeatures } from '../../src/wire/features.js'
 import { Importing, rowsOf, version } from './ingest-kit.js'
 import type { Outcome } from './ingest-kit.js'
 
@@ -267,44 +266,6 @@ await t.test('a version under a delete below the GC safe point is refused', asyn
   })
   t.match(stores.ingest(version('a', 25n, WriteType.Put)), { ok: true })
   t.match(stores.ingest(version('b', 10n, WriteType.Put)), { ok: true })
-})
-
-await t.test('until every node has the feature, the rows go through the log', async t => {
-  const stores = new Importing()
-  stores.features = ownFeatures & ~features.sstIngest
-  for (const store of [1, 2, 3]) stores.restart(store)
-  stores.elect()
-  stores.world.runFor(100)
-  t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
-  stores.mustHave(t, { a: 'file', b: 'file' })
-  t.same(
-    [1, 2, 3].map(store => stores.metric(store, 'ingests_total')),
-    [0, 0, 0],
-  )
-})
-
-await t.test('through the log, long values are written before the commit records that point to them', async t => {
-  const stores = new Importing()
-  stores.features = ownFeatures & ~features.sstIngest
-  for (const store of [1, 2, 3]) stores.restart(store)
-  const { store } = stores.elect()
-  stores.world.runFor(100)
-  const ids = [version('a', 5n, WriteType.Put), rowsOf('long', 'a')]
-    .map(records => stores.stage(records))
-    .flatMap(id => (id.ok ? [id.value] : []))
-  const longValueFirst: boolean[] = []
-  stores.onSend = ({ message }) => {
-    for (const { data } of message.entries) longValueFirst.push(Buffer.from(data).includes('long'))
-  }
-  t.match(
-    stores.propose(
-      stores.wait(done => {
-        store!.ingests.prepare(stores.context(stores.region()), ids, done)
-      }),
-    ),
-    { ok: true },
-  )
-  t.same([...new Set(longValueFirst)], [true, false])
 })
 
 await t.test('after a restart, a file stays for a second entry that names it', async t => {

@@ -116,7 +116,7 @@ t.test("only the primary key refuses a commit at or below the transaction's forU
     stores.must('KvCommit', { keys: [key(name)], startTs, commitTs }).errors
   t.match(commit('primary', firstTs), [{ kind: 'CommitTsExpired', minCommitTs: tsNext(firstTs) }])
   t.same(commit('primary', tsNext(firstTs)), [])
-  t.same(commit('other', firstTs), [], 'a store of an older release may have let the primary commit there')
+  t.same(commit('other', firstTs), [], 'the primary may have committed there')
   t.end()
 })
 

@@ -33,20 +33,18 @@ async function ingest(commitTs: Ts): Promise<readonly KeyError[] | undefined> {
   return called.answered && called.result.ok ? called.result.value.errors : undefined
 }
 
-test('the records are those of the MVCC codec, for both limits of a short value', async t => {
+test('the records are those of the MVCC codec', async t => {
   const commitTs = await pd.tso(1)
-  for (const shortValueBytes of [255, 1_024]) {
-    const expected = rows.flatMap(row => {
-      const [version, isLong] = [versionKey(encodeBytes(row.key), commitTs), row.value.length > shortValueBytes]
-      const write = encodeWrite(newWrite(WriteType.Put, commitTs, isLong ? undefined : row.value, unknownChange, 0n))
-      return [[Cf.Write, version, write], ...(isLong ? [[Cf.Default, version, row.value]] : [])]
-    })
-    const records = [...readBatch(recordsOf(PackedRows.of(rows), commitTs, shortValueBytes))]
-    t.same(
-      records.map(record => [record.cf, record.key, record.value]),
-      expected,
-    )
-  }
+  const expected = rows.flatMap(row => {
+    const [version, isLong] = [versionKey(encodeBytes(row.key), commitTs), row.value.length > 1_024]
+    const write = encodeWrite(newWrite(WriteType.Put, commitTs, isLong ? undefined : row.value, unknownChange, 0n))
+    return [[Cf.Write, version, write], ...(isLong ? [[Cf.Default, version, row.value]] : [])]
+  })
+  const records = [...readBatch(recordsOf(PackedRows.of(rows), commitTs))]
+  t.same(
+    records.map(record => [record.cf, record.key, record.value]),
+    expected,
+  )
 })
 
 test('rows are readable from their timestamp on, and a repeated request changes nothing', async t => {

@@ -80,7 +80,7 @@ for (const isLite of [false, true]) {
   })
 }
 
-t.test('it replaces no version, although a store of an older release let the primary key commit at one', t => {
+t.test('it replaces no version, although the primary key has committed at one', t => {
   let oldTs = tsZero
   const race = new Race(({ stores }) => {
     const request = stores.prewriteOf(stores.now(), [put('secondary', 'old')], { tryOnePc: true })

@@ -20,7 +20,7 @@ const readAt = (ts: Ts, isolation: ReadAt['isolation'] = 'SI'): ReadAt => ({
   isIssued: true,
   needCommitTs: false,
 })
-/** As clients up to 0.7.0 send it, whether it is an estimate or not. */
+/** Without either mark, so it may be an estimate. */
 const unmarked = (ts: Ts): ReadAt => ({ ...readAt(ts), isIssued: false })
 const range = { start: encodeBytes(key('a')), end: emptyBytes }
 const keys = [key('row')]
@@ -164,20 +164,19 @@ t.test('an unmarked timestamp is served only once PD is known to have reached it
     stores.ask('KvGet', { at, keys }),
     stores.ask('KvGet', { at, keys }, follower, 5_000, { ...noExtras, readMode: 'replica' }),
     stores.ask('KvScan', { at, ...range, isReverse: false, rowsMax: 1, keysOnly: false, sampleStep: 0 }),
-    stores.ask('KvReadIndex', { reads: [{ at, keys: [encodeBytes(key('row'))], isRange: false }] }),
   ]
   const outcomes = (ts: Ts): (string | undefined)[] => {
     const sent = sends(unmarked(ts))
     cluster.world.runFor(100)
     return sent.map(({ result }) => (result?.ok === true ? 'served' : result?.error.kind))
   }
-  t.same(outcomes(stores.now()), Array(4).fill('served'))
+  t.same(outcomes(stores.now()), Array(3).fill('served'))
   for (const { id } of cluster.machines) stores.withoutPd.add(id)
   cluster.world.runFor(300)
   const estimate = ahead(stores, -100)
-  t.same(outcomes(estimate), Array(4).fill('MaxTimestampNotSynced'))
+  t.same(outcomes(estimate), Array(3).fill('MaxTimestampNotSynced'))
   stores.withoutPd.clear()
-  t.same(outcomes(estimate), Array(4).fill('served'))
+  t.same(outcomes(estimate), Array(3).fill('served'))
   t.end()
 })
 

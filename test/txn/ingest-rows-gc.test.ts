@@ -5,7 +5,6 @@ import type { Ts } from '../../src/common/ids.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { Cf } from '../../src/engine/api.js'
 import { tsOf } from '../../src/store/ingest/key-walk.js'
-import { features, ownFeatures } from '../../src/wire/features.js'
 import { play } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { key } from './stores.js'
@@ -59,38 +58,5 @@ for (const [name, changes] of Object.entries({ KvIngest: put, 'direct KvIngest':
       await c.sleep(5_000)
       t.same(versionsOn(c, follower), [])
     }),
-  )
-
-  t.test(`beside release 0.4.0, an old ${name} waits for a replica that is down`, t =>
-    play(t, { ...shape, storeFeatures: ownFeatures & ~features.ingestSafePoint & ~features.ingestHistory }, async c => {
-      const { putTs, follower } = await deletedRow(c)
-      c.kill(follower)
-      await collect(c, [...c.stores.keys()])
-      t.equal(await ingest(c, putTs, changes), 'ServerIsBusy')
-      await c.startStore(follower)
-      await c.sleep(5_000)
-      await collect(c, [follower])
-      t.equal(await ingest(c, putTs, changes), 'ok')
-      await c.sleep(1_000)
-      t.same(
-        [...c.stores.keys()].map(store => versionsOn(c, store)),
-        Array(3).fill([putTs]),
-      )
-    }),
-  )
-
-  t.test(`beside release 0.3.0, whose stores cannot check their rows, an old ${name} is refused`, t =>
-    play(
-      t,
-      {
-        ...shape,
-        storeFeatures: ownFeatures & ~features.sstIngest & ~features.ingestSafePoint & ~features.ingestHistory,
-      },
-      async c => {
-        const { putTs } = await deletedRow(c)
-        await collect(c, [...c.stores.keys()])
-        t.equal(await ingest(c, putTs, changes), 'ServerIsBusy')
-      },
-    ),
   )
 }

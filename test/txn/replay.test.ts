@@ -17,7 +17,6 @@ import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
-import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
 import { play } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { key } from './stores.js'
@@ -51,7 +50,6 @@ const replay = (c: Cluster, ...rows: readonly Row[]): Promise<number> =>
 async function paused(c: Cluster): Promise<void> {
   await c.whole()
   await c.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-  await c.until('the feature', () => [...c.stores.values()].every(store => store.supports('logReplay')))
   await c.pd.raiseSafePoint(await c.pd.tso(1))
   await c.pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.br, await c.pd.tso(1)))
   await c.until('the safe point', () => [...c.stores.values()].every(({ safePoint }) => safePoint > 0n))
@@ -182,30 +180,6 @@ t.test('a replay is refused without the pause, and with a malformed row', t =>
     t.equal(await read(c, 'a'), undefined)
   }),
 )
-
-t.test('a replay is refused beside an older release', t =>
-  play(t, { ...shape, storeFeatures: ownFeatures & ~features.logReplay }, async c => {
-    await c.whole()
-    t.match(await send(c, [row(ReplayKind.put, 'a', 20, 'v')]), /until every node is upgraded and has reported to PD/)
-  }),
-)
-
-t.test('a store that has not yet learned of a finished upgrade does not refuse a replay as unimplemented', t => {
-  const mixed = { members: 1, stores: 2, pd: { maxReplicas: 1 }, storeFeatures: ownFeatures & ~features.logReplay }
-  return play(t, mixed, async c => {
-    await c.until('a leader', async () => (await c.routes())[0]?.leader !== undefined)
-    const leader = c.nameOf((await c.routes())[0]!.leader!.storeId)
-    mixed.storeFeatures = ownFeatures
-    for (const name of [leader, [...c.stores.keys()].find(one => one !== leader)!]) {
-      await c.sleep(12_000)
-      await c.stop(name)
-      await c.startStore(name)
-    }
-    await c.until('the feature', () => hasFeature(c.members.get(c.leader)!.state.features, 'logReplay'))
-    t.notOk(c.stores.get(leader)!.supports('logReplay'))
-    t.match(await send(c, [row(ReplayKind.put, 'a', 20, 'v')]), /GC is not paused/)
-  })
-})
 
 t.test('versions are visible under Lock records and locks, and later rows replace earlier ones', t =>
   play(t, shape, async c => {

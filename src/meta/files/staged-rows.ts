@@ -20,8 +20,6 @@ export interface StagedRowRules {
   /** Limits on a stored key and on a value. */
   readonly keyBytesMax: number
   readonly valueBytesMax: number
-  /** Whether the cluster has the feature `kilobyteValues`. */
-  readonly hasKilobyteValues: boolean
 }
 
 /** Messages of an ImportSST Write stream. */

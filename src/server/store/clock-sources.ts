@@ -1,12 +1,10 @@
-import { physicalOf } from '../../common/ids.js'
-import type { StoreId, Ts } from '../../common/ids.js'
+import type { StoreId } from '../../common/ids.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { ClockSource } from './cluster-clock.js'
 
 export interface ClockSourcePorts {
   readonly pdAddresses: () => readonly string[]
   readonly openChannel: (address: string) => RpcChannel
-  readonly timestamp: (done: (now: Ts | undefined) => void) => void
   readonly otherStores: () => readonly StoreId[]
   readonly channelTo: (to: StoreId) => RpcChannel | undefined
 }
@@ -62,11 +60,6 @@ export class ClockSources {
     const channel = (this.#pdChannel ??= this.#ports.openChannel(addresses[this.#pdFailures % addresses.length]!))
     channel.send('Ping', ping, { timeoutMs }, call => {
       if (wallMsOf(call) !== undefined) return done(wallMsOf(call))
-      // Older releases do not send their clock, but timestamps follow the clock of PD's leader.
-      if (call.answered)
-        return this.#ports.timestamp(now => {
-          done(now === undefined ? undefined : physicalOf(now))
-        })
       this.#pdFailures++
       this.close()
       done(undefined)

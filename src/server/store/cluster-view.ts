@@ -7,13 +7,19 @@ import type { Responses, StoreMeta } from '../../wire/messages.js'
 /** What a store knows of its cluster, from PD's responses to its heartbeats. */
 export class ClusterView {
   stores: readonly StoreMeta[] = []
+  /** The features that PD has enabled. The store only reports them, for a rebuild of PD. */
   features = 0n
+  /** Undefined until PD has responded since the store started. */
   historySinceMs: number | undefined
   rewinds: Rewinds | undefined
   resourceControl: ResourceControl = noResourceControl
   /** The slow score in PD's last verdict on this store, from 1 to 100. */
   slowScore = 1
   pdContactAtMs = Number.NEGATIVE_INFINITY
+
+  get hasPdResponded(): boolean {
+    return this.historySinceMs !== undefined
+  }
 
   learn(response: Responses['StoreHeartbeat']): void {
     // A PD that was rebuilt without this store may report an earlier time.

@@ -24,7 +24,7 @@ const areAscending = (spans: readonly KeyRange[]): boolean =>
 
 /**
  * Reports the ranges led by this store in which no transaction that began at or before `maxTs` has a lock, and none can still
- * commit at or below it. A region that is already resolved up to `maxTs` is not read, so that it can stay hibernated. The
+ * commit at or below it. A region that is already resolved up to `maxTs` is not read, so that it can stay idle. The
  * others are scanned like a client's request.
  */
 export const surveyLocks =

@@ -36,9 +36,7 @@ interface OtherStores {
 export function openReplication(registered: RegisteredStore): Replication {
   const others = openOtherStores(registered)
   const { directory } = others
-  const clock: ClusterClock = openClock(registered, directory, done => {
-    adapter.timestamp(done)
-  })
+  const clock = openClock(registered, directory)
   const adapter = openHeartbeats(registered, others, clock)
   const links = openRaftLinks(registered, others)
   registered.closers.add(() => {
@@ -75,13 +73,11 @@ function openOtherStores({ place, pd, hello, closers }: RegisteredStore): OtherS
 function openClock(
   { place, storeId: ownId, hello, cluster, closers }: RegisteredStore,
   directory: StoreDirectory,
-  timestamp: StorePdAdapter['timestamp'],
 ): ClusterClock {
   const { env, secret, keeper, pdAddresses } = place
   const sources = new ClockSources({
     pdAddresses: () => [...pdAddresses, ...keeper.pdAddresses],
     openChannel: address => expecting(anyMember, openChannel({ env, address, hello, secret })),
-    timestamp,
     otherStores: () =>
       cluster.stores.filter(one => one.storeId !== ownId && one.state !== 'tombstone').map(one => one.storeId),
     channelTo: to => directory.requestChannel(to),
@@ -178,7 +174,6 @@ function openStore(
   topology: StoreTopology,
 ): StoreApi {
   const { env, config, engine, raftLog, checksum, diskSpace, onFatal, worsen } = place
-  const allowsTidb = (): boolean => running()?.store.supports('tidbBoundaries') === true
   return createStore({
     env,
     storeId,
@@ -198,10 +193,10 @@ function openStore(
     versions: versionedRows,
     config,
     onFatal,
-    validateBoundary: key => validateBoundary(key, allowsTidb()),
+    validateBoundary: key => validateBoundary(key, true),
     validateSplitKey: key => (v1.exist ? validateTxnBoundary(key) : undefined),
     boundaryOf: row => {
-      const key = boundaryOf(row, allowsTidb())
+      const key = boundaryOf(row, true)
       return key !== undefined && v1.exist ? txnBoundaryOf(key) : key
     },
     diskTimes: latencies,

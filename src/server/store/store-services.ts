@@ -18,7 +18,6 @@ import { replayHandler } from '../../txn/ingest/replay.js'
 import { openTxns } from '../../txn/txn-service.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
-import type { Feature } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
 import type { ServedBy } from '../../wire/requests.js'
 import { automaticChecks } from '../../recovery/automatic-checks.js'
@@ -62,16 +61,14 @@ export function openServices(registered: RegisteredStore, replication: Replicati
     adapter.refresh(done)
   }
   const own = { ...storeHandlers(store, serviceEnv, txns, clock), ...v1.watching(txns.handlers) }
+  const afterPd = afterPdResponse(registered, replication, serviceEnv)
   const unfenced = {
     ...own,
-    KvIngest: knowing(replication, serviceEnv, 'ingestHistory', own.KvIngest),
-    IngestFiles: knowing(replication, serviceEnv, 'ingestHistory', own.IngestFiles),
-    KvDeleteRange,
+    KvIngest: afterPd<'KvIngest'>(own.KvIngest),
+    IngestFiles: afterPd<'IngestFiles'>(own.IngestFiles),
+    KvDeleteRange: afterPd<'KvDeleteRange'>(KvDeleteRange),
     ...checks.handlers,
-    KvReplay: knowing(
-      replication,
-      serviceEnv,
-      'logReplay',
+    KvReplay: afterPd<'KvReplay'>(
       replayHandler({ env: serviceEnv, store, ...txns.ingestGuards, ...replayPdOf(env, pd) }),
     ),
     StoreVitals: latencies.handler,
@@ -188,27 +185,21 @@ function openLogBackup(
   const dropped = new DroppedRanges({ env, pd, codec: () => tidbCodecOf(host.isV1()), pages: txnPages })
   closers.add(() => log.close())
   const guard = { env, store, pd, log, dropped, destructions, isV1: host.isV1 }
-  return {
-    logBackup: log,
-    KvDeleteRange: knowing(replication, env, 'logBackup', guardDestructions(guard, handlers.KvDeleteRange)),
-  }
+  return { logBackup: log, KvDeleteRange: guardDestructions(guard, handlers.KvDeleteRange) }
 }
 
 /**
- * For a handler that acts on whether a feature is enabled. A store learns the features from its heartbeats, so it knows none after a
- * restart, and learns up to one interval late that PD has enabled one. Before it takes the feature for disabled, it asks PD again.
+ * Wraps the handlers of bulk writes, which depend on what PD sends in its responses to heartbeats: the GC safe point, the registry, and
+ * whether a log backup runs. A store that has had no response since its start sends a heartbeat first.
  */
-function knowing<N extends 'IngestFiles' | 'KvDeleteRange' | 'KvIngest' | 'KvReplay'>(
-  { store, adapter }: Replication,
-  env: Env,
-  feature: Feature,
-  handler: RpcHandler<N>,
-): RpcHandler<N> {
-  return (request, respond, context) => {
-    if (store.supports(feature)) return handler(request, respond, context)
+const afterPdResponse =
+  ({ cluster }: RegisteredStore, { adapter }: Replication, env: Env) =>
+  <N extends 'IngestFiles' | 'KvDeleteRange' | 'KvIngest' | 'KvReplay'>(handler: RpcHandler<N>): RpcHandler<N> =>
+  (request, respond, context) => {
+    if (cluster.hasPdResponded) return handler(request, respond, context)
     adapter.refresh(isFresh => {
       if (isFresh) env.defer(() => handler(request, respond, context))
-      else respond(err({ kind: 'ServerIsBusy', reason: "PD has not sent the cluster's features", backoffMs: 100 }))
+      else
+        respond(err({ kind: 'ServerIsBusy', reason: 'PD has not responded since the store started', backoffMs: 100 }))
     })
   }
-}

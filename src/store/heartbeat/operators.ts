@@ -14,7 +14,7 @@ import type { Turn } from '../turn.js'
 
 type Shared = Pick<
   StoreShared,
-  'counters' | 'deps' | 'disks' | 'env' | 'isStopping' | 'later' | 'leaderChoice' | 'neighbours' | 'peers' | 'supports'
+  'counters' | 'deps' | 'disks' | 'env' | 'isStopping' | 'later' | 'leaderChoice' | 'neighbours' | 'peers'
 >
 
 export interface OperatorTools {
@@ -126,9 +126,6 @@ export class Operators {
   }
 
   #validate(peer: Peer, operator: Operator): string | undefined {
-    // PD schedules joint changes only when all nodes support them, but a manual operator may come earlier.
-    if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers'))
-      return 'not every node supports joint consensus'
     // Changing the target's epoch would abort the merge, for which the source's writes have already been blocked.
     if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer))
       return 'the region is the target of a merge in progress'

@@ -310,7 +310,7 @@ export class RegionHeartbeats {
     const unknownOperator = peer.hasUnknownOperator
     peer.onReportedToPd(pendingPeers.length > 0)
     this.#shared.timetable.plan(peer)
-    const { sizes, config } = this.#shared
+    const { sizes } = this.#shared
     // Clients need the route at once, so the heartbeat does not wait for a size.
     const size = sizes.of(peer)
     if (sizes.isWritten(peer)) sizes.measure(peer, this.#onMeasured)
@@ -320,8 +320,7 @@ export class RegionHeartbeats {
       term: peer.node.term,
       downPeers: downPeersOf(peer, now),
       pendingPeers,
-      // An older PD ignores the flag. It does not merge a full region.
-      approximateBytes: size?.countedBytes ?? config.regionSplitBytes + 1,
+      approximateBytes: size?.countedBytes ?? 0,
       approximateKeys: size?.keys ?? 0,
       isSizeUnknown: size === undefined || undefined,
       pendingProgress: this.#progressOf(peer, pendingPeers),

@@ -53,7 +53,7 @@ export interface FileUpload {
 export interface ProposeOptions {
   /** Runs after the keys were examined, in the same event-loop iteration as the proposal. */
   readonly refusal?: () => ServerError | undefined
-  /** Accepts versions under a Delete at or below the GC safe point. Needs the feature `ingestSafePoint`. */
+  /** Accepts versions under a Delete at or below the GC safe point. */
   readonly mayUndelete?: boolean
 }
 

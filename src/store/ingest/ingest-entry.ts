@@ -27,7 +27,7 @@ export interface IngestEntry {
   readonly names: readonly Uint8Array[]
   /** Some replica lacked the files at the proposal, so the others keep them for a while after ingesting them. */
   readonly isPartial: boolean
-  /** Needs the feature `ingestSafePoint`. */
+  /** Absent: replicas ingest the files without changing the existing rows first. */
   readonly history?: KeyHistory | undefined
 }
 
@@ -39,7 +39,7 @@ export interface KeyHistory {
   readonly deletes: Uint8Array
 }
 
-/** Optional sections follow the file names, each as a tag and its bytes. Release 0.4.0 can decode none. */
+/** Optional sections follow the file names, each as a tag and its bytes. */
 const sectionTags = { history: 1 } as const
 
 export function encodeIngest({ names, isPartial, history }: IngestEntry, epoch: Epoch, wallMs: number): Uint8Array {

@@ -1,4 +1,4 @@
-import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
@@ -6,11 +6,9 @@ import { haveMajority, sameEpoch } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { RequestRange } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
-import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Cf, StagedFile } from '../../engine/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
-import type { RegionStore } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import { overtakeAll } from '../write/write-watch.js'
@@ -27,25 +25,13 @@ import type { HeldFile, StagedFiles } from './staged-files.js'
 
 type Shared = Pick<
   StoreShared,
-  | 'backlog'
-  | 'config'
-  | 'deps'
-  | 'elections'
-  | 'engine'
-  | 'env'
-  | 'guarded'
-  | 'later'
-  | 'peers'
-  | 'safePoint'
-  | 'supports'
-  | 'table'
+  'backlog' | 'config' | 'deps' | 'elections' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'safePoint' | 'table'
 >
 
 export interface ProposalPorts {
   readonly shared: Shared
   readonly files: StagedFiles
   readonly markDirty: (peer: Peer) => void
-  readonly write: RegionStore['write']
 }
 
 const { pollMs } = ingestLimits
@@ -66,8 +52,6 @@ export class IngestProposal implements PreparedIngest {
   readonly #deadlineMs: number
   /** The end of the log when the preparation began. */
   readonly #afterIndex: LogIndex
-  /** Whether the entry can carry the keys' history. If not, each replica examines its own rows during the preparation. */
-  readonly #hasHistory: boolean
   readonly #ready = new Set<PeerId>()
   /** The replicas whose last attempt to get the files failed. */
   readonly #failed = new Map<PeerId, string>()
@@ -85,12 +69,8 @@ export class IngestProposal implements PreparedIngest {
     this.#region = peer.region!
     this.#term = peer.node.term
     this.#afterIndex = peer.node.lastIndex
-    this.#hasHistory = ports.shared.supports('sstIngest') && ports.shared.supports('ingestSafePoint')
     this.#deadlineMs = this.#nowMs + (context.timeoutMs > 0 ? context.timeoutMs : storeLimits.requestTimeoutMs)
-    // Through the log, long values must arrive before the commit records that point to them.
-    this.files = held
-      .map(({ file }) => file)
-      .sort((left, right) => Number(left.newestTs !== tsZero) - Number(right.newestTs !== tsZero))
+    this.files = held.map(({ file }) => file)
     this.range = rangeOfFiles(this.files)
   }
 
@@ -99,7 +79,7 @@ export class IngestProposal implements PreparedIngest {
   }
 
   prepare(done: Done<PreparedIngest>): void {
-    const { shared, files } = this.#ports
+    const { files } = this.#ports
     const {
       regionId,
       epoch: { version },
@@ -110,14 +90,13 @@ export class IngestProposal implements PreparedIngest {
       version,
       afterIndex: this.#afterIndex,
       files: this.#held.map(({ name }) => name),
-      safePoint: this.#hasHistory ? tsZero : shared.safePoint.ts,
+      safePoint: tsZero,
     }
     this.#onPrepared = done
     for (const held of this.#held) {
       held.isInUse = true
       files.promise(held, { regionId, version }, request.afterIndex)
     }
-    if (!shared.supports('sstIngest')) return this.#end(undefined)
     this.#ready.add(this.#peer.peerId)
     for (const replica of peers) if (replica.peerId !== this.#peer.peerId) this.#sendPrepare(replica, request)
     this.#poll()
@@ -224,37 +203,15 @@ export class IngestProposal implements PreparedIngest {
       done(err(refusal))
     }
     const proceed = (history?: KeyHistory): void => {
-      fail(
-        this.#refusal() ??
-          options.refusal?.() ??
-          (history && this.#unconfirmed(history)) ??
-          // `#ready` is empty if the cluster lacked the ingest feature during the preparation. The rows then go through the Raft log.
-          (this.#ready.size === 0
-            ? this.#writePages(0, emptyBytes, settle, done)
-            : this.#propose(history, settle, done)),
-      )
+      fail(this.#refusal() ?? options.refusal?.() ?? this.#propose(history, settle, done))
     }
     shared.guarded(() => {
       const { versions: rules } = shared.deps
       if (rules === undefined) return proceed()
-      const mayUndelete = this.#hasHistory && options.mayUndelete
-      examineKeys(shared, { files: this.files, rules, mayUndelete }, found =>
+      examineKeys(shared, { files: this.files, rules, mayUndelete: options.mayUndelete }, found =>
         found.ok ? proceed(found.value) : fail(found.error),
       )
     })
-  }
-
-  /** Without the history in the entry, a result that may depend on GC needs every replica to have examined its current rows. */
-  #unconfirmed({ safePoint, deletes }: KeyHistory): ServerError | undefined {
-    const isOld = ({ oldestTs, smallest }: StagedFile): boolean =>
-      oldestTs < safePoint && isTxnValueKey(smallest.length)
-    if (this.#hasHistory || (deletes.length === 0 && !this.files.some(isOld))) return undefined
-    const isCurrent = ({ peerId }: PeerRef): boolean =>
-      this.#ready.has(peerId) && this.#peer.node.matchOf(peerId) >= this.#afterIndex
-    if (this.#region.peers.every(isCurrent)) return undefined
-    return busy(
-      'until every node is upgraded, an ingest of old versions needs all replicas of the region, on release 0.4.0 or later',
-    )
   }
 
   #propose(history: KeyHistory | undefined, settle: () => void, done: Done<unknown>): ServerError | undefined {
@@ -265,7 +222,7 @@ export class IngestProposal implements PreparedIngest {
     const entry = {
       names: this.#held.map(({ name }) => name),
       isPartial: this.#ready.size < peers.length,
-      history: this.#hasHistory && (history?.safePoint !== tsZero || history.deletes.length > 0) ? history : undefined,
+      history: history?.safePoint !== tsZero || history.deletes.length > 0 ? history : undefined,
     }
     const index = peer.node.lastIndex + 1
     const awaitOutcome = (): void => {
@@ -285,50 +242,6 @@ export class IngestProposal implements PreparedIngest {
     overtakeAll(peer, index)
     shared.env.failpoint('ingest.proposed')
     markDirty(peer)
-    return undefined
-  }
-
-  /** While some node lacks the feature, the rows go through the Raft log, a page at a time. A failure may leave a part of them written. */
-  #writePages(at: number, position: Uint8Array, settle: () => void, done: Done<unknown>): undefined {
-    const { shared, files, write } = this.#ports
-    const finish: Done<unknown> = result => {
-      settle()
-      done(result)
-    }
-    const file = this.files[at]
-    if (file === undefined) {
-      for (const held of this.#held) files.spend(held, this.#peer.node.lastIndex, false)
-      finish(ok(undefined))
-      return undefined
-    }
-    shared.engine.ingestFiles.read(file, position, ingestLimits.pageBytes, page => {
-      if (!page.ok) return finish(err(busy(`cannot read a staged file: ${page.error.message}`)))
-      const { records, next } = page.value
-      let isUnknown = false
-      let isSettled = false
-      const onSettled = (): void => {
-        if (isUnknown) settle()
-        else isSettled = true
-      }
-      write(
-        this.#context,
-        this.range,
-        records,
-        written => {
-          if (written.ok) return this.#writePages(next === undefined ? at + 1 : at, next ?? emptyBytes, settle, done)
-          const { error } = written
-          if (error.kind === 'ServerIsBusy' && this.#nowMs < this.#deadlineMs) {
-            return shared.later(error.backoffMs, () => {
-              this.#writePages(at, position, settle, done)
-            })
-          }
-          isUnknown = error.kind === 'Undetermined' && !isSettled
-          if (isUnknown) done(written)
-          else finish(written)
-        },
-        { term: this.#term, onSettled },
-      )
-    })
     return undefined
   }
 }

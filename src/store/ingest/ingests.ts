@@ -5,7 +5,6 @@ import { storeId } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { DiskWatch } from '../health/disk-watch.js'
@@ -22,7 +21,6 @@ import { fileIdBytes, fileNameBytes } from './ingest-entry.js'
 import { IngestPace } from './ingest-pace.js'
 import { IngestProposal, rangeOfFiles } from './ingest-proposal.js'
 import type { ProposalPorts } from './ingest-proposal.js'
-import { examineKeys } from './key-history.js'
 import { busy, ingestLimits, invalid } from './limits.js'
 import { StagedFiles } from './staged-files.js'
 import type { HeldFile, KeepsFor } from './staged-files.js'
@@ -101,8 +99,8 @@ export class Ingests implements StoreIngests {
     const found = leaderFor(shared, context, wholeRegion)
     if (!found.ok) return done(found)
     const peer = found.value
-    // A new leader may not have applied an earlier leader's entry for the same files, or know yet whether the cluster has the feature.
-    if (!peer.isEstablishedLeader || shared.features === 0n) return done(err(busy('the leader has only just started')))
+    // A new leader may not have applied an earlier leader's entry for the same files.
+    if (!peer.isEstablishedLeader) return done(err(busy('the leader has only just started')))
     const held = this.#find(context, fileIds)
     if (!held.ok) return done(held)
     const inRange = leaderFor(shared, context, rangeOfFiles(held.value.map(({ file }) => file)))
@@ -147,34 +145,22 @@ export class Ingests implements StoreIngests {
 
   /** Responds when the files are durable here. The local replica may lag, or not exist yet. */
   readonly #prepareReplica: RpcHandler<'PrepareIngest'> = (
-    { regionId, version, afterIndex, files, safePoint },
+    { regionId, version, afterIndex, files },
     respond,
     { nodeId },
   ) => {
-    const { shared } = this.#ports
     if (files.length > ingestLimits.filesPerIngestMax || files.some(({ length }) => length !== fileNameBytes)) {
       return respond(err(invalid('the list of files is malformed')))
     }
     const [names, target] = [files.map(copyBytes), { regionId, version }]
-    const promise = (): HeldFile[] => {
-      const found = names.flatMap(name => this.#files.get(name) ?? [])
-      for (const held of found) this.#files.promise(held, target, afterIndex)
-      return found
+    const promise = (): void => {
+      for (const held of names.flatMap(name => this.#files.get(name) ?? []))
+        this.#files.promise(held, target, afterIndex)
     }
     promise()
     this.#fetches.run({ names, target, sources: [storeId(nodeId)], isCommitted: false }, hasAll => {
-      const held = promise()
-      if (!hasAll) return respond(err(busy('it could not fetch the files, or has no space for them')))
-      const { versions: rules } = shared.deps
-      // A leader whose entry will carry the keys' history sends no safe point.
-      if (rules === undefined || (safePoint === tsZero && shared.supports('ingestSafePoint'))) return respond(ok({}))
-      const ports = {
-        engine: shared.engine,
-        guarded: shared.guarded.bind(shared),
-        later: shared.later.bind(shared),
-        safePoint: { ts: laterTs(safePoint, shared.safePoint.ts) },
-      }
-      examineKeys(ports, { files: held.map(({ file }) => file), rules }, found => respond(found.ok ? ok({}) : found))
+      promise()
+      respond(hasAll ? ok({}) : err(busy('it could not fetch the files, or has no space for them')))
     })
   }
 

@@ -26,7 +26,7 @@ import { tsOf, walkKeys } from './key-walk.js'
 import type { ExistingRow, WalkDone, WalkPorts } from './key-walk.js'
 import { busy, ingestLimits, invalid } from './limits.js'
 
-export interface ExaminePorts extends WalkPorts {
+interface ExaminePorts extends WalkPorts {
   /** Read again after each page: GC goes on meanwhile. */
   readonly safePoint: { readonly ts: Ts }
 }

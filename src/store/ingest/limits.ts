@@ -26,7 +26,7 @@ export const ingestLimits = {
    * them.
    */
   preparePagesMax: 8,
-  /** The size of a page that is copied between stores, or written through the Raft log. */
+  /** The size of a page that is read from a staged file. */
   pageBytes: 512 << 10,
   pageTimeoutMs: 30_000,
   /** The pause before a failed fetch, preparation or ingest is tried again. */

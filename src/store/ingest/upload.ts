@@ -1,7 +1,7 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
 import { restoredValueBytesMax, stagedRowLimits } from '../../meta/files/staged-rows.js'
-import type { BackupFile, StagedRowRules, WriteBatches, WrittenRows } from '../../meta/files/staged-rows.js'
+import type { BackupFile, WriteBatches, WrittenRows } from '../../meta/files/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../meta/files/tikv-file.js'
 import type { ConversionStep, FileDone, StagedFile, StagedFileWriter } from '../../engine/api.js'
 import type { SpaceClaim } from '../health/disk-watch.js'
@@ -13,7 +13,7 @@ import type { Priority } from './limits.js'
 import type { StagedFiles } from './staged-files.js'
 import type { SpaceHolder, StagingSpace } from './staging-space.js'
 
-type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'supports'>
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded'>
 
 export interface UploadPorts {
   readonly shared: Shared
@@ -129,7 +129,8 @@ export class Upload implements FileUpload, SpaceHolder {
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void {
     if (!this.#begin(done)) return
     const inputBytes = input.batches.reduce((sum, { length }) => sum + length, 0)
-    const write: Step<WrittenRows> = (bytesMax, finish) => this.#writer.addBatches(input, this.#rules, bytesMax, finish)
+    const write: Step<WrittenRows> = (bytesMax, finish) =>
+      this.#writer.addBatches(input, stagedRowLimits, bytesMax, finish)
     // Index entries, which grow the most, take about twice their encoded size.
     this.#runSteps(write, this.#rowBytes + inputBytes, 3 * inputBytes, done)
   }
@@ -140,7 +141,7 @@ export class Upload implements FileUpload, SpaceHolder {
   }
 
   addBackup(file: BackupFile, done: Done<Uint8Array | undefined>): void {
-    const rules = { ...this.#rules, valueBytesMax: restoredValueBytesMax }
+    const rules = { ...stagedRowLimits, valueBytesMax: restoredValueBytesMax }
     this.#convert((bytesMax, finish) => this.#writer.addBackup(file, rules, bytesMax, finish), done)
   }
 
@@ -189,10 +190,6 @@ export class Upload implements FileUpload, SpaceHolder {
     this.#reserve(scratchBytes + neededBytes, scratchBytes + stepEnd, () => {
       step(Math.min(stepEnd, this.claim.bytes - scratchBytes), this.#then(onStep))
     })
-  }
-
-  get #rules(): StagedRowRules {
-    return { ...stagedRowLimits, hasKilobyteValues: this.#ports.shared.supports('kilobyteValues') }
   }
 
   /** Fails a download that no retry could stage. */

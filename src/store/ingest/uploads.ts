@@ -12,7 +12,7 @@ import { StagingSpace } from './staging-space.js'
 import { Upload } from './upload.js'
 import type { UploadPorts } from './upload.js'
 
-type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'supports'>
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded'>
 
 /** The files that a store is writing, and the limits on their number. */
 export class Uploads {

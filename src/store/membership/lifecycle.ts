@@ -164,10 +164,9 @@ export class Lifecycle {
 
   #onTombstone(peer: Peer, envelope: RaftEnvelope): void {
     if (envelope.to.peerId !== peer.peerId || peer.isInstalling || envelope.epoch.confVer <= peer.confVerKnown) return
-    const { type, context } = envelope.message
-    // A tombstone message with a context reports a merge, unless it is a vote: older versions echo the vote request, which has a context
-    // during a leader transfer.
-    if (context.length === 0 || votes.has(type)) this.destroy(peer, 'another peer reported that it was removed')
+    const { context } = envelope.message
+    // A tombstone message with a context reports a merge.
+    if (context.length === 0) this.destroy(peer, 'another peer reported that it was removed')
     else if (this.#stalePeers.isFree(peer, context))
       this.destroy(peer, 'another peer reported that its region was merged')
   }

@@ -26,7 +26,7 @@ import type { Turn } from '../turn.js'
 
 type Shared = Pick<
   StoreShared,
-  'applier' | 'counters' | 'env' | 'guarded' | 'later' | 'log' | 'observers' | 'peers' | 'supports' | 'table' | 'timing'
+  'applier' | 'counters' | 'env' | 'guarded' | 'later' | 'log' | 'observers' | 'peers' | 'table' | 'timing'
 >
 
 export interface MergePorts {
@@ -111,7 +111,6 @@ export class Merges {
   #validate(source: Peer, targetId: RegionId, epoch: Epoch): string | undefined {
     const { shared } = this.#ports
     const target = shared.peers.get(targetId)
-    if (!shared.supports('merge')) return 'not every node supports merges'
     if (!source.isLiveLeader || !sameEpoch(source.region!.epoch, epoch)) return 'the region has changed'
     if (target?.region === undefined || target.isInstalling) return `region ${targetId} has no replica on this store`
     if (source.isMerging || target.isMerging) return 'one of the two regions is already being merged'

@@ -2,7 +2,7 @@ import { compareBytes, copyBytes, equalBytes } from '../../common/encoding/bytes
 import type { ServerError } from '../../common/errors.js'
 import { logIndex, peerId, regionId, term } from '../../common/ids.js'
 import type { LogIndex, Ts } from '../../common/ids.js'
-import { historyWithin, noIngests, recoveredHistory } from '../../meta/files/ingest-history.js'
+import { noIngests, recoveredHistory } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { limits } from '../../common/flow/limits.js'
 import { regionCovers } from '../../common/cluster/region.js'
@@ -52,7 +52,6 @@ type Shared = Pick<
   | 'log'
   | 'peers'
   | 'pins'
-  | 'supports'
   | 'table'
   | 'timing'
 >
@@ -258,9 +257,7 @@ export class UnsafeRecovery {
     const { table, log, engine, applier, env, pins } = this.#shared
     const { lifecycle } = this.#ports
     const ingests = old?.state?.ingests ?? noIngests
-    const isRecorded = this.#shared.supports('ingestHistory')
-    const historyOf = (region: Region): IngestHistory =>
-      isRecorded ? recoveredHistory(ingests, region, now) : historyWithin(ingests, region)
+    const historyOf = (region: Region): IngestHistory => recoveredHistory(ingests, region, now)
     const after = (point: string, run: () => void) => (): void => {
       this.#shared.guarded(() => {
         env.failpoint(point)

@@ -2,7 +2,6 @@ import type { Timer } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
-import { codeOf } from '../../common/old-messages.js'
 import { err, ok } from '../../common/result.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message, NodeId, RaftSnapshot } from '../../raft/types.js'
@@ -49,17 +48,17 @@ const catchUpMsMax = 3_000
 const unpolledMsMax = 10_000
 const tasksMax = 1_024
 
-/** Leaders of old releases compare this text (common/old-messages.ts). */
-const recipientIsBusy = 'the recipient of the snapshot is busy'
-
 const declined = (reason: string): Outcome => err({ kind: 'InvalidArgument', reason })
 
 /** Whether a delegated snapshot was refused by its recipient. It would refuse the leader's own too, so the leader backs off. */
 export const isRecipientsRefusal = (error: ServerError): boolean =>
-  error.kind === 'EpochNotMatch' || error.kind === 'DiskFull' || codeOf(error) === 'RecipientBusy'
+  error.kind === 'EpochNotMatch' ||
+  error.kind === 'DiskFull' ||
+  (error.kind === 'ServerIsBusy' && error.code === 'RecipientBusy')
 
 function failureOf(failure: string, refusal: ServerError | undefined): Outcome {
-  if (refusal?.kind === 'ServerIsBusy') return err({ ...refusal, reason: recipientIsBusy, code: 'RecipientBusy' })
+  if (refusal?.kind === 'ServerIsBusy')
+    return err({ ...refusal, reason: 'the recipient of the snapshot is busy', code: 'RecipientBusy' })
   return refusal !== undefined && isRecipientsRefusal(refusal) ? err(refusal) : declined(failure)
 }
 

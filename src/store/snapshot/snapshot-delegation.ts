@@ -12,10 +12,7 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { isRecipientsRefusal } from './snapshot-delegate.js'
 
-type Shared = Pick<
-  StoreShared,
-  'config' | 'counters' | 'deps' | 'env' | 'guarded' | 'later' | 'neighbours' | 'supports'
->
+type Shared = Pick<StoreShared, 'config' | 'counters' | 'deps' | 'env' | 'guarded' | 'later' | 'neighbours'>
 
 /** The leader's own snapshot transfer, which starts only if the delegate fails. */
 export interface StandbyJob {
@@ -37,8 +34,7 @@ export function delegateFor(shared: Shared, peer: Peer, to: PeerRef): PeerRef | 
     config,
     env,
   } = shared
-  if (topology === undefined || !shared.supports('delegatedSnapshots') || !neighbours.isInOtherZone(to.storeId))
-    return undefined
+  if (topology === undefined || !neighbours.isInOtherZone(to.storeId)) return undefined
   const { progress, commit } = peer.node.status()
   const isFit = ({ peerId, storeId }: PeerRef): boolean => {
     const own = progress.get(peerId)

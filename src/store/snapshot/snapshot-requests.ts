@@ -8,7 +8,7 @@ import { busy, ingestLimits } from '../ingest/limits.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
-type Shared = Pick<StoreShared, 'config' | 'deps' | 'env' | 'peers' | 'supports' | 'timetable'>
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'env' | 'peers' | 'timetable'>
 
 /**
  * Lets a follower that cannot apply its log request a Raft snapshot. It stops accepting entries, and the leader sends a snapshot from
@@ -95,7 +95,7 @@ export class SnapshotRequests {
     const sinceMs = this.#wipedAtMs.get(peer)
     if (sinceMs !== undefined && this.#nowMs - sinceMs < ingestLimits.pauseMs) return
     this.#wipedAtMs.set(peer, this.#nowMs)
-    if (sinceMs !== undefined && this.#shared.supports('sstIngest')) this.request(peer)
+    if (sinceMs !== undefined) this.request(peer)
   }
 
   readonly serve: RpcHandler<'RequestSnapshot'> = ({ regionId, peerId, lastIndex, isPaused }, respond) => {

@@ -65,7 +65,6 @@ type Shared = Pick<
   | 'pins'
   | 'safePoint'
   | 'snapshotTimes'
-  | 'supports'
 >
 
 const chunkOptions = { timeoutMs: storeLimits.snapshotStallMs, limitMs: Infinity, isBulk: true }
@@ -465,7 +464,7 @@ class SendJob implements StandbyJob {
 
   /**
    * Sends an empty chunk if a real one has been in flight since the last call, so that the receiver does not time the snapshot out. Call it
-   * once a second. An older receiver gets the empty chunk after chunk 0, and ignores it as a duplicate.
+   * once a second.
    */
   keepAlive(): void {
     const [before, { channel, snapshotId }] = [this.#oldest, this.#parts]

@@ -38,9 +38,6 @@ export class Changes {
   readonly acquired: AcquiredLock[] = []
   readonly memoryLocks: MemoryLock[] = []
 
-  /** @param shortValueBytes  values up to this size are stored inline */
-  constructor(readonly shortValueBytes: number) {}
-
   putLock(view: KeyView, lock: Lock): void {
     assert(view.lock === undefined || view.lock.startTs === lock.startTs, "a lock never replaces another transaction's")
     if (view.lock === undefined) this.acquired.push({ key: view.key, startTs: lock.startTs })

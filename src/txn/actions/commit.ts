@@ -111,7 +111,8 @@ function commitKey(
     changes.unlock(view, startTs, tsZero)
     return undefined
   }
-  // With a 0.4.0 store, the primary key may have committed at or below a version of this key. Keep both versions, in order.
+  // The primary key may have committed at or below a version of this key, if its client ignored this lock's minCommitTs.
+  // Keep both versions, in order.
   const isHidden = isEarly && lock.floorTs === undefined && commitTs <= view.newestCommitTs
   const writtenTs = isHidden ? minCommitTs : laterTs(commitTs, lowestTs)
   changes.putWrite(view, writtenTs, writeOf(lock, writtenTs))

@@ -7,7 +7,6 @@ import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { ConcurrencyManager, MemoryLock } from '../../mvcc/concurrency-manager.js'
-import { shortValueBytesMax } from '../../mvcc/write.js'
 import { KeyView, Unread } from '../../mvcc/key-view.js'
 import type { KeyMemory, KeyRead } from '../../mvcc/prefetch.js'
 import { Changes } from './changes.js'
@@ -70,17 +69,12 @@ export interface Fetched {
   readonly floors?: ReadonlyMap<Ts, Ts> | undefined
 }
 
-/**
- * Runs a command on prefetched records. The caller must hold latches on the keys from before the prefetch until `modifies` are visible.
- *
- * @param shortValueBytes  longer values are stored in CF default
- */
+/** Runs a command on prefetched records. The caller must hold latches on the keys from before the prefetch until `modifies` are visible. */
 export function decide<Request, Value>(
   action: Action<Request, Value>,
   request: Request,
   { reads, memory, floors }: Fetched,
   concurrency: ConcurrencyManager,
-  shortValueBytes = shortValueBytesMax,
 ): Decision<Value> | Undecided {
   assert(reads.length === memory.length, 'an answer for each read')
   // In records, timestamp 0 means "none".
@@ -92,7 +86,7 @@ export function decide<Request, Value>(
     return refused(isAhead(laterTs(latestTs, readTs), reads[0]?.key ?? emptyBytes))
   }
   const views = reads.map((read, at) => new KeyView(read, memory[at]!, floors))
-  const changes = new Changes(shortValueBytes)
+  const changes = new Changes()
   let outcome: Outcome<Value>
   try {
     outcome = action.run(request, views, changes, concurrency)

@@ -3,7 +3,7 @@ import { err, ok } from '../../common/result.js'
 import { tsNext } from '../../common/keys/ts-codec.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { unknownChange } from '../../mvcc/last-change.js'
-import { newWrite, WriteType } from '../../mvcc/write.js'
+import { newWrite, shortValueBytesMax, WriteType } from '../../mvcc/write.js'
 import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { abort, writeConflict } from './key-errors.js'
@@ -34,7 +34,7 @@ export const ingest: Action<IngestRequest, undefined> = {
     if (moved !== undefined) return err([abort('InvalidTxnTso', commitTs, moved.key, 'the key has a later record')])
     for (const [at, view] of views.entries()) {
       const { value } = rows[at]!
-      const isLong = value !== undefined && value.length > changes.shortValueBytes
+      const isLong = value !== undefined && value.length > shortValueBytesMax
       if (isLong) changes.putValue(view, commitTs, value)
       const type = value === undefined ? WriteType.Delete : WriteType.Put
       changes.putWrite(

@@ -9,7 +9,7 @@ import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import type { Lock } from '../../mvcc/lock.js'
 import { LockType, longerTtl, writeTypeOf } from '../../mvcc/lock.js'
-import { newWrite } from '../../mvcc/write.js'
+import { newWrite, shortValueBytesMax } from '../../mvcc/write.js'
 import type { Changes } from './changes.js'
 import { earlierFloorTs, tooOld, withFloor } from './commit-floor.js'
 import type { Guardable } from './commit-floor.js'
@@ -225,7 +225,7 @@ export function keepValue(
   changes: Changes,
 ): Uint8Array | undefined {
   if (op !== 'Put' && op !== 'Insert') return undefined
-  if (value.length <= changes.shortValueBytes) return value
+  if (value.length <= shortValueBytesMax) return value
   changes.putValue(view, startTs, value)
   return undefined
 }

@@ -2,7 +2,6 @@ import { logging } from '../../common/containment.js'
 import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { composeTs } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { rangeOfKeys, singleKey } from '../../common/keys/request-range.js'
@@ -23,6 +22,7 @@ import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import { contextOf } from '../stream/followed-regions.js'
+import { justStarted } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
 import { rangeFinder, refusals, WidestGaps, without } from './followed-keys.js'
 import type { FollowedRange } from './followed-keys.js'
@@ -56,17 +56,13 @@ export interface RecordedIngest {
   readonly refuse: (refusal: { readonly ok: false; readonly error: ServerError }) => void
 }
 
-const noFeatures =
-  'a cluster accepts ingests once every store and PD member has joined: check that all are up, remove lost ones, ' +
-  'or finish the upgrade from 0.1.0'
-
 interface RecorderPorts {
   readonly env: Env
   readonly store: RegionStore
   readonly timestamps: Timestamps
   readonly resolved: ResolvedTs
-  /** See `TxnPorts`. */
-  readonly historySinceMs: () => number | undefined
+  /** Whether PD has responded since the store started. Until then, the store's safe point may be far behind the cluster's. */
+  readonly hasPdResponded: () => boolean
   /** The ranges of a region's change feeds, and of its watches. */
   readonly feedRanges: (regionId: RegionId) => readonly KeyRange[]
   readonly watchedRanges: (regionId: RegionId) => readonly KeyRange[]
@@ -126,16 +122,9 @@ export class IngestRecorder implements RegionObserver {
   readonly #ports: RecorderPorts
   /** The rounds that have not ended. */
   readonly #rounds = new Map<RegionId, Round>()
-  /** When this process last ingested without a record. It learns that the history has begun later than PD does. */
-  #unrecordedTs = tsZero
 
   constructor(ports: RecorderPorts) {
     this.#ports = ports
-  }
-
-  /** The histories may lack ingests before this timestamp. */
-  get recordedSince(): Ts {
-    return laterTs(composeTs(this.#ports.historySinceMs() ?? 0, 0), this.#unrecordedTs)
   }
 
   /**
@@ -163,6 +152,7 @@ export class IngestRecorder implements RegionObserver {
   }
 
   run(given: RecordedIngest): void {
+    if (!this.#ports.hasPdResponded()) return given.refuse({ ok: false, error: busy(justStarted) })
     // Below the safe point no search is conclusive. Without one, only a precise record spares the streams between the keys.
     const isStamped = given.isStamped === true && given.oldestTs > laterTs(this.#ports.store.safePoint, recoveryTs)
     const { hasKey, findsGaps = false, refuse } = given
@@ -210,21 +200,7 @@ export class IngestRecorder implements RegionObserver {
   }
 
   #run(ingest: CheckedIngest): void {
-    const { store, timestamps, historySinceMs } = this.#ports
-    const { context, range, write, refuse } = ingest
-    if (!store.supports('ingestHistory')) {
-      if (historySinceMs() === undefined) return refuse({ ok: false, error: busy('the store has only just started') })
-      // A new cluster's history counts as complete from its start, and PD enables it before this store learns of that.
-      if (!store.supports('clusterFeatures') && ingest.destroyedEnd === undefined)
-        return refuse({ ok: false, error: busy(noFeatures) })
-      return store.readAt(context, range, beforeBulkWrite, viewed => {
-        if (!viewed.ok) return refuse(viewed)
-        write(viewed.value.term, respond => {
-          if (ingest.destroyedEnd === undefined) this.#unrecordedTs = timestamps.estimate ?? this.#unrecordedTs
-          respond(true)
-        })
-      })
-    }
+    const { context, refuse } = ingest
     const waiting = this.#rounds.get(context.regionId)?.waiting
     if (waiting === undefined) this.#begin(context.regionId, [ingest])
     else if (waiting.length < waitingMax) waiting.push(ingest)

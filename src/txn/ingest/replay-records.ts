@@ -15,7 +15,7 @@ import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { afterVersions, engineKeyOfVersion, versionKey } from '../../mvcc/keys.js'
 import { unknownChange } from '../../mvcc/last-change.js'
-import { encodeWrite, newWrite, WriteType } from '../../mvcc/write.js'
+import { encodeWrite, newWrite, shortValueBytesMax, WriteType } from '../../mvcc/write.js'
 import { ApplyOp } from '../../store/api.js'
 import { isIngestKey } from '../limits.js'
 
@@ -110,7 +110,6 @@ export function mayRevive({ rows }: Replayed, pauseTs: Ts, history: IngestHistor
 export function replayRecords(
   { rows, oldestTs }: Replayed,
   pause: { readonly pauseTs: Ts; readonly deletes: ReplayedDeletes | undefined },
-  shortValueBytes: number,
 ): Uint8Array {
   const writer = new BatchWriter()
   writer.add(ApplyOp.NoteIngest, Cf.Default, emptyBytes, encodeIngestNote({ kind: 'pause', ...pause, oldestTs }))
@@ -121,7 +120,7 @@ export function replayRecords(
     else {
       const startTs = readTs(value, 1)
       const own = kind === ReplayKind.put ? value.subarray(replayHeadBytes) : undefined
-      const isLong = own !== undefined && own.length > shortValueBytes
+      const isLong = own !== undefined && own.length > shortValueBytesMax
       if (isLong) writer.put(Cf.Default, versionKey(engineKeyOfVersion(key), startTs), own)
       const type = kind === ReplayKind.delete ? WriteType.Delete : WriteType.Put
       writer.put(Cf.Write, key, encodeWrite(newWrite(type, startTs, isLong ? undefined : own, unknownChange, 0n)))

@@ -12,7 +12,6 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { engineKeyOfVersion } from '../../mvcc/keys.js'
-import { oldShortValueBytesMax, shortValueBytesMax } from '../../mvcc/write.js'
 import type { RegionStore } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
@@ -44,13 +43,6 @@ export function replayHandler(ports: ReplayPorts): RpcHandler<'KvReplay'> {
   const replays = new Replays(ports)
   let heldBytes = 0
   return ({ context, rows, isRangeUnused, isResumable }, respond) => {
-    if (!ports.store.supports('logReplay'))
-      return respond(
-        err({
-          kind: 'Unimplemented',
-          what: 'point-in-time restore, until every node is upgraded and has reported to PD',
-        }),
-      )
     const done: Done = result => {
       // A replay may be repeated, so an unknown outcome only calls for a retry.
       respond(result.ok ? ok({}) : result.error.kind === 'Undetermined' ? busy(result.error.reason) : result)
@@ -112,11 +104,8 @@ class Replays {
     this.whilePaused(context, replayed.span, done, pauseTs => {
       const replay = { ...request, pauseTs }
       this.#passTs(replayed.newestTs, done, () => {
-        const shortValueBytes = this.#ports.store.supports('kilobyteValues')
-          ? shortValueBytesMax
-          : oldShortValueBytesMax
         const deletes = isResumable ? deletesOf(replayed, pauseTs) : undefined
-        const records = replayRecords(replayed, { pauseTs, deletes }, shortValueBytes)
+        const records = replayRecords(replayed, { pauseTs, deletes })
         const [{ regionId }, limitBytes] = [context, limits.entryBytesMax]
         if (records.length > limitBytes)
           return done(err({ kind: 'RaftEntryTooLarge', regionId, entryBytes: records.length, limitBytes }))

@@ -9,7 +9,6 @@ import type { Row } from '../../common/encoding/rows.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import { oldShortValueBytesMax, shortValueBytesMax } from '../../mvcc/write.js'
 import type { FileUpload, StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
@@ -18,7 +17,7 @@ import { boundsOf, recordsOf } from '../direct-ingest.js'
 /** Returns why a raw row cannot be stored. The value is in its stored form, and undefined for a delete. */
 export type RawRowCheck = (key: Uint8Array, value: Uint8Array | undefined) => RequestError | undefined
 
-type Store = Pick<StoreApi, 'ingests' | 'supports'>
+type Store = Pick<StoreApi, 'ingests'>
 
 interface Stream {
   readonly upload: FileUpload
@@ -64,7 +63,7 @@ export function stageRows(store: Store, checkRaw: RawRowCheck): RpcHandler<'Stag
     const { upload } = stream
     const records =
       stream.sequence === sequence
-        ? convert(request, stream, store, checkRaw)
+        ? convert(request, stream, checkRaw)
         : invalid(`request ${sequence} of the file is out of order: write the file again`)
     if (!records.ok) {
       upload.discard()
@@ -87,7 +86,6 @@ export function stageRows(store: Store, checkRaw: RawRowCheck): RpcHandler<'Stag
 function convert(
   { rows, commitTs, isDelete }: Requests['StageRows'],
   stream: Stream,
-  store: Store,
   checkRaw: RawRowCheck,
 ): Result<Uint8Array, ServerError> {
   if (rows.length === 0) return ok(emptyBytes)
@@ -103,9 +101,7 @@ function convert(
   if ('kind' in bounds) return err(bounds)
   if (compareBytes(bounds[0]!, stream.lastKey) <= 0) return unsorted
   stream.lastKey = copyBytes(bounds[1]!)
-  return ok(
-    recordsOf(rows, commitTs, store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax, isDelete),
-  )
+  return ok(recordsOf(rows, commitTs, isDelete))
 }
 
 const unsorted = invalid('the keys must be ascending')

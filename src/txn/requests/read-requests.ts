@@ -120,13 +120,9 @@ export class ReadRequests {
       () => request.reads.flatMap(rangesOf),
       () => {
         if (request.obtainsTs === true) return this.#fresh.readIndex(request, respond)
-        // Only a follower of 0.7.0 or earlier passes on a read without its proof.
-        const unproven = request.reads.filter(({ at }) => at.isIssued !== true)
+        // The sender has checked that PD has issued these timestamps.
         this.#timestamps.whenKnown(latestIn(request.reads), respond, () => {
-          this.#timestamps.whenReadable(latestIn(unproven), {}, doubt => {
-            if (doubt === undefined) this.#reads.readIndex(request, respond)
-            else respond(notSynced)
-          })
+          this.#reads.readIndex(request, respond)
         })
       },
     )

@@ -17,7 +17,7 @@ import { contextOf } from './followed-regions.js'
 
 export interface FloorRaiserPorts {
   readonly env: Env
-  readonly store: Pick<RegionStore, 'ingestHistory' | 'supports' | 'write'>
+  readonly store: Pick<RegionStore, 'ingestHistory' | 'write'>
   readonly resolved: Pick<ResolvedTs, 'get' | 'isLed'>
 }
 
@@ -39,13 +39,9 @@ export class FloorRaiser {
     this.#onProgress = onProgress
   }
 
-  canRaise(txn: OpenTxn): boolean {
-    return !txn.hasUnguarded && this.#ports.store.supports('raisedFloors')
-  }
-
   /** The next check of the transaction repeats what fails. @param floorTs  a correct client commits above it, and PD has issued it */
   raise(led: LedRegion, txn: OpenTxn, floorTs: Ts): void {
-    if (floorTs <= txn.commitsAbove || !this.canRaise(txn)) return
+    if (floorTs <= txn.commitsAbove || txn.hasUnguarded) return
     if (this.#waiting.get(led)?.set(txn, floorTs) === undefined) this.#write(led, new Map([[txn, floorTs]]))
   }
 

@@ -112,7 +112,6 @@ export class FollowedRegions implements RegionObserver {
   #reportLate(led: LedRegion, changes: readonly Change[], resolvedTs: Ts): void {
     const { env, store } = this.#ports
     const { regionId } = led.region
-    if (!store.supports('ingestHistory')) return
     const ingests = store.ingestHistory(regionId).ranges.filter(one => isOpen(one) && !isDestruction(one))
     const isIngested = (start: Uint8Array): boolean =>
       ingests.some(one => overlaps(one, { start, end: afterKey(start) }))

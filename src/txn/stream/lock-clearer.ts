@@ -70,7 +70,7 @@ export class LockClearer {
       const sample = this.#busy.has(txn) ? undefined : sampleOf(txn)
       if (sample === undefined) continue
       this.#busy.add(txn)
-      const pushes = !txn.isGuarded || this.#floors.canRaise(txn)
+      const pushes = !txn.isGuarded || !txn.hasUnguarded
       this.#waiting.push({ led, txn, lock: lockInfo(sample.key, sample.lock), now, pushes })
     }
     this.#next()

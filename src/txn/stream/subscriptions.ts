@@ -66,10 +66,6 @@ const evictedToShare = 0.75
 /** How far the commits of one iteration of the event loop may take the queues beyond their limit. */
 const overshootBytesMax = 32 << 20
 
-/** Until then nothing records an ingest, so a consumer that was away could miss one without an error. */
-const notUpgraded =
-  'the change stream starts when every node has reported to PD with 0.5.0 or later: check that all are up, or finish the upgrade'
-
 type Followed = SubscribedRegion<RegionSubscription>
 
 /** A read compares only the version of an epoch. */
@@ -89,8 +85,8 @@ export interface SubscriptionPorts extends FollowPorts {
   readonly calls: LeaderCalls
   /** Whether clients need all of the event loop's time. */
   readonly isSaturated: () => boolean
-  /** Ingests before this timestamp may be missing from the regions' histories. */
-  readonly recordedSince: () => Ts
+  /** See `TxnPorts`. */
+  readonly historySinceMs: () => number | undefined
   readonly rewinds: KnownRewinds
 }
 
@@ -181,12 +177,11 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     }
     const { region } = led
     const { scansMax } = this.#settings
-    if (!this.#ports.store.supports('ingestHistory')) return { kind: 'busy', reason: notUpgraded }
-    const rewinds = this.#ports.rewinds()
-    if (rewinds === undefined) return { kind: 'busy', reason: justStarted }
+    const [rewinds, historySinceMs] = [this.#ports.rewinds(), this.#ports.historySinceMs()]
+    if (rewinds === undefined || historySinceMs === undefined) return { kind: 'busy', reason: justStarted }
     const { checkpointTs } = request
     const gap =
-      upgradeGap(checkpointTs, this.#ports.recordedSince()) ??
+      upgradeGap(checkpointTs, composeTs(historySinceMs, 0)) ??
       // A log backup compares the cluster with its location instead.
       (owner.kind === 'feed' ? knownRewindGap(rewinds.rewoundMs, checkpointTs) : undefined) ??
       (owner.kind === 'feed' ? restoreGap(rewinds, request.start, checkpointTs) : undefined) ??

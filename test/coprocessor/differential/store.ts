@@ -81,8 +81,6 @@ export class TestStore {
       onFatal: error => this.errors.push(`the store stopped: ${error.stack}`),
     })
     await this.#node.start()
-    // Without the cluster's features, an ingest is an ordinary write.
-    await this.#until('the features', () => this.#node!.store!.supports('sstIngest'))
   }
 
   async close(): Promise<void> {

@@ -225,7 +225,7 @@ class Cluster {
           value: change === 'delete' ? emptyBytes : valueOf(step.ts, key, change),
         }))
         const isDelete = Uint8Array.from(changes, ([, change]) => Number(change === 'delete'))
-        const records = recordsOf(PackedRows.of(packed), tsOf(step.ts), shortValueBytesMax, isDelete)
+        const records = recordsOf(PackedRows.of(packed), tsOf(step.ts), isDelete)
         return await this.#ingest(leader, step, [records], rowsOf(step.keys, step.ts, step.ts))
       }
       case 'restore': {

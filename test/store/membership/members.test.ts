@@ -4,7 +4,6 @@ import { peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { isJoint } from '../../../src/common/cluster/region.js'
 import type { PeerRef, Region } from '../../../src/common/cluster/region.js'
 import type { Operator } from '../../../src/wire/messages.js'
-import { ownFeatures } from '../../../src/wire/features.js'
 import { StoreCluster } from '../kit.js'
 import type { Machine } from '../kit.js'
 import { rounds } from '../../long.js'
@@ -233,26 +232,5 @@ t.test('what a joint change would cost is refused by the leader', t => {
   cluster.world.runFor(5_000)
   t.same(cluster.region().epoch, region.epoch, 'nothing has changed')
   t.same(cluster.fatal, [])
-  t.end()
-})
-
-t.test('while some store is too old to read several changes in one, none are proposed', t => {
-  const cluster = new StoreCluster(3)
-  cluster.features = 0n
-  cluster.bootstrap(3)
-  const leader = cluster.elect()
-  const region = cluster.region()
-  const peers = region.peers
-    .filter(one => one.storeId !== leader.id)
-    .slice(0, 1)
-    .map(one => ({ ...one, role: 'learner' as const }))
-  cluster.operators.push({ kind: 'changePeers', regionId: regionId(1), epoch: region.epoch, peers })
-  cluster.world.runFor(3_000)
-  t.same(cluster.region().epoch, region.epoch)
-  leader.store!.onFeatures(ownFeatures)
-  t.ok(
-    cluster.world.until(() => cluster.region().epoch.confVer > region.epoch.confVer, 5_000),
-    'and they are when it is not',
-  )
   t.end()
 })

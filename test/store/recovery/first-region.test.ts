@@ -10,7 +10,6 @@ t.test('a store restarts after a crash that follows the merge of the first regio
     const client = c.client()
     const [first] = await c.routes()
     await client.raw.put('a', 'kept')
-    await c.until('merges are enabled', () => c.logged.has('pd-1 pd.features-on'))
     await c.split('m')
     await c.until(
       'two regions',

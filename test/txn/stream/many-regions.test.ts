@@ -4,7 +4,6 @@ import { physicalOf } from '../../../src/common/ids.js'
 import { DrawnKnobs, fixedKnobs } from '../../../src/sim/drawn-knobs.js'
 import type { ConsumerKind } from '../../../src/txn/stream/api.js'
 import { SubscribedRegion } from '../../../src/txn/stream/subscribed-region.js'
-import { ownFeatures } from '../../../src/wire/features.js'
 import { key, put, TxnStores } from '../stores.js'
 import { Consumer, nameOf } from './consumer.js'
 
@@ -17,7 +16,6 @@ function subscribeToAll(kind: ConsumerKind) {
   const stores = new TxnStores(3, {}, undefined, undefined, new FourAreMany(0))
   const { cluster } = stores
   const { world } = cluster
-  for (const { store } of cluster.machines) store!.onFeatures(ownFeatures)
   cluster.link()
   const regions = ['b', 'c', 'd'].flatMap(name => cluster.mustSplit(name).slice(0, 1)).concat(cluster.region())
   world.runFor(15_000)

@@ -15,7 +15,6 @@ import { userKey } from '../../../src/mvcc/keys.js'
 import { largeLocks } from '../../../src/mvcc/lock-index.js'
 import { lastChangeJumpMin } from '../../../src/mvcc/reader.js'
 import type { ChangeStream, ConsumerKind, SubscribeRequest, Subscription } from '../../../src/txn/stream/api.js'
-import { ownFeatures } from '../../../src/wire/features.js'
 import type { Requests } from '../../../src/wire/messages.js'
 import { readAt } from '../model-client.js'
 import { key, put, TxnStores } from '../stores.js'
@@ -33,7 +32,6 @@ class StreamStores extends TxnStores {
 
   constructor(readonly t: Test) {
     super()
-    for (const { store } of this.cluster.machines) store!.onFeatures(ownFeatures)
     this.cluster.link()
     this.run(50)
   }
@@ -568,24 +566,6 @@ scenario('a consumer that stalls in its first scans does not keep the others out
   )
 })
 
-scenario('subscriptions are refused until every node records its ingests', (t, world) => {
-  const store = world.cluster.leader()!.store!
-  const supports = store.supports.bind(store)
-  store.supports = feature => feature !== 'ingestHistory' && supports(feature)
-  const from = world.now()
-  t.match(world.ingest('row1', tsPrevious(from)), /"ok":true/)
-  const early = world.subscribe(from)
-  world.reach(early)
-  t.match(early.error, { kind: 'busy', reason: /check that all are up, or finish the upgrade/ })
-  store.supports = supports
-  const late = world.subscribe(world.now())
-  world.reach(late)
-  t.equal(late.error, undefined)
-  const before = world.subscribe(from)
-  world.reach(before)
-  t.match(before.error, { kind: 'gap', cause: 'upgrade' }, 'the ingest after its checkpoint has no record')
-})
-
 scenario('a checkpoint from before the upgrade is a gap on every store', (t, world) => {
   const from = world.now()
   world.run(10)
@@ -596,18 +576,14 @@ scenario('a checkpoint from before the upgrade is a gap on every store', (t, wor
   t.equal(after!.error, undefined)
 })
 
-scenario('a restarted store ingests nothing until it knows whether to record that', (t, world) => {
-  world.cluster.leader()!.store!.supports = () => false
+scenario('a restarted store neither ingests nor streams until PD has responded', (t, world) => {
+  const from = world.now()
   world.historySinceMs = undefined
-  t.match(world.ingest('row1', world.now()), /only just started/)
-})
-
-scenario('a store of a new cluster ingests nothing until it has learnt of the features', (t, world) => {
-  const store = world.cluster.leader()!.store!
-  const supports = store.supports.bind(store)
-  store.supports = () => false
-  t.match(world.ingest('row1', world.now()), /ServerIsBusy.*check that all are up/)
-  store.supports = supports
+  t.match(world.ingest('row1', from), /ServerIsBusy.*only just started/)
+  const early = world.subscribe(from)
+  world.reach(early)
+  t.match(early.error, { kind: 'busy', reason: /only just started/ })
+  world.historySinceMs = 0
   t.match(world.ingest('row1', world.now()), /"ok":true/)
 })
 

@@ -9,7 +9,6 @@ import { unknownChange } from '../../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { UnsafeRecovery } from '../../../src/recovery/unsafe-recovery.js'
 import { connectFrom } from '../../../src/sim/cluster/connect-from.js'
-import { features, ownFeatures } from '../../../src/wire/features.js'
 import { engineKey } from '../../pd/cluster-kit.js'
 import { scenario, ways } from './importer.js'
 
@@ -213,17 +212,6 @@ scenario('concurrent ingests share a round, and the safe point drops their range
   t.match(await one.history('k'), { ranges: { length: 1 }, floorTs: safePoint })
   t.same(await one.watch({ prefix: 'k', from: commitTs }), ['TooOld'])
 })
-
-scenario(
-  'nothing is recorded while a store lacks the feature',
-  async (t, one) => {
-    const before = await one.now()
-    for (const [at, way] of ways.entries()) await one.ingest([`k${at}`], await one.now(), way)
-    t.same((await one.history('k')).ranges, [])
-    t.equal((await one.watch({ prefix: 'k', from: before })).length, ways.length)
-  },
-  { storeFeatures: ownFeatures & ~features.ingestHistory },
-)
 
 scenario('a running watch continues between many ingests on both sides of its key', async (t, one) => {
   const changes = one.client.watch({ key: 'k101x' })[Symbol.asyncIterator]()
