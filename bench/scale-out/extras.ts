@@ -14,7 +14,7 @@ export interface IdleCost {
   readonly cpuPercent: number
 }
 
-/** A new store sends frequent heartbeats, its regions hibernate, and V8 collects the garbage of its start. */
+/** A new store sends frequent heartbeats, its regions become quiet, and V8 collects the garbage of its start. */
 const idle = { waitSeconds: 45, seconds: 15 }
 
 export async function idleCost({ storePids }: NodeCluster, signal: AbortSignal): Promise<IdleCost> {

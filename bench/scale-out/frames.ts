@@ -9,7 +9,7 @@ import { NodeCluster } from './node-cluster.js'
 import { peersPerStore, quickMoves, regionsOf, splitAndBalance } from './placement.js'
 
 const storesPerNode = 8
-/** A turn begins by waking the hibernating regions, so its window begins later. */
+/** A turn begins by waking the idle regions, so its window begins later. */
 const leadSeconds = 2
 /** The most that this tree may take, as a share of what the other checkout takes. */
 const required = { frames: 0.5, cpu: 0.85 }

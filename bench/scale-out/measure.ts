@@ -31,8 +31,8 @@ export interface Window {
 }
 
 /**
- * A failed operation may have waited for its timeout, and a split stalls its region and invalidates the clients' routes. Results that 0.5.0
- * has saved have neither count.
+ * A failed operation may have waited for its timeout, and a split stalls its region and invalidates the clients' routes. A saved result
+ * may lack both counts.
  */
 export const isValidRound = ({ failed = 0, splits = 0 }: Partial<Window>): boolean => failed === 0 && splits === 0
 

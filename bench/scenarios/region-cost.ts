@@ -32,7 +32,7 @@ export async function runRegionCost(bench: Bench): Promise<void> {
   const idle = await idleOf(bench, cluster)
   note('RSS MiB: PD, stores', memoryOf(idle))
   note('idle CPU %: PD + stores', cpuOf(idle))
-  note('put ms: hibernated, active', await firstWrites(cluster, keys))
+  note('put ms: idle, active', await firstWrites(cluster, keys))
   const outage = await karstOutage('SIGKILL', cluster, keys, asleepMs)
   note('store killed: leaders, s until writable', `${outage.regions}, ${(outage.allMs / 1_000).toFixed(1)}`)
   const restartMs = await msOf(() => cluster.restart().then(() => cluster.writeEach(keys)))
@@ -44,15 +44,14 @@ export async function runRegionCost(bench: Bench): Promise<void> {
   await cluster.connection.pd.setPlacement(JSON.stringify(unmeetableRule))
   note('idle CPU with an unsatisfiable rule', cpuOf(await idleOf(bench, cluster, 5_000)))
   const cost: RegionCost = { regions, idle, outage, restartMs, idleAfterRestart: again }
-  // Programs read `report`, which is all that `--json` printed in 0.6.0.
-  printSection(bench, { ...tableOf([cells]), notes: [], figures: { ...cost, report: bench.lines } })
+  printSection(bench, { ...tableOf([cells]), notes: [], figures: { ...cost } })
 }
 
 const memoryOf = (idle: readonly Idle[]): string => idle.map(one => one.residentMib.toFixed(0)).join(', ')
 const cpuOf = ([pd, ...stores]: readonly Idle[]): string =>
   `${pd?.cpuPercent.toFixed(1)} + ${stores.reduce((sum, one) => sum + one.cpuPercent, 0).toFixed(1)}`
 
-/** Medians of the first and the second put into sleeping regions. The first includes asking PD for the way. */
+/** Medians of the first and the second put into idle regions. The first includes asking PD for the way. */
 async function firstWrites(cluster: KarstCluster, keys: readonly string[]): Promise<string> {
   const times: number[][] = [[], []]
   for (const key of keys.slice(0, wakeSamples))

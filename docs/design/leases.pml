@@ -36,7 +36,7 @@ byte sequence;
 byte respondedSequence;
 byte supportEpoch;
 bool isSupported;
-bool wantsPromise = true; /* false after the leadership has ended, or while the setting is off */
+bool wantsPromise = true; /* false after the leadership has ended; the model also lets A request the promise again */
 bool isGranted;
 bool isDue;
 

@@ -78,9 +78,6 @@ export function raftConfig(values: ConfigValues): StoreConfig {
     snapshotConcurrencyMax: values.number('server.concurrent-send-snap-limit'),
     regionHeartbeatMs: raftstore('pd-heartbeat-tick-interval'),
     storeHeartbeatMs: raftstore('pd-store-heartbeat-tick-interval'),
-    hibernateAfterMs: values.boolean('raftstore.hibernate-regions')
-      ? raftstore('hibernate-timeout')
-      : Number.MAX_SAFE_INTEGER,
     storeLeases: values.boolean('raftstore.hibernate-regions') && values.boolean('raftstore.store-leases'),
     peerStaleMs: raftstore('peer-stale-state-check-interval'),
     reserveDiskBytes: Math.min(

@@ -62,11 +62,11 @@ export const unusedTikvKeys: Readonly<Record<string, string>> = {
     check-request-snapshot-interval check-then-compact-force-bottommost-level check-then-compact-top-n clean-stale-peer-delay
     clean-stale-ranges-tick cleanup-import-sst-interval cmd-batch cmd-batch-concurrent-ready-max-count compaction-filter-enabled
     consistency-check-interval dev-assert disk-hang-timeout enable-v2-compatible-learner evict-cache-on-memory-ratio
-    follower-read-max-log-gap future-poll-size gc-peer-check-interval inspect-cpu-util-thd inspect-interval inspect-kvdb-interval
-    inspect-network-interval io-reschedule-concurrent-max-count io-reschedule-hotpot-duration leader-transfer-max-log-lag
-    local-read-batch-size lock-cf-compact-bytes-threshold lock-cf-compact-interval long-uncommitted-base-threshold
-    max-apply-unpersisted-log-limit max-entry-cache-warmup-duration max-leader-missing-duration max-manual-flush-rate
-    max-peer-down-duration max-snapshot-file-raw-size merge-check-tick-interval merge-max-log-gap messages-per-tick
+    follower-read-max-log-gap future-poll-size gc-peer-check-interval hibernate-timeout inspect-cpu-util-thd inspect-interval
+    inspect-kvdb-interval inspect-network-interval io-reschedule-concurrent-max-count io-reschedule-hotpot-duration
+    leader-transfer-max-log-lag local-read-batch-size lock-cf-compact-bytes-threshold lock-cf-compact-interval
+    long-uncommitted-base-threshold max-apply-unpersisted-log-limit max-entry-cache-warmup-duration max-leader-missing-duration
+    max-manual-flush-rate max-peer-down-duration max-snapshot-file-raw-size merge-check-tick-interval merge-max-log-gap messages-per-tick
     min-pending-apply-region-count notify-capacity pd-report-min-resolved-ts-interval perf-level periodic-full-compact-start-max-cpu
     periodic-full-compact-start-times prevote raft-engine-purge-interval raft-entry-cache-life-time raft-entry-max-size
     raft-log-compact-sync-interval raft-log-gc-threshold raft-log-reserve-max-ticks raft-max-election-timeout-ticks

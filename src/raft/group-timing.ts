@@ -17,8 +17,7 @@ const intervals = { guard: 1.4, election: 2 } as const
 
 /**
  * Keeps a group safe and its leadership stable while its members have different timing settings
- * (docs/design/leases.md). They exchange durations in ms, in fields that Raft does not use in these messages. Older
- * releases send 0 there, and ignore what they receive.
+ * (docs/design/leases.md). They exchange durations in ms, in fields that Raft does not use in these messages.
  *
  *   heartbeat response, acknowledgement   rejectHint   the follower's vote guard
  *   heartbeat, some appends               rejectHint   the leader's longest heartbeat interval
@@ -106,8 +105,7 @@ export class GroupTiming {
   onLeader({ type, rejectHint: intervalMs, vote: recordedMs }: Message): void {
     this.#elections = 0
     if (intervalMs === 0 && type !== MessageType.Heartbeat) return
-    // A heartbeat without an interval comes from an older release, which has no use for reports.
-    this.#isGuardKnown = intervalMs === 0 || (recordedMs > 0 && recordedMs <= this.#guard.reportedMs)
+    this.#isGuardKnown = recordedMs > 0 && recordedMs <= this.#guard.reportedMs
     const { tickMs, leaseTicks, electionTicks, idleHeartbeatTicks, guardMs } = this.#guard.timing
     const isSlower = intervalMs > Math.ceil(idleHeartbeatTicks * tickMs)
     // The leader shortens an even longer interval as soon as it has this node's report.

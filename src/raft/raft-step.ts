@@ -33,13 +33,6 @@ export function dueTick(raft: Raft): number {
   return raft.promotable() && raft.promisedTerm === 0 ? since + raft.randomizedElectionTicks : Infinity
 }
 
-/** Restarts the timers after hibernation, as if no time had passed for the group. */
-export function resume(raft: Raft): void {
-  raft.electionSince = raft.ticks.now
-  if (raft.role === 'leader') raft.heartbeatSince = raft.clockTick - raft.heartbeatTicks
-  else if (raft.lead !== noNode) raft.restartGuard()
-}
-
 /** Handles any message. One from an older term is not processed, and one from a newer term makes this node a follower. */
 export function step(raft: Raft, received: Message): StepResult {
   if (received.term !== 0 && received.term < raft.term) return stepOldTerm(raft, received)

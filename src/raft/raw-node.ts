@@ -25,7 +25,7 @@ import { maybeSendAppend, maybeSendSnapshot, sendCommit, sendWithheld, withhold 
 import { proposeData } from './raft-leader.js'
 import { endPromise, promise } from './raft-promise.js'
 import type { PromiseRequest } from './raft-promise.js'
-import { dueTick, resume, step, tick } from './raft-step.js'
+import { dueTick, step, tick } from './raft-step.js'
 import { Raft } from './raft.js'
 import type { ReadState, StepResult } from './raft.js'
 import {
@@ -222,15 +222,13 @@ export class RawNode {
     return dueTick(this.#raft)
   }
 
-  /**
-   * Resumes after hibernation, during which all members agreed to stop ticking. The node continues as if it had just received
-   * messages from them, and a leader sends heartbeats at the next tick.
-   */
+  /** On a leader that has skipped ticks: restarts its quorum check, and sends heartbeats at the next tick. */
   resume(): void {
-    resume(this.#raft)
+    this.restartTimers()
+    this.#raft.heartbeatSince -= this.#raft.heartbeatTicks
   }
 
-  /** Like `resume` on a leader, but its next heartbeats follow only after a whole interval. */
+  /** Like `resume`, but the next heartbeats follow only after a whole interval. */
   restartTimers(): void {
     this.#raft.electionSince = this.#raft.ticks.now
     this.#raft.heartbeatSince = this.#raft.clockTick

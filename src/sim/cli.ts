@@ -47,7 +47,7 @@ export function register(program: Command): void {
       '--one-zone',
       'cluster level: no distant zones, shared hosts, mixed timings, freezes, degraded machines or kvproto',
     )
-    .option('--no-store-leases', 'cluster level: regions hibernate, instead of using leases between stores')
+    .option('--no-store-leases', 'cluster level: regions use Raft heartbeats instead of leases between stores')
     .option('--usual-knobs', 'cluster level: keep internal sizes and counts at their production values')
     .option('--json', 'print one JSON object per run')
     .addHelpText(
@@ -92,7 +92,7 @@ async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, 
       : undefined
   const disksFail = flags.disks === true || simulator.needsDiskFaults
   const drawsKnobs = flags.usualKnobs !== true && !simulator.hasBugs
-  const hasStoreLeases = flags.storeLeases && !simulator.needsHibernation
+  const hasStoreLeases = flags.storeLeases && !simulator.needsRaftHeartbeats
   const isOneZone = flags.oneZone === true
   const options = { seed, untilMs: flags.until, print, disksFail, isOneZone, drawsKnobs, hasStoreLeases }
   const { outcome, otherHash } =

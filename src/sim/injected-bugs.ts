@@ -16,7 +16,7 @@ export interface Simulator {
   /** One of the bugs shows only with `--disks`. */
   readonly needsDiskFaults: boolean
   /** One of the bugs shows only with `--no-store-leases`. */
-  readonly needsHibernation: boolean
+  readonly needsRaftHeartbeats: boolean
 }
 
 interface Bug {
@@ -63,7 +63,7 @@ async function loadTools(): Promise<BugTools | undefined> {
 export async function simulatorFor(sim: Command): Promise<Simulator> {
   const { plant } = sim.opts<{ plant?: string }>()
   if (plant === undefined)
-    return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false, needsHibernation: false }
+    return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false, needsRaftHeartbeats: false }
   const tools =
     (await loadTools()) ??
     sim.error(
@@ -105,7 +105,7 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
       report: (...args) => `${built.report(...args)} --plant ${all.name}`,
       hasBugs: true,
       needsDiskFaults: all.disks,
-      needsHibernation: !all.storeLeases,
+      needsRaftHeartbeats: !all.storeLeases,
     }
   } finally {
     rmSync(folder, { recursive: true, force: true })

@@ -36,7 +36,6 @@ export const defaultStoreConfig: StoreConfig = {
   regionHeartbeatMs: 10_000,
   storeHeartbeatMs: 5_000,
   peerStaleMs: 300_000,
-  hibernateAfterMs: 5_000,
   storeLeases: true,
   stopQuietMs: 150,
   reserveDiskBytes: 256 * mebibyte,

@@ -20,7 +20,6 @@ import { Lifecycle } from './membership/lifecycle.js'
 import { Merges } from './merge/merges.js'
 import { CatchUp } from './peer/catch-up.js'
 import { HandOver } from './peer/hand-over.js'
-import { Hibernation } from './peer/hibernation.js'
 import type { Peer, PeerContext } from './peer/peer.js'
 import { entryKnobs } from './peer/proposals.js'
 import { onRoleChange } from './peer/role-change.js'
@@ -58,7 +57,6 @@ export class StoreParts {
   readonly splits: Splits
   readonly splitChecker: SplitChecker
   readonly loads: LoadSplits
-  readonly hibernation: Hibernation
   readonly leases: StoreLeases
   readonly handOver: HandOver
   readonly lifecycle: Lifecycle
@@ -98,7 +96,6 @@ export class StoreParts {
     const splits = (this.splits = new Splits(shared, turn))
     this.splitChecker = new SplitChecker(shared, splits)
     const loads = (this.loads = new LoadSplits(shared, splits))
-    const hibernation = (this.hibernation = new Hibernation(shared))
     const leases = (this.leases = new StoreLeases(shared, markDirty))
     const handOver = (this.handOver = new HandOver(shared, turn))
     this.#jointExit = new JointExit(shared, turn, handOver)
@@ -140,7 +137,7 @@ export class StoreParts {
       mergeTargetOf: peer => merges.mergeTargetOf(peer),
       onIngested: peer => this.#onIngested(peer),
     }))
-    this.router = new RaftRouter({ shared, turn, lifecycle, hibernation, leases, heartbeats, ingests, disk })
+    this.router = new RaftRouter({ shared, turn, lifecycle, leases, heartbeats, ingests, disk })
     this.checks = new CheckPoints(shared, turn, quarantine)
     this.unsafeRecovery = new UnsafeRecovery({
       shared,

@@ -7,7 +7,6 @@ import type { RegionHeartbeats } from './heartbeat/region-heartbeats.js'
 import type { Ingests } from './ingest/ingests.js'
 import type { StoreLeases } from './liveness/store-leases.js'
 import type { Lifecycle } from './membership/lifecycle.js'
-import type { Hibernation } from './peer/hibernation.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 import type { Turn } from './turn.js'
@@ -19,7 +18,6 @@ export interface RouterPorts {
   readonly shared: Pick<StoreShared, 'counters' | 'disks' | 'env' | 'guarded' | 'neighbours' | 'peers' | 'timetable'>
   readonly turn: Turn
   readonly lifecycle: Lifecycle
-  readonly hibernation: Hibernation
   readonly leases: StoreLeases
   readonly heartbeats: RegionHeartbeats
   readonly ingests: Ingests
@@ -60,15 +58,13 @@ export class RaftRouter {
 
   /** Drops messages that no correct peer could have sent. Stepping one could crash the process, now or at the next start. */
   step(peer: Peer, envelope: RaftEnvelope): void {
-    const { shared, turn, hibernation, heartbeats } = this.#ports
+    const { shared, turn, heartbeats } = this.#ports
     const damaged = peer.damagedMembers.size
-    hibernation.beforeStep(peer, envelope.message)
     const wasPromised = peer.isPromised
     const defect = peer.step(envelope)
     // A later leader has ended the promise, so the election timer runs again.
     if (wasPromised && !peer.isPromised) shared.timetable.plan(peer)
     if (defect !== undefined) return this.#countRefused(envelope, defect)
-    hibernation.afterStep(peer, envelope)
     if (envelope.message.type === MessageType.PreVote && peer.promises?.onPreVote(envelope.from.peerId) === true)
       shared.timetable.plan(peer)
     shared.disks.onMessage(envelope.from.storeId, envelope.message)
@@ -101,21 +97,18 @@ export class RaftRouter {
 
   /** The store may be down, so leaders probe their followers there, and followers of a leader there campaign early. */
   #reportLinkDown(peer: Peer, storeId: StoreId): void {
-    const { shared, turn, hibernation } = this.#ports
+    const { shared, turn } = this.#ports
     if (peer.isLeader) {
       const lost = peer.region?.peers.filter(one => one.storeId === storeId) ?? []
-      if (lost.length > 0) hibernation.wake(peer)
       for (const { peerId } of lost) peer.node.reportUnreachable(peerId)
       if (peer.hasWork) turn.markDirty(peer)
     } else if (peer.leaderRef?.storeId === storeId) {
-      peer.wake()
       peer.driver.campaignEarly(shared.env.random.below(3))
       shared.timetable.plan(peer)
     }
   }
 
-  onLinkUp(storeId: StoreId, features: bigint): void {
-    this.#ports.leases.onLinkUp(storeId, features)
+  onLinkUp(storeId: StoreId, _features?: bigint): void {
     this.#ports.shared.neighbours.onLinkUp(storeId)
   }
 }

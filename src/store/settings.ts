@@ -46,9 +46,7 @@ export interface StoreConfig {
   readonly regionHeartbeatMs: number
   readonly storeHeartbeatMs: number
   readonly peerStaleMs: number
-  /** A region without reads or writes for this long hibernates (peer/hibernation.ts). */
-  readonly hibernateAfterMs: number
-  /** Whether this store's leaders use leases between stores (liveness/store-leases.ts) instead of hibernation. */
+  /** Whether this store's leaders use leases between stores (liveness/store-leases.ts). Otherwise even idle ones send Raft heartbeats. */
   readonly storeLeases: boolean
   /** How long another store must respond again after an outage before leaders are transferred to it. Default: 10 s. */
   readonly stableMs?: number

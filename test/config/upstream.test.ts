@@ -8,6 +8,7 @@ import type { Schema } from '../../src/config/fields.js'
 import { loadConfig } from '../../src/config/load.js'
 import type { ConfigInput, ConfigValues } from '../../src/config/load.js'
 import { pdSchema, pdSettings } from '../../src/config/pd-schema.js'
+import { raftConfig } from '../../src/config/raft-settings.js'
 import { storeSchema, storeSettings } from '../../src/config/store-schema.js'
 import { readTomlLines } from '../../src/config/toml.js'
 import { LineDecoder } from '../../src/runtime/files/text-file.js'
@@ -206,3 +207,14 @@ void t.test("each of TiKV's compressions of the last level stands for one that e
   t.same(compressionOf(file), { default: 'no', write: 'lz4' })
   t.same(valuesOf(storeSchema, file).warnings, [])
 })
+
+t.test(
+  'either hibernate-regions or store-leases turns store leases off, and hibernate-timeout has no effect',
+  async t => {
+    const hasLeases = (line: string): boolean => raftConfig(valuesOf(storeSchema, `[raftstore]\n${line}`)).storeLeases
+    t.strictSame(['', 'hibernate-regions = false', 'store-leases = false'].map(hasLeases), [true, false, false])
+    t.strictSame(valuesOf(storeSchema, '[raftstore]\nhibernate-timeout = "1s"').warnings, [
+      'these TiKV settings have no effect in karst: raftstore.hibernate-timeout',
+    ])
+  },
+)

@@ -35,7 +35,7 @@ const faults: Record<string, (c: Cluster, name: string) => void> = {
 for (const [what, strike] of Object.entries(faults)) {
   // Two voters are equally far from their quorum, and cannot elect a leader while one log hangs.
   const stores = what === 'slow links' || what === 'a hung log' ? 3 : 2
-  t.test(`hibernating leaders leave a store with ${what}, without PD, with ${stores} voters`, t =>
+  t.test(`quiet leaders leave a store with ${what}, without PD, with ${stores} voters`, t =>
     play(t, { members: 1, stores, pd: { maxReplicas: stores } }, async c => {
       await c.split('h', 'p')
       const { raw } = c.client()

@@ -3,10 +3,7 @@ import { threeZones } from '../client/sim-cluster.js'
 import { isLong, rounds } from '../long.js'
 import { Zones, zoneRules } from './zones-kit.js'
 
-const zones = await Zones.start(
-  { geo: threeZones(), store: { stableMs: 1_000, storeHeartbeatMs: 1_000, hibernateAfterMs: 1_000 } },
-  'c',
-)
+const zones = await Zones.start({ geo: threeZones(), store: { stableMs: 1_000, storeHeartbeatMs: 1_000 } }, 'c')
 const { cluster, pd, client, leaders, pdLeader } = zones
 const { geography, world } = cluster
 
@@ -20,7 +17,7 @@ function partition(leading: string, isBothWays: boolean): void {
         zoneRules(...['a', 'b', 'c'].map(zone => [zone, zone === leading ? 'leader' : 'voter'] as const)),
       )
       await zones.until(
-        'the leaders are in place, and hibernate',
+        'the leaders are in place, and quiet',
         () =>
           leaders() === leading &&
           pdLeader() === 'a' &&

@@ -83,7 +83,7 @@ t.test('the only replica cannot read the row of a conditional write', t =>
   }),
 )
 
-t.test('replicas under load, and hibernating ones, are not reported', t =>
+t.test('replicas under load, and idle ones, are not reported', t =>
   play(t, { members: 1, stores: 3 }, async c => {
     const { raw } = c.client()
     for (let second = 0; second < 45; second++) {

@@ -96,7 +96,7 @@ t.test('one cluster gets priorities and rules, and then loses zone a', async t =
       geography.heal()
       await cluster.pause(3_000)
     }
-    // A hibernating region, and PD with luck, sit out a flap.
+    // An idle region, and PD with luck, sit out a flap.
     const writes = { isOn: true }
     const writing = (async (): Promise<void> => {
       for (; writes.isOn; await cluster.pause(500))

@@ -122,8 +122,6 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   /** What is on in the cluster. */
   features = ownFeatures
   snapshots = 0
-  /** The stores that do not know GetLogNeeds, like 0.7.0. */
-  readonly oldStores = new Set<number>()
   /** The stores that PD counts as down. */
   readonly downStores = new Set<number>()
 
@@ -235,7 +233,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   isCut(from: number, to: number): boolean {
     return this.cut.has(`${from}>${to}`)
   }
-  /** Connections stand between all that run: without them nobody sleeps. */
+  /** Reports a connection between all running stores. */
   link(): void {
     const running = this.machines.filter(({ store }) => store !== undefined)
     for (const one of running) for (const other of running) if (one !== other) one.store!.onLinkUp(other.id)
@@ -287,7 +285,6 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
         })
       }
       if (name === 'GetLogNeeds') {
-        if (this.oldStores.has(to)) return reply({ kind: 'Unimplemented', what: name })
         const firstIndexes = target.logNeeds((request as Requests['GetLogNeeds']).regionIds)
         return answer({ answered: true, result: { ok: true, value: { firstIndexes } } as RpcResult<N> })
       }

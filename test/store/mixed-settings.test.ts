@@ -14,7 +14,7 @@ const smallest: Partial<StoreConfig> = {
   snapshotChunkBytes: 4 << 10,
   logGcCountLimit: 1,
   lazyAppendMs: 0,
-  hibernateAfterMs: 100,
+  storeLeases: true,
 }
 const largest: Partial<StoreConfig> = {
   raftMessageBytesMax: 8 * mib,
@@ -24,7 +24,7 @@ const largest: Partial<StoreConfig> = {
   snapshotChunkBytes: 4 * mib,
   logGcCountLimit: 100_000_000,
   lazyAppendMs: 1_000,
-  hibernateAfterMs: 86_400_000,
+  storeLeases: false,
 }
 
 for (const [name, ofLeader, ofOthers] of [

@@ -1,4 +1,4 @@
-/** What has gone wrong with regions in other databases: merges, stale peers, hibernation, joint changes, transfers, mass starts. */
+/** What has gone wrong with regions in other databases: merges, stale peers, idle regions, joint changes, transfers, mass starts. */
 import t from 'tap'
 import type { Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'

@@ -125,7 +125,7 @@ class Load {
     this.#makeValue = valueMaker(plan.valueBytes, 'scale-out', cluster.plan.seed)
   }
 
-  /** Each client writes to each region once. That fills its routes, opens all connections, and wakes the hibernating regions. */
+  /** Each client writes to each region once. That fills its routes, opens all connections, and wakes the idle regions. */
   async touchRegions(): Promise<void> {
     for (const { client } of this.#cluster.clients) {
       const write = (key: string): Promise<unknown> =>

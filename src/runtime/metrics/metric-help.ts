@@ -268,10 +268,11 @@ const sentences: Readonly<Record<string, string>> = {
   store_regions: 'Replicas of regions on this store.',
   store_checks_pending: 'Regions on this store that wait for an automatic consistency check.',
   store_regions_inconsistent: 'Regions on this store whose replicas differed in their last consistency check.',
-  store_regions_asleep: 'Replicas without Raft timers: they hibernate, or rely on leases between stores.',
+  store_regions_asleep: 'Replicas without Raft timers, which rely on leases between stores.',
   store_lease_messages_sent_total: 'Lease heartbeats and their responses sent to other stores.',
   store_lease_withdrawals_total: "Times that this store stopped supporting the leases of another store's leaders.",
-  store_region_ticks_total: 'Raft ticks processed, summed over regions; hibernating regions are not ticked.',
+  store_region_ticks_total:
+    'Raft ticks processed, summed over regions; idle regions with leases between stores are not ticked.',
   store_replicas_checked_total:
     'Replicas in consistency checks of regions led here; any that differs or is unreadable needs an operator.',
   store_turns_total: 'Processing rounds of the store; each handles the pending work of all regions.',

@@ -251,7 +251,7 @@ class BurstPhase {
     }
   }
 
-  /** Sends every call at once, as TiKV's clients and earlier releases do. Only the store can then limit the load. */
+  /** Sends every call at once, as TiKV's clients do. Only the store can then limit the load. */
   #windowless(env: SimEnv, channelTo: (address: string) => RpcChannel): (number: number) => Promise<string> {
     const world = this.#world
     const keyspace = this.#burst.sender === 'gateway' ? rawKeyspaceOf(world.plan) : 0

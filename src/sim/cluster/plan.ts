@@ -77,8 +77,8 @@ export interface ClusterPlan {
   readonly gateway?: GatewayPlan
   /** If undefined, no consumer follows the change feed. */
   readonly feed?: FeedPlan
-  /** With leases between stores: the mean ms between switches of a store's setting (0 for none), and the regions without requests. */
-  readonly storeLeases?: { readonly switchMs: number; readonly quietRegions: number }
+  /** With leases between stores: whether some processes start with the setting off, and the regions without requests. */
+  readonly storeLeases?: { readonly isMixed: boolean; readonly quietRegions: number }
   /** If undefined, all knobs have their usual values. */
   readonly knobs?: DrawnKnobs | undefined
 }
@@ -241,7 +241,7 @@ function withEverything(plan: ClusterPlan): ClusterPlan {
     checksMs: 700,
     faults: { ...faults, rates, downMeanMs: Math.min(faults.downMeanMs, 1_000) },
     admin: { ...admin, split: 2_000, transfer: 2_000, merge: 1_500 },
-    store: { ...store, hibernateAfterMs: 100, splitRequestsMin: 40, splitDetectSeconds: 2 },
+    store: { ...store, splitRequestsMin: 40, splitDetectSeconds: 2 },
     pd: { ...pd, leaderScheduleLimit, regionScheduleLimit, mergeScheduleLimit },
   }
 }
@@ -277,7 +277,6 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
       ...(checksMs > 0 && { consistencyCheckMs: 20_000 }),
       ttlCheckMs: expiry.pick([200, 1_500])!,
       gcCheckMs: gc.pick([50, 600])!,
-      hibernateAfterMs: random.fork('sleep').pick([100, 100, 700, 5_000])!,
       ...drawSplitSizes(random.fork('sizes')),
     },
     pd: {
@@ -444,7 +443,7 @@ export function describeCluster(plan: ClusterPlan): string {
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
     `merges=${plan.pd.mergeScheduleLimit} barriers=${plan.barrierMs}ms ` +
     `old-letters=${plan.oldMessagesMs}ms birth-kills=${plan.bootstrapKills} schedulers=${plan.schedulersMs}ms ` +
-    `pd-members=${plan.pdMembersMs}ms checks=${plan.checksMs}ms sleep=${store.hibernateAfterMs}ms; ` +
+    `pd-members=${plan.pdMembersMs}ms checks=${plan.checksMs}ms; ` +
     `${kinds.join(' ') || 'no admin'}; ${describeTransactions(plan.transactions)}; ` +
     describePlacement(plan)
   )

@@ -28,7 +28,6 @@ import {
   hasManyRegions,
   describeStoreLeases,
   restDeadlineOf,
-  switchStoreLeases,
   withoutStoreLeases,
   withStoreLeases,
 } from './store-leases.js'
@@ -124,7 +123,6 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
       await runUnlessCut(runUntil, isCut, run => freezes.runAlone(run))
     }
     world.startFaults()
-    switchStoreLeases(world)
     await runUntil(world.scheduler.now + plan.safetyMs)
     if (options.lastPhase === 'safety') untilMs = world.scheduler.now
     state.phase = 'liveness'

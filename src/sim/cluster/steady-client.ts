@@ -16,7 +16,7 @@ const usualTimeoutMs = 10_000
 /** The mean pause between calls of one kind. The load stays below the rate at which some seeds split a region. */
 const thinkMs = 400
 const trickleMs = 5_000
-/** In some seeds the cluster is idle until this long before the settling time ends, so that its regions hibernate. */
+/** In some seeds the cluster is idle until this long before the settling time ends, so that its regions are quiet. */
 const lateStartMs = 10_000
 /** The default time limit of a transaction with its retries. */
 const transactMsMin = 30_000

@@ -10,7 +10,7 @@ import { IdentityKeeper } from '../../datadir/store-identity.js'
 import type { StoreIdentity } from '../../datadir/store-identity.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
 import { surveyHandler } from '../../recovery/store-survey.js'
-import type { StoreApi, StoreConfig } from '../../store/api.js'
+import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RangeReads } from '../../txn/api.js'
 import { ownFeatures } from '../../wire/features.js'
@@ -38,7 +38,6 @@ export class StoreHost {
   links: RaftLinks | undefined
   /** Gives each new store a new port, because PD does not let two stores share an address. */
   #generation = 0
-  #config: StoreConfig | undefined
   /** The lease in the settings of the current process. */
   leaseMs = 0
   /** Set before the first boot in runs that have a log backup. */
@@ -90,15 +89,6 @@ export class StoreHost {
     })
   }
 
-  /** Changes the setting of the running process. */
-  setStoreLeases(storeLeases: boolean): void {
-    this.node.env?.post(0, () => {
-      this.node.note('store-leases', storeLeases ? 'on' : 'off')
-      Object.assign(this.#config ?? {}, { storeLeases })
-      this.store?.onConfigChanged()
-    })
-  }
-
   /** Wipes the disk, and with it the store's identity. */
   wipe(): void {
     this.#assembly = undefined
@@ -117,13 +107,12 @@ export class StoreHost {
     const config = drawStoreSettings(world.plan, env.random.fork('settings'))
     this.leaseMs = config.leaseMs
     if (config !== world.plan.store) node.note('timings', describeSettings(config))
-    this.#config = world.plan.storeLeases === undefined ? config : { ...config }
     const keeper = new IdentityKeeper({ raftLog, engine: disk.openEngine(env), folder: undefined })
     const assembly = (this.#assembly = new StoreAssembly({
       env,
       secret: world.secret,
       pdAddresses: world.pdAddresses,
-      config: this.#config,
+      config,
       features: ownFeatures,
       keeper,
       raftLog,

@@ -1,4 +1,4 @@
-/** Leases between stores in a cluster seed: stores that switch the setting, and many regions without requests. */
+/** Leases between stores in a cluster seed: stores that disagree on the setting, and many regions without requests. */
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { OracleFailure } from '../failure.js'
 import { rawKeyOf } from '../gateway/stored-keys.js'
@@ -10,8 +10,6 @@ const file = 'sim/cluster/store-leases.ts'
 /** A seed with this many regions costs as much as several others, so few seeds have them. */
 const many = { regions: 200, share: 0.06, safetyMs: 12_000, moveMs: 1_000 }
 const splitMsMax = 60_000
-/** The share of seeds that start with the setting off. Regions still hibernate during a rolling upgrade. */
-const hibernatingShare = 0.1
 
 export const withoutStoreLeases = (plan: ClusterPlan): ClusterPlan => ({
   ...plan,
@@ -19,14 +17,14 @@ export const withoutStoreLeases = (plan: ClusterPlan): ClusterPlan => ({
 })
 
 export function withStoreLeases(plan: ClusterPlan, random: SimRandom): ClusterPlan {
-  const switchMs = random.pick([0, 0, 400, 3_000])!
+  const isMixed = random.pick([false, false, false, true])!
   const quietRegions = random.chance(many.share) ? many.regions : random.pick([0, 0, 8])!
-  const leased = { ...plan, storeLeases: { switchMs, quietRegions } }
-  if (quietRegions < many.regions) return random.chance(hibernatingShare) ? withoutStoreLeases(leased) : leased
+  if (quietRegions < many.regions) return { ...plan, storeLeases: { isMixed, quietRegions } }
   // PD could not merge, move or replace so many regions within the deadlines of a run.
   const limits = { mergeScheduleLimit: 0, leaderScheduleLimit: 0, regionScheduleLimit: 0, maxStoreDownMs: 3_600_000 }
   return {
-    ...leased,
+    ...plan,
+    storeLeases: { isMixed: false, quietRegions },
     safetyMs: many.safetyMs,
     schedulersMs: 0,
     placement: undefined,
@@ -36,10 +34,10 @@ export function withStoreLeases(plan: ClusterPlan, random: SimRandom): ClusterPl
   }
 }
 
-export const describeStoreLeases = ({ store, storeLeases }: ClusterPlan): string =>
+export const describeStoreLeases = ({ storeLeases }: ClusterPlan): string =>
   storeLeases === undefined
     ? ''
-    : `; store leases ${store.storeLeases ? 'on' : 'off'} switch=${storeLeases.switchMs}ms quiet-regions=${storeLeases.quietRegions}`
+    : `; store leases ${storeLeases.isMixed ? 'off on some stores' : 'on'} quiet-regions=${storeLeases.quietRegions}`
 
 /** Splits off the plan's regions without requests. @param pass  lets some time pass */
 export async function createQuietRegions(world: ClusterWorld, pass: () => Promise<void>): Promise<void> {
@@ -83,18 +81,6 @@ export function restDeadlineOf(world: ClusterWorld, waitMs: number): () => numbe
     }
     return Math.min(startedMs + many.moveMs * moved.size, changedMs) + waitMs
   }
-}
-
-/** Until the faults end, single stores switch the setting. They keep their last value, so some clusters heal with both. */
-export function switchStoreLeases(world: ClusterWorld): void {
-  const { plan, scheduler, random } = world
-  const meanMs = plan.storeLeases?.switchMs ?? 0
-  if (meanMs === 0) return
-  scheduler.after(random.exponential(meanMs), () => {
-    if (world.isHealed) return
-    random.pick(world.storeHosts)!.setStoreLeases(random.chance(0.6))
-    switchStoreLeases(world)
-  })
 }
 
 export const hasManyRegions = ({ storeLeases }: ClusterPlan): boolean => storeLeases?.quietRegions === many.regions

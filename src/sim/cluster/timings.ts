@@ -1,4 +1,4 @@
-/** Raft timings that differ between processes, and between the starts of one process, as during a rolling change. */
+/** Raft timings and lease settings that differ between processes, and between the starts of one process, as during a rolling change. */
 import { assert } from '../../common/assert.js'
 import { checkPdConfig, defaultPdConfig } from '../../pd/config.js'
 import type { PdConfig } from '../../pd/config.js'
@@ -10,6 +10,8 @@ import type { ClusterPlan } from './plan.js'
 /** The share of the seeds whose processes have different timings. */
 const timingsShare = 0.3
 const electionTicksMax = 15
+/** If the stores of a seed disagree on `storeLeases`, the share of processes that have it on. */
+const leasedShare = 0.6
 
 /** Lets each process draw its tick from a list. Distant zones get no tick below the default. */
 export function withTimings(plan: ClusterPlan, random: SimRandom): ClusterPlan {
@@ -29,7 +31,12 @@ export const describeTimings = ({ ticksMs }: ClusterPlan): string =>
 export const longestElectionMs = ({ ticksMs = [0] }: ClusterPlan): number => 2 * electionTicksMax * Math.max(...ticksMs)
 
 /** The settings of a store's next process. */
-export function drawStoreSettings({ store, ticksMs }: ClusterPlan, random: SimRandom): StoreConfig {
+export function drawStoreSettings(plan: ClusterPlan, random: SimRandom): StoreConfig {
+  const config = drawStoreTimings(plan, random)
+  return plan.storeLeases?.isMixed === true ? { ...config, storeLeases: random.chance(leasedShare) } : config
+}
+
+function drawStoreTimings({ store, ticksMs }: ClusterPlan, random: SimRandom): StoreConfig {
   if (ticksMs === undefined) return store
   const tickMs = random.pick(ticksMs)!
   const leaseTicks = random.pick([5, 7, 7])!
@@ -59,9 +66,9 @@ export function drawPdSettings({ pd, ticksMs }: ClusterPlan, random: SimRandom):
   return { ...pd, ...timings }
 }
 
-/** The timings among a process's settings, for the trace. */
+/** The drawn ones among a process's settings, for the trace. */
 export const describeSettings = (config: object): string =>
   Object.entries(config)
-    .filter(([name]) => /^(tickMs|leaseMs)$|Ticks/.test(name))
+    .filter(([name]) => /^(tickMs|leaseMs|storeLeases)$|Ticks/.test(name))
     .map(([name, value]) => `${name}=${String(value)}`)
     .join(' ')

@@ -77,8 +77,8 @@ export class LogNeeds {
   #isDown(peer: Peer, id: PeerId, storeId: StoreId): boolean {
     const { deps, env, neighbours } = this.#shared
     if (deps.isStoreDown?.(storeId) !== true) return false
-    // After an election or hibernation, a silent member counts as alive for a while.
-    if (!neighbours.isLinked(storeId) || peer.isAsleep) return true
+    // After an election, a silent member counts as alive for a while.
+    if (!neighbours.isLinked(storeId)) return true
     return !peer.isAlive(id, env.clock.monotonicMs(), storeLimits.peerDownMs)
   }
 
@@ -114,12 +114,9 @@ export class LogNeeds {
     const regionIds = peers.map(({ regionId }) => regionId)
     channel.send('GetLogNeeds', { regionIds }, { timeoutMs: requestMsMax }, call => {
       const result = call.answered ? call.result : undefined
-      // A leader of 0.7.0 keeps little itself, and its followers must not wait for a response that never comes.
-      const isOld = result?.ok === false && result.error.kind === 'Unimplemented'
       for (const [at, peer] of peers.entries()) {
         const first = result?.ok === true ? (result.value.firstIndexes[at] ?? 0) : 0
-        if (isOld) this.#reported.set(peer, peer.node.committed)
-        else if (first > 0) this.#reported.set(peer, first - 1)
+        if (first > 0) this.#reported.set(peer, first - 1)
       }
       this.#shared.guarded(end)
     })

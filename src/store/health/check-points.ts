@@ -26,7 +26,6 @@ type Shared = Pick<
   | 'peers'
   | 'pins'
   | 'safePoint'
-  | 'supports'
   | 'table'
   | 'ttlClock'
 >
@@ -56,7 +55,7 @@ export class CheckPoints implements StoreChecks {
   }
 
   takeDue(): DueCheck | undefined {
-    return this.#shared.supports('consistencyCheck') ? this.schedule.takeDue() : undefined
+    return this.schedule.takeDue()
   }
 
   conclude(...outcome: Parameters<StoreChecks['conclude']>): void {
@@ -77,14 +76,11 @@ export class CheckPoints implements StoreChecks {
 
   propose(context: RequestContext, safePoint: Ts, done: Parameters<StoreChecks['propose']>[2]): void {
     const shared = this.#shared
-    const busy = (reason: string): void => {
-      done(err({ kind: 'ServerIsBusy', reason, backoffMs: 100 }))
-    }
-    if (!shared.supports('consistencyCheck')) return busy('not every node has reported support for consistency checks')
     const found = leaderFor(shared, context, { start: emptyBytes, end: emptyBytes, single: false, isWhole: true })
     if (!found.ok) return done(found)
     const peer = found.value
-    if (shared.isStopped || peer.isHandingOver) return busy('a leader transfer is in progress')
+    if (shared.isStopped || peer.isHandingOver)
+      return done(err({ kind: 'ServerIsBusy', reason: 'a leader transfer is in progress', backoffMs: 100 }))
     const data = new Uint8Array(entryHeaderBytes + tsBytes)
     writeEntryHeader(data, {
       kind: EntryKind.Check,

@@ -28,7 +28,7 @@ export const diskStateText = [
  * What this store knows about its own disk and those of other stores.
  *
  * A follower reports its disk's state in each heartbeat response (peer/heartbeat-signals.ts). Leaders therefore learn it
- * without PD and without any write. An older release always reports a healthy disk; PD's list of full stores covers it.
+ * without PD and without any write. PD's list of full stores covers those that send this store no responses.
  */
 export class DiskStates {
   readonly #storeId: StoreId
@@ -59,18 +59,14 @@ export class DiskStates {
     return this.#reports.get(storeId)?.state ?? DiskState.Healthy
   }
 
-  /** How far another store has reported to be from its quorums; 0 if it is near, or runs an older release. */
+  /** How far another store has reported to be from its quorums; 0 if it is near. */
   quorumRttMsOf(storeId: StoreId): number {
     return this.#reports.get(storeId)?.quorumRttMs ?? 0
   }
 
-  /** How late another store has reported its timers to be; Infinity if it has not measured that, or runs an older release. */
+  /** How late another store has reported its timers to be; Infinity if it has not measured that. */
   loopDelayMsOf(storeId: StoreId): number {
     return this.#reports.get(storeId)?.loopDelayMs ?? Infinity
-  }
-
-  get isAnyReportedDegraded(): boolean {
-    return [...this.#reports.values()].some(({ state }) => state !== DiskState.Healthy)
   }
 
   /** Whether another store has reported that it is below its reserve, or PD has. */
@@ -120,7 +116,7 @@ export class DiskStates {
     this.#update()
   }
 
-  /** Call it once per poll. Reports expire, because hibernating regions bring no new ones. */
+  /** Call it once per poll. Reports expire, because a store that is down, or has no follower of this store's leaders, sends no new ones. */
   expire(ageMax: number): void {
     for (const [storeId, report] of this.#reports) if (++report.age > ageMax) this.#reports.delete(storeId)
     this.#update()

@@ -12,16 +12,7 @@ import { TargetProbes } from './target-probes.js'
 
 type Shared = Pick<
   StoreShared,
-  | 'activeLeaders'
-  | 'conditions'
-  | 'deps'
-  | 'disks'
-  | 'env'
-  | 'later'
-  | 'neighbours'
-  | 'peers'
-  | 'supports'
-  | 'timetable'
+  'activeLeaders' | 'conditions' | 'deps' | 'disks' | 'env' | 'later' | 'neighbours' | 'peers'
 >
 
 /**
@@ -30,8 +21,6 @@ type Shared = Pick<
  */
 const roundPeersMax = 64
 const roundMs = 25
-/** A store whose last report is this many polls old is asked for a new one. A slow or hung store asks at every poll. */
-const probeAge = 2
 /** A target must sync, or run its timers, this many times faster. Single syncs of equally slow disks differ by less. */
 const fasterFactor = 4
 /** A target must be this many times nearer to its quorums. */
@@ -62,12 +51,8 @@ export class LeaderEviction {
 
   /** Call it once per poll, after the conditions are updated. */
   poll(): void {
-    const { conditions, disks } = this.#shared
-    // A 0.4.0 store always reports a healthy state, and would get all leaders in an outage of PD. It lacks this feature.
-    this.#signs = conditions.evicting.filter(
-      ({ kind }) => kind !== 'pd-unreachable' || this.#shared.supports('nodeState'),
-    )
-    if (disks.own !== DiskState.Healthy || disks.isAnyReportedDegraded) this.#requestReports()
+    const { conditions } = this.#shared
+    this.#signs = conditions.evicting
     // Probes go on while a condition is held, because they are also writes with which this store measures its own disk.
     const probed = conditions.active.filter(({ kind }) => conditionTable[kind].comparedBy === 'sync')
     if (probed.length === 0) this.#probes.clear()
@@ -99,7 +84,7 @@ export class LeaderEviction {
 
   #isMeasuredBetter(store: StoreId, { kind, ms = 0 }: Sign): boolean {
     const { comparedBy, signal, evictAfterMs } = conditionTable[kind]
-    // The wait is of no use with a report from before it. A hibernating leader gets reports only on request.
+    // The wait is of no use with a report from before it.
     if (evictAfterMs !== undefined && this.#shared.disks.ageOf(store) > 1) return false
     if (comparedBy === undefined) return true
     if (comparedBy === 'distance') return nearerFactor * this.#shared.disks.quorumRttMsOf(store) <= ms
@@ -110,26 +95,6 @@ export class LeaderEviction {
 
   #isBetter(store: StoreId): boolean {
     return this.#signs.some(sign => this.#reportsBetter(store, sign) && this.#isMeasuredBetter(store, sign))
-  }
-
-  /**
-   * Wakes one hibernating leader for each store that has not reported lately. Its heartbeat brings a report. A healthy store
-   * asks only the degraded ones: if their reports expired, it would accept PD's transfers to them.
-   */
-  #requestReports(): void {
-    const { conditions, disks, peers, timetable } = this.#shared
-    const isWaiting = conditions.active.some(({ kind }) => conditionTable[kind].evictAfterMs !== undefined)
-    const probed = new Set<StoreId>()
-    for (const peer of peers.values()) {
-      if (!peer.isLeader || !peer.isAsleep) continue
-      for (const { storeId } of otherVoters(peer)) {
-        if (disks.ageOf(storeId) < (isWaiting ? 1 : probeAge) || probed.has(storeId)) continue
-        if (disks.own === DiskState.Healthy && disks.reportOf(storeId) === DiskState.Healthy) continue
-        probed.add(storeId)
-        peer.wake()
-        timetable.plan(peer)
-      }
-    }
   }
 
   #round(): void {

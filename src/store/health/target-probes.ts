@@ -23,7 +23,7 @@ interface Probe {
 /**
  * Measures how long other stores take to sync their log now. That a store reports no slow disk proves nothing: it may have had no
  * write since all disks slowed down, and an election on slow disks costs more than a slow leader does. A leader therefore proposes
- * an empty entry, and times the follower's acknowledgement. That needs nothing of the follower, which may run an older release.
+ * an empty entry, and times the follower's acknowledgement.
  */
 export class TargetProbes {
   readonly #shared: Shared

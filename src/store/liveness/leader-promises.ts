@@ -268,13 +268,9 @@ export class LeaderPromises {
     return { regionId: this.regionId, leader: node.id, follower, term: this.#term, commit }
   }
 
-  /** Ends the lease, and releases the followers. A replica that still leads goes on with Raft heartbeats. */
+  /** Ends the lease, and releases the followers. Call it when the replica has stopped leading this term. */
   release(): void {
-    this.wake({ isUrgent: true })
-    for (const promise of this.#promises) {
-      promise.support.release(promise)
-      this.#leader.node.reportStalled(promise.follower, false)
-    }
+    for (const promise of this.#promises) promise.support.release(promise)
     this.#promises = []
     this.#isReleased = true
   }

@@ -1,6 +1,5 @@
 import { assert } from '../../common/assert.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { hasFeature } from '../../wire/features.js'
 import { decodeLease, encodeLease } from '../../wire/lease-heartbeat.js'
 import type { LeaseHeartbeat, LeaseResponse } from '../../wire/lease-heartbeat.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
@@ -44,16 +43,12 @@ export class StoreLeases {
   readonly #wakes: WakeQueue
   /** Leaders with requests do not wait behind those that only have a lagging follower. */
   readonly #rations: Readonly<Record<'working' | 'replicating', TickRation>>
-  /** The stores that ran a release without this protocol when they last connected. Their regions hibernate by agreement. */
-  readonly #older = new Set<StoreId>()
-  #isOn: boolean
 
   constructor(shared: Shared, markDirty: (peer: Peer) => void) {
     this.#shared = shared
     this.#markDirty = markDirty
     this.#wakes = new WakeQueue(shared)
     this.#rations = { working: new TickRation(shared.env), replicating: new TickRation(shared.env) }
-    this.#isOn = shared.config.storeLeases
   }
 
   // --- ticks --------------------------------------------------------------------------------------------------------
@@ -62,8 +57,8 @@ export class StoreLeases {
   review(peer: Peer): boolean {
     assert(!peer.isPromised || this.#given.has(peer.promisedStore!), 'a promise lasts no longer than its epoch')
     if (peer.needsHeartbeats) this.#given.get(peer.promisedStore!)?.requestHeartbeats(peer.regionId)
-    const members = this.#isOn && peer.isLeader ? peer.region?.peers : undefined
-    if (members !== undefined && !members.some(({ storeId }) => this.#older.has(storeId)))
+    const members = this.#shared.config.storeLeases && peer.isLeader ? peer.region?.peers : undefined
+    if (members !== undefined)
       return promisesOf(peer).review(
         members,
         this.#supportOf,
@@ -82,7 +77,7 @@ export class StoreLeases {
     for (const [storeId, support] of this.#received) {
       const heartbeat = support.tick()
       if (support.isUnused) this.#received.delete(storeId)
-      else if (heartbeat !== undefined && !this.#older.has(storeId)) this.#send(storeId, heartbeat)
+      else if (heartbeat !== undefined) this.#send(storeId, heartbeat)
     }
     this.#wakes.tick()
     return true
@@ -175,32 +170,12 @@ export class StoreLeases {
     this.#given.get(storeId)?.onLinkDown()
   }
 
-  onLinkUp(storeId: StoreId, features: bigint): void {
-    const isOlder = !hasFeature(features, 'storeLeases')
-    if (isOlder === this.#older.has(storeId)) return
-    if (isOlder) this.#older.add(storeId)
-    else this.#older.delete(storeId)
-    this.#received.get(storeId)?.startSession()
-    if (this.#isOn) this.#wakeLeaders(peer => peer.region?.peers.some(one => one.storeId === storeId) === true)
-  }
-
-  onConfigChanged(): void {
-    if (this.#isOn === this.#shared.config.storeLeases) return
-    this.#isOn = !this.#isOn
-    this.#wakeLeaders(() => true)
-  }
-
-  #wakeLeaders(isAffected: (peer: Peer) => boolean): void {
-    const { peers, timetable } = this.#shared
-    for (const peer of peers.values()) if (peer.isLeader && isAffected(peer)) this.#wakes.add(peer.regionId)
-    timetable.onNeeded()
-  }
+  onConfigChanged(): void {}
 }
 
 function promisesOf(leader: Peer): LeaderPromises {
   if (leader.promises?.isCurrent === true) return leader.promises
   const promises = new LeaderPromises(leader)
-  leader.wake()
   leader.usePromises(promises)
   return promises
 }

@@ -97,7 +97,6 @@ export class SupportGiven {
     const isFit = isAddressed && peer.state !== undefined && peer.isRunning && !peer.isDamaged
     if (!isFit || !peer.isOn(this.#storeId, notice.leader) || !peer.driver.promise(notice)) return false
     peer.promisedStore = this.#storeId
-    peer.wake()
     peer.deferral.end()
     if (peer.hasWork) markDirty(peer)
     return true
@@ -122,7 +121,6 @@ export class SupportGiven {
     for (const peer of peers.values()) {
       if (!this.#hasPromised(peer)) continue
       count++
-      peer.wake()
       peer.endPromise(contactTick)
       assert(peer.node.guardTicksLeft >= supportTicksLeft, 'a vote guard outlasts the support of a withdrawn epoch')
       peer.node.raiseHorizon(this.#horizonMs)

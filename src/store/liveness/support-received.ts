@@ -78,7 +78,7 @@ export class SupportReceived {
   constructor(ports: Ports) {
     this.#ports = ports
     this.#leaseMs = ports.timing.leaseMs
-    this.startSession()
+    this.#startSession()
   }
 
   /** Whether the store has responded within two election timeouts. */
@@ -180,8 +180,7 @@ export class SupportReceived {
     this.#leaseMs = Math.min(timing.leaseMs, guardMs)
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
     assert(this.#untilMs <= this.#respondedAtMs + timing.leaseMs, 'no response gives support for longer than the lease')
-    // A leader on a store of 0.7.0 would ignore any horizon, so the lease has only its clock until that store is upgraded.
-    this.#horizonMs = horizonMs === 0 ? Infinity : horizonMs
+    this.#horizonMs = horizonMs
     const refusals = new Set(refused)
     for (const batch of this.#inFlight) {
       if (batch.sequence < sequence) this.#resend(batch)
@@ -228,7 +227,7 @@ export class SupportReceived {
   }
 
   /** The store may still receive heartbeats that it cannot respond to. A new session keeps those from extending its promises. */
-  startSession(): void {
+  #startSession(): void {
     const { random, clock } = this.#ports.env
     this.#session = drawId(random)
     this.#sessionStartMs = clock.monotonicMs()
@@ -238,7 +237,7 @@ export class SupportReceived {
 
   /** A leader without a quorum must step down now: the followers that it still reaches elect no other before. */
   #loseContact(): void {
-    this.startSession()
+    this.#startSession()
     for (const [id, { leader }] of this.#promises) if (!leader.hasQuorum) this.#ports.checkQuorum(id)
   }
 }

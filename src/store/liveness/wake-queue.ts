@@ -39,7 +39,7 @@ export class WakeQueue {
       if (this.#awake.size === placesMax) return
       this.#waiting.delete(id)
       const peer = peers.get(id)
-      if (peer?.isLeader !== true || !peer.isDormant) continue
+      if (peer?.promises?.isQuiet !== true) continue
       peer.wake()
       timetable.plan(peer)
       this.#awake.set(peer, now)

@@ -68,8 +68,8 @@ export class Elections {
   }
 }
 
-const mayCampaign = ({ isLeader, runsRaft, isAsleep, node }: Peer): boolean =>
-  !isLeader && runsRaft && !isAsleep && node.guardTicksLeft === 0 && node.promotable
+const mayCampaign = ({ isLeader, runsRaft, node }: Peer): boolean =>
+  !isLeader && runsRaft && node.guardTicksLeft === 0 && node.promotable
 
 /**
  * Picks a preferred candidate per region. Otherwise all stores would campaign in the same order and split votes. It also spreads leaders.

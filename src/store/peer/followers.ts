@@ -24,21 +24,20 @@ export function pendingPeersOf(leader: Peer): PeerRef[] {
 
 /** The peers that are not responding or have damaged rows, for the leader's heartbeat to PD. */
 export function downPeersOf(leader: Peer, nowMs: number): { peer: PeerRef; downSeconds: number }[] {
-  const { region, peerId, lastContactMs, damagedMembers, isAsleep } = leader
+  const { region, peerId, lastContactMs, damagedMembers } = leader
   return (region?.peers ?? [])
     .filter(peer => peer.peerId !== peerId)
     .flatMap(peer => {
       const contactMs = lastContactMs.get(peer.peerId)
       if (contactMs === undefined) leader.noteAlive(peer.peerId, nowMs)
       if (damagedMembers.has(peer.peerId)) return [{ peer, downSeconds: damagedDownSeconds }]
-      const silentMs = isAsleep ? 0 : nowMs - (contactMs ?? nowMs)
+      const silentMs = nowMs - (contactMs ?? nowMs)
       return silentMs > storeLimits.peerDownMs ? [{ peer, downSeconds: Math.floor(silentMs / 1_000) }] : []
     })
 }
 
-export function hasDownPeers({ peerId, lastContactMs, damagedMembers, isAsleep }: Peer, nowMs: number): boolean {
+export function hasDownPeers({ peerId, lastContactMs, damagedMembers }: Peer, nowMs: number): boolean {
   if (damagedMembers.size > 0) return true
-  if (isAsleep) return false
   for (const [id, contactMs] of lastContactMs)
     if (id !== peerId && nowMs - contactMs > storeLimits.peerDownMs) return true
   return false

@@ -144,9 +144,7 @@ export class HandOver {
       config: { electionTicksMin, tickMs },
     } = this.#shared
     const isAwaited = (one: PeerRef): boolean =>
-      compare(one, transferees[0]!) < 0 &&
-      peer.isAlive(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) &&
-      !peer.isAsleep
+      compare(one, transferees[0]!) < 0 && peer.isAlive(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs)
     if (transferees.length === 0 || able.some(isAwaited)) return undefined
     return transferees.find(transferee => this.handOver(peer, transferee, { isUrgent: true }))?.peerId
   }

@@ -1,30 +1,25 @@
 /**
  * The signals that stores add to Raft's heartbeats.
  *
- * A leader must learn that a follower has damaged rows or a failing disk even when PD is unreachable and nothing can be written, and a
- * group must agree to hibernate without a log entry. Heartbeats flow in all these cases. The signals use fields that Raft ignores in a
- * heartbeat and its response, so they need no message of their own and no feature bit: a release that does not know a signal sends the
- * field's default, which means that there is nothing to report.
+ * A leader must learn that a follower has damaged rows or a failing disk even when PD is unreachable and nothing can be written.
+ * Heartbeats flow in these cases. The signals use fields that Raft ignores in a heartbeat response, so they need no message of their own.
+ * A field's default means that there is nothing to report.
  *
- *   signal         message                     field      default
- *   damaged rows   response                    `reject`   false: none are known
- *   sleep index    heartbeat and response      `index`    0: stay awake
- *   disk state     response                    `logTerm`  0: healthy
- *   distance       response                    `commit`   0: near its quorums
- *   loop delay     response                    `vote`     0: unknown
+ *   signal         field      default
+ *   damaged rows   `reject`   false: none are known
+ *   disk state     `logTerm`  0: healthy
+ *   distance       `commit`   0: near its quorums
+ *   loop delay     `vote`     0: unknown
  *
  * This encoding is released. Other message types use the same fields for Raft, so each function checks the type. `rejectHint` is not
- * free either: it carries the group's timing (raft/group-timing.ts).
+ * free either: it carries the group's timing (raft/group-timing.ts). A response's `index` must stay 0: a leader of 0.8.0 reads
+ * it as consent to stop its heartbeats.
  */
 import { logIndex, peerId, term } from '../../common/ids.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
 
 const isResponse = ({ type }: Message): boolean => type === MessageType.HeartbeatResponse
-
-/** A heartbeat with a context belongs to a ReadIndex round, which keeps the group awake. */
-const carriesSleep = (message: Message): boolean =>
-  (message.type === MessageType.Heartbeat || isResponse(message)) && message.context.length === 0
 
 /** Reports that the sender has damaged rows. Like the other encoders, it returns a message that cannot carry the signal unchanged. */
 export const withDamagedRows = (message: Message): Message =>
@@ -33,13 +28,6 @@ export const withDamagedRows = (message: Message): Message =>
 /** @returns whether the sender has damaged rows; undefined if the message does not say */
 export const damagedRowsIn = (message: Message): boolean | undefined =>
   isResponse(message) ? message.reject : undefined
-
-/** In a heartbeat, proposes to hibernate at this log index. In a response, confirms that the sender sleeps there. */
-export const withSleepIndex = (message: Message, index: number): Message =>
-  index > 0 && carriesSleep(message) ? { ...message, index: logIndex(index) } : message
-
-/** @returns 0 if the message neither proposes nor confirms hibernation */
-export const sleepIndexIn = (message: Message): number => (carriesSleep(message) ? message.index : 0)
 
 /** @param state  the `DiskState` of the sender's store */
 export const withDiskState = (message: Message, state: number): Message =>

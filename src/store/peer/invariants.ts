@@ -20,12 +20,10 @@ function brokenInvariant({ peers, table }: Replicas, peer: Peer): string | undef
   if (peer.isRemoved) return peer.queue.length > 0 ? 'a removed peer has no queued writes' : undefined
   const awaitsSnapshot = peer.isInstalling || node.pendingSnapshotIndex > 0
   if (peer.absorbed.length > 0 && !awaitsSnapshot) return 'only a Raft snapshot replaces other peers'
-  if (peer.isAsleep && (peer.sleepIndex === 0 || peer.isInstalling))
-    return 'a peer sleeps at an agreed index, and not while it installs a snapshot'
   const hasEntriesToApply = peer.applying.some(work => work.entries.length > 0)
   if (peer.isStuck && hasEntriesToApply) return 'a stuck peer has nothing to apply'
   if (state === undefined) {
-    const needsRegion = peer.isLeader || peer.isClaimed || peer.isFreezing || peer.isStuck || peer.isAsleep
+    const needsRegion = peer.isLeader || peer.isClaimed || peer.isFreezing || peer.isStuck
     return needsRegion ? 'an uninitialized peer only follows' : undefined
   }
   if (peer.isInstalling && hasEntriesToApply) return 'no entry is applied to rows that a snapshot is replacing'

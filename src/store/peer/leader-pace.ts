@@ -33,11 +33,6 @@ export class LeaderPace {
     return !this.#isIdle || lastReadMs > this.#tickedAtMs || this.#driver.node.lastIndex !== this.#seenIndex
   }
 
-  /** The time since the last read or write of an idle leader; otherwise 0. */
-  idleMs(nowMs: number, lastReadMs: number): number {
-    return this.#driver.isLeader && this.#isIdle ? nowMs - Math.max(lastReadMs, this.#writtenAtMs) : 0
-  }
-
   /** Call it before each tick of Raft, in any role. */
   tick(nowMs: number, lastReadMs: number): void {
     const driver = this.#driver

@@ -31,7 +31,7 @@ export class LogWarming {
   }
 
   /**
-   * On the leader: requests the target to warm its cache. `done` runs on any response, because older stores reject the request.
+   * On the leader: requests the target to warm its cache. `done` also runs if that fails, because a transfer does not depend on it.
    * @param silentMsMax  followers that have sent nothing for longer are ignored
    * @returns false if no warming is needed, in which case `done` never runs
    */

@@ -1,10 +1,10 @@
 /**
- * The four state machines of a replica. Each state is a private string, so a replica pays for no extra objects, and only
+ * The three state machines of a replica. Each state is a private string, so a replica pays for no extra objects, and only
  * the transitions below can change it. A transition asserts the state that it comes from, unless every state is allowed.
  * invariants.ts has the rules that hold between them.
  */
 import { assert } from '../../common/assert.js'
-import type { PeerId, RegionId } from '../../common/ids.js'
+import type { RegionId } from '../../common/ids.js'
 import type { LeaderPromises } from '../liveness/leader-promises.js'
 
 /**
@@ -44,33 +44,17 @@ export type MergeStatus = 'none' | 'freezing' | 'merged' | 'mergedWhileFreezing'
  */
 export type HealthStatus = 'intact' | 'damaged' | 'stuck'
 
-/**
- * Whether the replica needs ticks (Hibernation).
- *
- *   leader:  awake ◄──► proposing ──► asleep ──► awake        follower:  awake ◄──► asleep
- *
- * - `awake`: it gets ticks.
- * - `proposing`: a leader's heartbeats propose to sleep at `sleepIndex`. It ticks until all members have confirmed, because
- *   a member that is awake would campaign without heartbeats. A deposed leader keeps this state until it next sleeps or leads.
- * - `asleep`: it gets no ticks, until a message, a request or a lost connection wakes it.
- */
-export type HibernationStatus = 'awake' | 'proposing' | 'asleep'
-
 /** The base class of Peer, which holds its states and answers the questions about them. */
 export abstract class PeerStatus {
   abstract readonly regionId: RegionId
   #lifecycle: LifecycleStatus = 'running'
   #merge: MergeStatus = 'none'
   #health: HealthStatus = 'intact'
-  #hibernation: HibernationStatus = 'awake'
-  #sleepIndex = 0
-  /** On a leader: the members that have confirmed hibernation at `sleepIndex`. */
-  #sleepers: Set<PeerId> | undefined
   #promises: LeaderPromises | undefined
 
-  /** All four states, for error messages. */
+  /** All three states, for error messages. */
   get statusText(): string {
-    return `${this.#lifecycle}, merge ${this.#merge}, ${this.#health}, ${this.#hibernation}`
+    return `${this.#lifecycle}, merge ${this.#merge}, ${this.#health}`
   }
 
   #assertMay(transition: string, isAllowed: boolean): void {
@@ -178,14 +162,13 @@ export abstract class PeerStatus {
 
   // --- promises -----------------------------------------------------------------------------------------------------
 
-  /** Set on a leader that uses leases between stores. It does not hibernate meanwhile. */
+  /** Set on a leader that uses leases between stores. */
   get promises(): LeaderPromises | undefined {
     return this.#promises
   }
 
   usePromises(promises: LeaderPromises): void {
     this.releasePromises()
-    this.withdrawSleep()
     this.#promises = promises
   }
 
@@ -193,62 +176,5 @@ export abstract class PeerStatus {
   releasePromises(): void {
     this.#promises?.release()
     this.#promises = undefined
-  }
-
-  // --- hibernation --------------------------------------------------------------------------------------------------
-
-  get isAsleep(): boolean {
-    return this.#hibernation === 'asleep'
-  }
-  /** The log index at which the group sleeps or proposes to; 0 while the replica is `awake`. */
-  get sleepIndex(): number {
-    return this.#sleepIndex
-  }
-
-  /** A leader proposes to sleep at `index`. Confirmations of another index no longer count. */
-  proposeSleep(index: number): void {
-    this.#assertMay('propose to sleep', !this.isAsleep)
-    this.#hibernation = 'proposing'
-    if (index !== this.#sleepIndex) this.#sleepers = undefined
-    this.#sleepIndex = index
-  }
-
-  withdrawSleep(): void {
-    this.#assertMay('withdraw a proposal to sleep', !this.isAsleep)
-    this.#becomeAwake()
-  }
-
-  /** Records whether a member's latest heartbeat response confirmed the proposal. */
-  countSleeper(id: PeerId, hasConfirmed: boolean): void {
-    if (hasConfirmed) (this.#sleepers ??= new Set()).add(id)
-    else this.#sleepers?.delete(id)
-  }
-
-  hasConfirmedSleep(id: PeerId): boolean {
-    return this.#sleepers?.has(id) === true
-  }
-
-  /** All members have confirmed. A repeated confirmation may find the leader asleep already. */
-  sleepAsLeader(): void {
-    this.#assertMay('sleep as a leader', this.#hibernation !== 'awake')
-    this.#hibernation = 'asleep'
-  }
-
-  /** Allowed in every state: the leader repeats its proposal, and may have deposed this replica during one of its own. */
-  sleepAsFollower(index: number): void {
-    this.#hibernation = 'asleep'
-    this.#sleepIndex = index
-  }
-
-  /** Use `Peer.wake`, which also restarts the timers. */
-  protected endSleep(): void {
-    this.#assertMay('wake', this.isAsleep)
-    this.#becomeAwake()
-  }
-
-  #becomeAwake(): void {
-    this.#hibernation = 'awake'
-    this.#sleepIndex = 0
-    this.#sleepers = undefined
   }
 }

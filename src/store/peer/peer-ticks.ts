@@ -1,7 +1,6 @@
 import { DiskState } from '../../meta/conditions.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
-import type { Hibernation } from './hibernation.js'
 import type { StoreLeases } from '../liveness/store-leases.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import type { Peer } from './peer.js'
@@ -14,7 +13,6 @@ import type { Turn } from '../turn.js'
 export interface TickPorts {
   readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'disks' | 'elections' | 'env' | 'timetable'>
   readonly turn: Turn
-  readonly hibernation: Hibernation
   readonly leases: StoreLeases
   readonly quarantine: Quarantine
   readonly heartbeats: RegionHeartbeats
@@ -45,7 +43,6 @@ export class PeerTicks {
     const {
       shared: { counters, elections, timetable },
       turn,
-      hibernation,
       leases,
       quarantine,
       heartbeats,
@@ -54,7 +51,6 @@ export class PeerTicks {
     peer.deferral.end()
     const skipsTick = leases.review(peer)
     if (!skipsTick && elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
-    if (peer.isLeader && peer.promises === undefined) hibernation.afterTick(peer, now)
     if (peer.isStuck) quarantine.evictLeader(peer)
     if (peer.hasPendingReplicas && peer.isLeader) heartbeats.reportIfCaughtUp(peer)
     if (peer.takePoll(now)) this.#pollPeer(peer, now)

@@ -24,7 +24,7 @@ import { endsEpoch } from '../apply/entry.js'
 import { confStateOf, endsVoteOf, membersEntry, votersKept } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
-import { damagedRowsIn, withDamagedRows, withSleepIndex } from './heartbeat-signals.js'
+import { damagedRowsIn, withDamagedRows } from './heartbeat-signals.js'
 import type { LeaderChoice } from './leader-choice.js'
 import { LeaderPace, type PaceContext } from './leader-pace.js'
 import { LogProgress } from './log-progress.js'
@@ -371,9 +371,10 @@ export class Peer extends PeerStatus implements Locality {
     this.node.endPromise(contactTick)
     this.#leaderContactTick = Math.max(this.#leaderContactTick, contactTick)
   }
-  /** Whether Raft's timers are stopped, by hibernation or by promises. */
+  readonly isAsleep: boolean = false
+  /** Whether promises have stopped Raft's timers. */
   get isDormant(): boolean {
-    return this.isAsleep || this.isPromised || this.promises?.isQuiet === true
+    return this.isPromised || this.promises?.isQuiet === true
   }
 
   // --- snapshots ----------------------------------------------------------------------------------------------------
@@ -411,7 +412,7 @@ export class Peer extends PeerStatus implements Locality {
     if (!this.runsRaft) return Infinity
     if (this.promises !== undefined) return this.promises.needsTick ? 0 : Infinity
     if (this.#isBusy || this.needsHeartbeats) return 0
-    if (this.isDormant) return Infinity
+    if (this.isPromised) return Infinity
     return this.isLeader ? this.driver.dueTick : Math.min(this.driver.dueTick, this.#staleTick)
   }
 
@@ -447,7 +448,7 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   get #isBusy(): boolean {
-    if (this.#hasRequests || this.isStuck || (this.isDamaged && this.isAsleep)) return true
+    if (this.#hasRequests || this.isStuck) return true
     if (!this.isLeader) return false
     return this.#pace.isActive(this.#lastReadMs) || this.#hasPendingReplicas || this.node.leadTransferee !== 0
   }
@@ -466,20 +467,9 @@ export class Peer extends PeerStatus implements Locality {
     )
   }
 
-  /** The time since this leader's last read or write; 0 if it is active or does not lead. */
-  idleMs(now: number): number {
-    return this.#pace.idleMs(now, this.#lastReadMs)
-  }
-
-  /** Ends hibernation, as if all members had just sent a message. Call `Timetable.plan` afterwards. */
+  /** Restarts the Raft heartbeats of a quiet leader. Call `Timetable.plan` afterwards. */
   wake(): void {
     this.promises?.wake({ isUrgent: true })
-    if (!this.isAsleep) return
-    this.endSleep()
-    this.node.resume()
-    this.#leaderContactTick = this.#context.ticks.now
-    const now = this.#context.env.clock.monotonicMs()
-    for (const id of this.#lastContactMs.keys()) this.#lastContactMs.set(id, now)
   }
 
   tick(now: number): void {
@@ -643,7 +633,7 @@ export class Peer extends PeerStatus implements Locality {
       this.pending.committed(entry)
   }
 
-  /** Clears leader-only state, which would otherwise prevent hibernation: this peer's proposals may be overwritten. */
+  /** Clears leader-only state, because this peer's proposals may be overwritten. */
   onDeposed(): void {
     this.driver.endLease()
     this.releasePromises()
@@ -697,8 +687,7 @@ export class Peer extends PeerStatus implements Locality {
   /** Steps a steady message from a member, with fewer checks. @returns false if it needs `step` instead, and had no effect */
   // Hot path: measure changes with bench targets put-100.
   stepSteady({ from, message }: RaftEnvelope, nowMs: number): boolean {
-    if (this.isAsleep || this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message))
-      return false
+    if (this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message)) return false
     this.#lastContactMs.set(message.from, nowMs)
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
     if (message.type === MessageType.Append) this.#leaderContactTick = this.#context.ticks.now
@@ -727,19 +716,14 @@ export class Peer extends PeerStatus implements Locality {
     return this.#state === undefined && message.type === MessageType.Heartbeat && message.commit > this.node.lastIndex
   }
 
-  /** Whether a member has sent a message within silentMsMax. The leader itself and the members of a sleeping group always count. */
+  /** Whether a member has sent a message within silentMsMax. The leader itself always counts. */
   isAlive(id: PeerId, nowMs: number, silentMsMax: number): boolean {
-    return id === this.peerId || this.isAsleep || nowMs - (this.lastContactMs.get(id) ?? -Infinity) <= silentMsMax
+    return id === this.peerId || nowMs - (this.lastContactMs.get(id) ?? -Infinity) <= silentMsMax
   }
 
-  /** Adds the store's signals to an outgoing heartbeat or heartbeat response: damaged rows, and the index at which to hibernate. */
+  /** Reports damaged rows in an outgoing heartbeat response. */
   withSignals(message: Message): Message {
-    const { type } = message
-    if (type === MessageType.HeartbeatResponse && this.isDamaged) return withDamagedRows(message)
-    const signalsSleep = this.isLeader
-      ? type === MessageType.Heartbeat
-      : type === MessageType.HeartbeatResponse && this.isAsleep
-    return signalsSleep ? withSleepIndex(message, this.sleepIndex) : message
+    return this.isDamaged ? withDamagedRows(message) : message
   }
 
   isOn(storeId: StoreId, id: PeerId): boolean {

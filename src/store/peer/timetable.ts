@@ -20,7 +20,8 @@ const missedMax = pagesMax - 2
 
 /**
  * A timing wheel of replicas, so that a tick's cost depends on the number of due replicas and not on their total. Call `plan`
- * after anything happens to a replica. A hibernating replica has an infinite `dueTick`, and is planned again when it wakes.
+ * after anything happens to a replica. A quiet leader or a promised follower has an infinite `dueTick`, and is planned again
+ * when that ends.
  */
 export class Timetable<T extends Timed> {
   readonly #pages: T[][] = Array.from({ length: pagesMax }, () => [])

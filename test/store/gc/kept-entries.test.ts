@@ -183,13 +183,6 @@ await t.test("nothing is kept for a store that PD counts as down, or beyond an o
   }
 })
 
-await t.test('the followers of an older release keep their logs small', async t => {
-  const stores = new Away()
-  stores.oldStores.add(1)
-  stores.fill('abc', 20)
-  t.ok(stores.logBytes(2) < 3 * limit, `${stores.logBytes(2)} bytes`)
-})
-
 await t.test('catching up is paced, unless a quorum needs the replica', async t => {
   const [pacedMs, urgentMs] = [false, true].map(isNeeded => {
     const stores = new Away({ snapshotBytesPerSecond: mib, logGcBytesLimit: 128 * mib })

@@ -155,23 +155,25 @@ for (const what of ['completes no flush', 'stalls only the engine']) {
   )
 }
 
-t.test('PD does not balance hibernating leaders back to a slow disk', t =>
-  play(t, { ...shape, store: { storeLeases: false }, pd: { tolerantRegions: 1 } }, async c => {
-    await c.split(...'bcdefghijkl')
-    await c.sleep(20_000)
-    const name = await leaderOf(c)
-    faults['completes no flush']!.strike(c, name)
-    await c.until('it leads nothing', () => leaderCount(c, name) === 0)
-    const own = (): number => c.figures.get(name)!()['raft_elections_total']!
-    const before = own()
-    await c.sleep(90_000)
-    t.notOk(
-      others(c, name).some(other => c.logged.has(`${other} operator.refused`)),
-      'it does not even try',
-    )
-    t.equal(own(), before)
-  }),
-)
+for (const storeLeases of [true, false]) {
+  t.test(`PD does not balance idle leaders back to a slow disk, ${storeLeases ? 'with' : 'without'} store leases`, t =>
+    play(t, { ...shape, store: { storeLeases }, pd: { tolerantRegions: 1 } }, async c => {
+      await c.split(...'bcdefghijkl')
+      await c.sleep(20_000)
+      const name = await leaderOf(c)
+      faults['completes no flush']!.strike(c, name)
+      await c.until('it leads nothing', () => leaderCount(c, name) === 0)
+      const own = (): number => c.figures.get(name)!()['raft_elections_total']!
+      const before = own()
+      await c.sleep(90_000)
+      t.notOk(
+        others(c, name).some(other => c.logged.has(`${other} operator.refused`)),
+        'it does not even try',
+      )
+      t.equal(own(), before)
+    }),
+  )
+}
 
 t.test('a full store gets no leader by request or by election, and gets them again when it has space', t =>
   play(t, { ...shape, stores: 5, pd: { maxReplicas: 5, tolerantRegions: 1 } }, async c => {

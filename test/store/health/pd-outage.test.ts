@@ -1,6 +1,5 @@
 /** A long outage of PD changes nothing about who leads, and how soon. */
 import t from 'tap'
-import { features, ownFeatures } from '../../../src/wire/features.js'
 import { play } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
 
@@ -38,18 +37,12 @@ t.test('a dead leader is replaced as soon as with PD', t =>
   }),
 )
 
-for (const storeFeatures of [ownFeatures, ownFeatures & ~features.nodeState]) {
-  const isUpgraded = storeFeatures === ownFeatures
-  t.test(
-    `leaders ${isUpgraded ? 'move to a store that reports PD as reachable' : 'stay if that store may be 0.4.0'}`,
-    t =>
-      play(t, { ...shape, storeFeatures }, async c => {
-        await c.sleep(8_000)
-        const name = leaderOf(c)!
-        // 0.4.0 reports no rating, so to the others it looks like a store that still reaches PD.
-        c.cut('pd-1', [name])
-        await c.sleep(40_000)
-        t.equal(leaderOf(c) !== name, isUpgraded)
-      }),
-  )
-}
+t.test('leaders move to a store that reports PD as reachable', t =>
+  play(t, shape, async c => {
+    await c.sleep(8_000)
+    const name = leaderOf(c)!
+    c.cut('pd-1', [name])
+    await c.sleep(40_000)
+    t.not(leaderOf(c), name)
+  }),
+)

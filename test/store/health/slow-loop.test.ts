@@ -45,7 +45,7 @@ t.test('its leaders stay if the others are not much faster, though below the lim
   }),
 )
 
-t.test('its leaders stay beside stores of 0.7.0, which report a healthy state however slow they are', t =>
+t.test('its leaders stay beside stores that have not measured their own delay', t =>
   slowDown(t, async c => {
     const store = c.stores.get('store-1')!
     const onRaft = store.onRaft.bind(store)

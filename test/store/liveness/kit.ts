@@ -58,9 +58,10 @@ export class LeasedStores extends Stores {
     for (const envelope of [...envelopes]) this.on(envelope.to.storeId).store!.onRaft(envelope)
   }
 
-  setLeases(store: number, storeLeases: boolean): void {
-    Object.assign(this.on(store).config!, { storeLeases })
-    this.on(store).store!.onConfigChanged()
+  /** Restarts a store with another value of the setting. */
+  restartWith(store: number, storeLeases: boolean): void {
+    Object.assign(this.config, { storeLeases })
+    this.restart(store)
   }
 }
 

@@ -154,15 +154,6 @@ t.test('a stalled replica that a late split initializes catches up, and stops ca
   t.equal(stores.messagesIn(3_000), 0)
 })
 
-t.test('a stall ends when the leader stops using leases', async t => {
-  const stores = start()
-  hangReads(stores)
-  loseAppends(stores)
-  t.equal(stores.messagesIn(1_000), 0)
-  stores.setLeases(1, false)
-  stores.mustAgree(t, 1_000)
-})
-
 t.test('a follower that always lags, but makes progress, is not stalled', async t => {
   const stores = start()
   hangReads(stores)

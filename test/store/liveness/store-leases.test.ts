@@ -6,7 +6,6 @@ import { logIndex, peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { wholeRegion } from '../../../src/common/keys/request-range.js'
 import { MessageType } from '../../../src/raft/types.js'
 import type { RpcHandlerContext } from '../../../src/transport/api.js'
-import { features, ownFeatures } from '../../../src/wire/features.js'
 import { encodeLease, isLeaseEnvelope, noticesMax, releaseOf } from '../../../src/wire/lease-heartbeat.js'
 import type { RaftEnvelope } from '../../../src/wire/messages.js'
 import { checkEnvelope } from '../../../src/wire/raft-rules.js'
@@ -430,42 +429,60 @@ t.test('with a round trip longer than the lease, regions stay quiet and reads us
   t.strictSame([stores.messagesIn(5_000), stores.holders(), stores.mustGet('a')], [0, [], 'v'])
 })
 
-// --- settings and releases --------------------------------------------------------------------------------------------
+// --- settings ---------------------------------------------------------------------------------------------------------
+
+t.test('with the setting off, an idle region keeps its Raft heartbeats', async t => {
+  const stores = new LeasedStores([], 3, { storeLeases: false })
+  const before = stores.term(stores.on(1))
+  stores.watch(60_000)
+  // Two heartbeats and their responses, twice a second.
+  t.equal(stores.messagesIn(10_000), 80)
+  t.strictSame(
+    [
+      stores.figure('store_regions_asleep'),
+      stores.figure('store_lease_messages_sent_total'),
+      stores.term(stores.on(1)),
+    ],
+    [0, 0, before],
+  )
+})
+
+t.test("the setting of the leader's store applies to the region", async t => {
+  const stores = new LeasedStores()
+  stores.restartWith(2, false)
+  stores.watch(3_000)
+  t.strictSame([stores.messagesIn(2_000), stores.holders()], [0, [1]])
+  stores.lead(1, 2)
+  stores.watch(3_000)
+  t.strictSame([stores.messagesIn(2_000), stores.figure('store_regions_asleep')], [16, 0])
+  stores.lead(1, 3)
+  stores.watch(3_000)
+  t.strictSame([stores.messagesIn(2_000), stores.holders()], [0, [3]])
+})
 
 t.test(
-  'the setting switches to hibernation and back without an election, and a late release has no effect',
+  'a follower does not accept the proposal to sleep of a 0.8.0 leader, and replaces it when it is silent',
   async t => {
-    const stores = new LeasedStores()
-    const before = stores.term(stores.on(1))
-    stores.setLeases(1, false)
-    stores.watch(8_000)
-    const heartbeats = stores.figure('store_lease_messages_sent_total')
-    t.strictSame([stores.messagesIn(2_000), stores.holders(), stores.figure('store_regions_asleep')], [0, [], 3])
-    t.equal(stores.figure('store_lease_messages_sent_total'), heartbeats)
-    stores.setLeases(1, true)
-    stores.watch(2_000)
-    const releases = stores.hold(one => noticesIn(one)[0]?.term === 0)
-    stores.setLeases(1, false)
-    stores.must('releases', () => releases.length > 0)
-    t.strictSame(stores.holders(), [])
-    stores.setLeases(1, true)
-    stores.watch(2_000)
-    stores.deliver(releases)
-    t.strictSame([stores.messagesIn(5_000), stores.holders(), stores.term(stores.on(1))], [0, [1], before])
+    const stores = new LeasedStores([], 3, { storeLeases: false })
+    const { lastIndex, term } = stores.infoOn(1, 1)!
+    const confirmed = new Set<number>()
+    stores.keeps = one => {
+      const { message } = one
+      if (message.type === MessageType.HeartbeatResponse) confirmed.add(message.index)
+      if (message.type !== MessageType.Heartbeat) return false
+      stores.world.after(1, () => stores.deliver([{ ...one, message: { ...message, index: logIndex(lastIndex) } }]))
+      return true
+    }
+    stores.watch(10_000)
+    t.strictSame(
+      [[...confirmed], stores.figure('raft_messages_refused_total'), stores.term(stores.on(2))],
+      [[0], 0, term],
+    )
+    stores.keeps = undefined
+    stores.isolate(1)
+    t.ok(stores.world.until(() => (stores.leader()?.id ?? 1) !== 1, 3_000))
   },
 )
-
-t.test('a region hibernates while one of its stores runs an older release', async t => {
-  const stores = new LeasedStores()
-  const sent = stores.hold(one => one.to.storeId === 3 && isLeaseEnvelope(one))
-  stores.on(1).store!.onLinkUp(storeId(3), ownFeatures & ~features.storeLeases)
-  stores.watch(10_000)
-  t.strictSame([stores.messagesIn(5_000), stores.holders(), stores.leader()!.id, sent], [0, [], 1, []])
-  stores.keeps = undefined
-  stores.link()
-  stores.watch(2_000)
-  t.strictSame([stores.messagesIn(5_000), stores.holders()], [0, [1]])
-})
 
 t.test('a heartbeat has the capacity for its notices, and a malformed one is counted and dropped', async t => {
   const heartbeatWith = (count: number): RaftEnvelope => {

@@ -9,33 +9,30 @@ import {
   damagedRowsIn,
   diskStateIn,
   loopDelayIn,
-  sleepIndexIn,
   withDamagedRows,
   withDiskState,
   withLoopDelay,
-  withSleepIndex,
 } from '../../../src/store/peer/heartbeat-signals.js'
 
 const ofType = (type: MessageType, fields: object = {}) => message({ type, from: 1, to: 2, term: 7, ...fields })
 const [heartbeat, response] = [ofType(MessageType.Heartbeat), ofType(MessageType.HeartbeatResponse)]
-const signalsIn = (one: Message) => [damagedRowsIn(one), sleepIndexIn(one), diskStateIn(one)]
-const withAll = (one: Message) => withDiskState(withSleepIndex(withDamagedRows(one), 42), DiskState.Full)
+const signalsIn = (one: Message) => [damagedRowsIn(one), diskStateIn(one)]
+const withAll = (one: Message) => withDiskState(withDamagedRows(one), DiskState.Full)
 
 t.test('each signal sets its released field, and no other', async t => {
   t.strictSame(withDamagedRows(response), { ...response, reject: true })
-  t.strictSame(withSleepIndex(response, 42), { ...response, index: 42 })
   t.strictSame(withDiskState(response, DiskState.Full), { ...response, logTerm: 3 })
-  t.strictSame(withAll(response), { ...response, reject: true, index: 42, logTerm: 3 })
-  t.strictSame(withAll(heartbeat), { ...heartbeat, index: 42 })
+  t.strictSame(withAll(response), { ...response, reject: true, logTerm: 3 })
+  t.equal(withAll(heartbeat), heartbeat)
   t.strictSame(DiskState, { Healthy: 0, WithoutPd: 1, Slow: 2, Full: 3, Exhausted: 4, Hung: 5 })
 })
 
 t.test('the released fields are read as signals, and their defaults as nothing to report', async t => {
   const fields = { reject: true, index: 42, logTerm: 3 }
-  t.strictSame(signalsIn(ofType(MessageType.HeartbeatResponse, fields)), [true, 42, 3])
-  t.strictSame(signalsIn(ofType(MessageType.Heartbeat, fields)), [undefined, 42, undefined])
-  t.strictSame(signalsIn(response), [false, 0, 0])
-  t.equal(withDiskState(withSleepIndex(response, 0), DiskState.Healthy), response, 'which costs no copy')
+  t.strictSame(signalsIn(ofType(MessageType.HeartbeatResponse, fields)), [true, 3])
+  t.strictSame(signalsIn(ofType(MessageType.Heartbeat, fields)), [undefined, undefined])
+  t.strictSame(signalsIn(response), [false, 0])
+  t.equal(withDiskState(response, DiskState.Healthy), response, 'which costs no copy')
 })
 
 t.test("Raft's own use of the fields is neither overwritten nor read as a signal", async t => {
@@ -43,21 +40,15 @@ t.test("Raft's own use of the fields is neither overwritten nor read as a signal
     if (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) continue
     const other = ofType(type, { reject: true, index: 9, logTerm: 5 })
     t.equal(withAll(other), other)
-    t.strictSame(signalsIn(other), [undefined, 0, undefined])
+    t.strictSame(signalsIn(other), [undefined, undefined])
   }
 })
 
-t.test('a loop delay of 0 differs from the unknown one of an older release', async t => {
+t.test('a loop delay of 0 differs from an unknown one', async t => {
   t.strictSame(withLoopDelay(response, 0), { ...response, vote: 1 })
   t.equal(withLoopDelay(heartbeat, 300), heartbeat)
   const messages = [withLoopDelay(response, 300), withLoopDelay(response, Infinity), { ...heartbeat, vote: peerId(5) }]
   t.strictSame(messages.map(loopDelayIn), [300, Infinity, Infinity])
-})
-
-t.test('a ReadIndex round carries no sleep index', async t => {
-  const context = new Uint8Array(8)
-  t.equal(withSleepIndex({ ...heartbeat, context }, 42).index, 0)
-  t.strictSame(signalsIn({ ...withAll(response), context }), [true, 0, 3])
 })
 
 t.test('a disk state of a later release counts as the worst known one', async t => {

@@ -206,20 +206,6 @@ t.test('a replica that is created after a restart keeps the earlier guard too', 
   t.equal(votes, 1)
 })
 
-t.test('stores of an older release, which report no timing, still grant leases', async t => {
-  const stores = new Stores(3)
-  stores.keeps = one => {
-    const { message: sent } = one
-    if (sent.reject || sent.rejectHint === 0) return false
-    const plain = { ...one, message: message({ ...sent, rejectHint: 0, vote: 0 }) }
-    stores.world.at(stores.world.nowMs + 1, () => stores.on(one.to.storeId).store!.onRaft(plain))
-    return true
-  }
-  stores.lead(1, 2)
-  stores.mustPut('k', 'v')
-  t.ok(hasLease(stores, 2))
-})
-
 for (const [leaderName, leader] of Object.entries(timings)) {
   for (const [followerName, follower] of Object.entries(timings)) {
     if (leader === follower || !(isLong || leader === usual || follower === usual)) continue
@@ -230,8 +216,8 @@ for (const [leaderName, leader] of Object.entries(timings)) {
       stores.onSend = ({ message }) => {
         if (message.type === MessageType.PreVote) campaigns++
       }
-      for (const isHibernating of [false, true]) {
-        if (isHibernating) stores.link()
+      for (const isLinked of [false, true]) {
+        if (isLinked) stores.link()
         stores.world.runFor(15_000)
         stores.mustPut('k', 'v')
         stores.world.runFor(3_000)
@@ -288,7 +274,7 @@ for (const iterationMs of [...longOnly(150), 300]) {
       if (id === stores.at('a') && to.storeId === 3 && message.type === MessageType.Heartbeat)
         heartbeatsAtMs.push(stores.world.nowMs)
     }
-    // Like 0.7.0, the other stores report no delay of their own, so the slow one has to keep its leaders.
+    // The other stores report no delay of their own, as before they have measured one, so the slow one has to keep its leaders.
     const slowStore = stores.on(1).store!
     const onRaft = slowStore.onRaft.bind(slowStore)
     slowStore.onRaft = one => {
@@ -304,7 +290,7 @@ for (const iterationMs of [...longOnly(150), 300]) {
     stores.world.runFor(20_000)
     stores.mustPut('a', 'v')
     stores.world.runFor(3_000)
-    t.same(terms(), before, 'nor does hibernation')
+    t.same(terms(), before, 'nor does an idle period')
   })
 }
 

@@ -54,26 +54,13 @@ t.test('a stuck replica is damaged until a snapshot replaces its rows', t => {
   t.end()
 })
 
-t.test('a leader sleeps only after a proposal, whose confirmations do not count for the next', t => {
-  const peer = new Status()
-  const member = 2 as Peer['peerId']
-  t.throws(() => peer.sleepAsLeader(), /awake/)
-  peer.proposeSleep(5)
-  peer.countSleeper(member, true)
-  peer.proposeSleep(5)
-  t.ok(peer.hasConfirmedSleep(member))
-  peer.proposeSleep(6)
-  t.notOk(peer.hasConfirmedSleep(member))
-  t.end()
-})
-
 t.test('a broken invariant is reported with the states', t => {
   const fields = { node: { pendingSnapshotIndex: 0 }, queue: [], applying: [], absorbed: [], isLeader: false }
   const peer = Object.assign(new Status(), fields) as unknown as Peer
   const replicas = { peers: new Map([[peer.regionId, peer]]), table: new RegionTable() }
   t.doesNotThrow(() => checkInvariants(replicas, peer))
   peer.claimForMerge()
-  t.throws(() => checkInvariants(replicas, peer), /\(claimed, merge none, intact, awake\).*uninitialized/)
+  t.throws(() => checkInvariants(replicas, peer), /\(claimed, merge none, intact\).*uninitialized/)
   peer.markRemoved()
   t.throws(() => checkInvariants(replicas, peer), /lists exactly the peers that are not removed/)
   t.end()

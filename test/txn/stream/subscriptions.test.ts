@@ -173,7 +173,7 @@ scenario('a stream of commits is resolved at the interval, and single commits at
   t.ok(world.reach(received, world.write([put('a', '2')]).commitTs) < 20)
 })
 
-scenario('idle regions advance together, and stay in hibernation', (t, world) => {
+scenario('idle regions advance together, and stay quiet', (t, world) => {
   const { cluster } = world
   const leader = cluster.leader()!
   const regions = ['b', 'c', 'd'].flatMap(name => cluster.mustSplit(name).slice(0, 1)).concat(cluster.region())
@@ -241,7 +241,7 @@ for (const how of ['is repeated', 'ends'] as const) {
   })
 }
 
-scenario('a hibernating leader that is cut off ends its subscriptions, and resolves nothing more', (t, world) => {
+scenario('a quiet leader that is cut off ends its subscriptions, and resolves nothing more', (t, world) => {
   const received = world.subscribe(world.now())
   world.run(15_000)
   world.cluster.isolate(world.cluster.leader()!.id)

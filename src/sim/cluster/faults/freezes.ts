@@ -36,7 +36,7 @@ export function withFreezes(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   return { ...plan, freezeMs, ...(random.chance(noLeaseShare) && { store: { ...plan.store, leaseMs: 1 } }) }
 }
 
-/** An upgraded PD keeps its lease, which is safe while no clock stands still. */
+/** `leadership.confirm-by = lease` is safe while no clock stands still. */
 export const withPdLease = (plan: ClusterPlan, random: SimRandom): ClusterPlan =>
   plan.freezeMs === undefined && random.chance(0.25) ? { ...plan, pd: { ...plan.pd, confirmBy: 'lease' } } : plan
 
