@@ -41,17 +41,6 @@ export const connectionFields = (table: string): readonly Field[] => [
     doc: 'Maximum number of connections from one IP address, not counting stores and PD.',
   },
   {
-    key: `${table}max-large-message-connections`,
-    kind: 'integer',
-    default: defaultListenerLimits.largeMessageConnectionsMax,
-    min: 0,
-    max: 1_000_000,
-    doc:
-      'Maximum number of connections per listener that may send WebSocket messages of up to 17 MiB, as clients of the first release do. ' +
-      'Each may buffer that much. Further connections, and clients that announce small messages, are limited to 16 KiB per message. ' +
-      '0: none.',
-  },
-  {
     key: `${table}hello-timeout`,
     kind: 'duration',
     default: initial.helloMsMax,
@@ -123,7 +112,6 @@ export function connectionSettings(values: Values, table: string): ListenerLimit
     sockets: choices.find(choice => choice === sockets) ?? defaultListenerLimits.sockets,
     connectionsMax: values.number(`${table}max-connections`),
     connectionsPerAddressMax: values.number(`${table}max-connections-per-address`),
-    largeMessageConnectionsMax: values.number(`${table}max-large-message-connections`),
     filesMax: Infinity,
   }
 }

@@ -6,10 +6,10 @@ import type { KnobValues } from '../common/knobs.js'
 export const transportLimits = {
   /** Frames of one event-loop iteration share a message. At this size it is sent at once. */
   messageBytesSoft: 1 << 20,
-  /** Largest message from a server or from a connection with a large-message slot: the soft size plus one frame of the largest size. */
+  /** Largest message from a server: the soft size plus one frame of the largest size. */
   messageBytesMax: limits.frameBytesMax + (1 << 20),
   /**
-   * Largest message to a server, unless the connection has a slot (large-messages.ts). A longer frame continues in the next message.
+   * Largest message to a server. A longer frame continues in the next message.
    * The WebSocket library does not report how much it buffers, so this bounds what an incomplete message can cost.
    */
   pieceBytesMax: 16 << 10,

@@ -16,7 +16,6 @@ const limits: ListenerLimits = {
   sockets: usedSockets(),
   connectionsMax: 50,
   connectionsPerAddressMax: 20,
-  largeMessageConnectionsMax: 4,
   filesMax: Infinity,
 }
 

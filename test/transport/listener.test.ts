@@ -143,7 +143,7 @@ t.test('a frame that is not completed in time is refused with a message; a timel
 })
 
 t.test('a message over the limit is not gathered', async t => {
-  const { address, check } = await serve(t, undefined, { largeMessageConnectionsMax: 0 })
+  const { address, check } = await serve(t)
   const header = Buffer.from([0x82, 0xff, 0, 0, 0, 0, 0, 0xff, 0, 0, 0, 0, 0, 0])
   const one = await greeted(address)
   one.socket.write(header)

@@ -6,7 +6,6 @@ import { ok } from '../../src/common/result.js'
 import type { Role } from '../../src/common/roles.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
-import { LargeMessageSlots } from '../../src/transport/memory/large-messages.js'
 import { defaultBudgets, transportLimits } from '../../src/transport/limits.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import { FrameDecoder, rpcNameOf } from '../../src/wire/codec.js'
@@ -141,15 +140,4 @@ t.test('unread values, for which nothing is reserved', async t => {
     world.run(transportLimits.stalledMsMax + 3_000)
     t.equal(metric('transport_answer_bytes'), 0, 'connections that do not read are closed')
   }
-})
-
-t.test('large-message slots', async t => {
-  const slots = new LargeMessageSlots(new FakeWorld().env('server'), 32)
-  const take = (role: Role) => slots.take('', 'host', certified(role, role).identity)
-  const frees = Array.from({ length: 32 }, () => take('read-only')).filter(free => free !== undefined)
-  t.equal(frees.length, 25)
-  t.ok(take('admin'))
-  frees[0]!()
-  frees[1]!()
-  t.ok(take('read-only'))
 })

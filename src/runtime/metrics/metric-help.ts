@@ -320,10 +320,6 @@ const sentences: Readonly<Record<string, string>> = {
   transport_unread_bytes: 'Size of responses that were sent but not yet read by the client.',
   transport_waiting_connections: 'Connections with queued requests.',
   transport_waiting_reads: 'Large reads waiting for response buffer space.',
-  transport_large_message_connections:
-    'Connections that may send WebSocket messages above 16 KiB, up to max-large-message-connections.',
-  transport_large_message_denials_total:
-    'Connections that did not announce small messages and were limited to 16 KiB: no slot was free.',
   pd_tso_clock_ahead_ms:
     'The value of karst_pd_tso_clock_ahead_seconds in milliseconds. Kept for compatibility; prefer that metric.',
   transport_strangers: 'Connections that have not completed the handshake.',

@@ -1,7 +1,6 @@
 import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
 import type { Identity } from '../../common/roles.js'
 import type { Admission, AdmissionState } from './admission.js'
-import { transportLimits } from '../limits.js'
 
 /** A WebSocket close reason holds at most 123 bytes. */
 const reasonCharsMax = 120
@@ -22,8 +21,6 @@ export class AcceptedSocket implements Connection {
   handler: ConnectionHandler | undefined
   isLocal = false
   identity: Identity | undefined
-  /** Frees the large-message slot of this connection, if it has one. */
-  freeSlot: (() => void) | undefined
   #admissionState: AdmissionState = 'handshaking'
   readonly #env: Env
   readonly #admission: Admission
@@ -65,8 +62,6 @@ export class AcceptedSocket implements Connection {
     if (this.#isEnded || this.#admissionState !== 'handshaking') return
     this.#admissionState = this.#admission.admit(this.#address, isPeer ? 'peer' : 'client')
     if (this.#admissionState === 'refused') this.#end(1013, 'too many connections')
-    // Free the large-message slot of an authenticated node, which is trusted with memory and must not keep a slot from a client.
-    if (isPeer) this.freeSlot?.()
   }
 
   close(reason: string): void {
@@ -86,12 +81,7 @@ export class AcceptedSocket implements Connection {
   onMessage(message: Uint8Array, isBinary: boolean): void {
     if (this.#isEnded) return
     if (!isBinary) return this.#end(1003, 'binary messages only')
-    const { pieceBytesMax } = transportLimits
-    if (this.#admissionState !== 'handshaking' || message.length <= pieceBytesMax)
-      return this.handler?.onMessage(message)
-    // Requests may follow Hello in the same message. Hello is delivered first, so that they do not count against hello-size.
-    this.handler?.onMessage(message.subarray(0, pieceBytesMax))
-    if (!this.#isEnded) this.handler?.onMessage(message.subarray(pieceBytesMax))
+    this.handler?.onMessage(message)
   }
 
   /** Called after a pong was queued. Nothing else limits unread pongs, so count them here. */
@@ -106,7 +96,6 @@ export class AcceptedSocket implements Connection {
 
   onGone(reason: string): void {
     this.#admission.onClose(this.#address, this.#admissionState)
-    this.freeSlot?.()
     this.#socket = undefined
     if (this.#isEnded) return
     this.#isEnded = true

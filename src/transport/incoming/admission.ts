@@ -4,8 +4,6 @@ export interface ListenerLimits {
   readonly sockets: 'auto' | 'uwebsockets' | 'ws'
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
-  /** Connections that may send WebSocket messages above 16 KiB (large-messages.ts). */
-  readonly largeMessageConnectionsMax: number
   /** With this many open files no connection is accepted, because the log and the engine need descriptors. Infinity disables the check. */
   readonly filesMax: number
 }
@@ -14,7 +12,6 @@ export const defaultListenerLimits: ListenerLimits = {
   sockets: 'auto',
   connectionsMax: 10_000,
   connectionsPerAddressMax: 4_096,
-  largeMessageConnectionsMax: 32,
   filesMax: Infinity,
 }
 

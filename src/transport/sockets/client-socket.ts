@@ -9,7 +9,6 @@ import type { DialRefusal } from '../../common/errors.js'
 import { knobValue } from '../../common/knobs.js'
 import { formatAddress } from '../address.js'
 import type { HostAndPort } from '../address.js'
-import { maxMessageHeader } from '../memory/large-messages.js'
 import { senderKnobs, transportLimits } from '../limits.js'
 import type { TlsCredentials } from '../tls/credentials.js'
 import { refusalCodeHeader, refusalHeader, serverProblem, tlsProblem } from '../tls/tls-errors.js'
@@ -29,6 +28,8 @@ const handshakeBytesMax = 16 << 10
 const shownBytesMax = 48
 const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
 const refusalCodePattern = new RegExp(`^${refusalCodeHeader}: *(\\w+)`, 'im')
+/** Promises small messages. Without it, a server of 0.8.0 reserves one of its few slots for large ones, or warns that it has none. */
+const maxMessageHeader = 'karst-max-message-size'
 const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
 /** Why a server has refused to open a WebSocket. @param code  the value of `refusalCodeHeader` */
@@ -56,7 +57,7 @@ export class DialledSocket implements Connection, MessageSink {
   #named: NamedDial | undefined
   #isOpen = false
   #isClosing = false
-  #pieceBytesMax: number
+  readonly #pieceBytesMax: number
   #lastError = ''
   #refusal: DialRefusal | undefined
   #isEnded = false
@@ -209,10 +210,6 @@ export class DialledSocket implements Connection, MessageSink {
   pause(isPaused: boolean): void {
     if (isPaused) this.#tcp?.pause()
     else this.#tcp?.resume()
-  }
-
-  sendWhole(): void {
-    this.#pieceBytesMax = transportLimits.messageBytesMax
   }
 
   bufferedBytes(): number {

@@ -6,7 +6,6 @@ import { formatAddress } from '../address.js'
 import type { HostAndPort } from '../address.js'
 import { Admission } from '../incoming/admission.js'
 import type { ListenerLimits } from '../incoming/admission.js'
-import { LargeMessageSlots, maxMessageHeader } from '../memory/large-messages.js'
 import { transportLimits } from '../limits.js'
 import { isLocalUpgrade } from '../auth/loopback.js'
 import { openFiles } from './open-files.js'
@@ -31,7 +30,6 @@ interface UserData {
   accepted: AcceptedSocket | undefined
   readonly address: string
   readonly isLocal: boolean
-  readonly freeSlot: (() => void) | undefined
 }
 
 /** With more unread bytes, a socket is closed without a close frame, which would only queue behind them. */
@@ -46,7 +44,6 @@ export class UwsListener implements Listener {
   readonly #env: Env
   readonly #accept: (connection: Connection) => ConnectionHandler
   readonly #admission: Admission
-  readonly #slots: LargeMessageSlots
   readonly #limits: ListenerLimits
   #accepted = 0
   #isClosed = false
@@ -62,7 +59,6 @@ export class UwsListener implements Listener {
     onGone: () => void,
   ) {
     this.#admission = new Admission(limits)
-    this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
     this.#limits = limits
     this.#env = env
     this.#uws = uws
@@ -70,10 +66,7 @@ export class UwsListener implements Listener {
     this.#accept = accept
     this.#onGone = onGone
     this.#app = uws.App() as App
-    // uWebSockets.js sets the message size limit per route, so register two. Both match every path, and each passes on the other's
-    // connections.
-    this.#app.ws<UserData>('/*', this.#behavior(false))
-    this.#app.ws<UserData>('/*large', this.#behavior(true))
+    this.#app.ws<UserData>('/*', this.#behavior())
   }
 
   get address(): string {
@@ -134,7 +127,7 @@ export class UwsListener implements Listener {
   }
 
   metrics(): Record<string, number> {
-    return { ...this.#admission.metrics(), ...this.#slots.metrics() }
+    return this.#admission.metrics()
   }
 
   close(): void {
@@ -145,20 +138,15 @@ export class UwsListener implements Listener {
     this.#onGone()
   }
 
-  #behavior(isLarge: boolean): Parameters<TemplatedApp['ws']>[1] & object {
+  #behavior(): Parameters<TemplatedApp['ws']>[1] & object {
     return {
       compression: this.#uws.DISABLED,
-      maxPayloadLength: isLarge ? transportLimits.messageBytesMax : transportLimits.pieceBytesMax,
+      maxPayloadLength: transportLimits.pieceBytesMax,
       // Disable the library's limit, which drops messages and would corrupt the stream. karst enforces its own.
       maxBackpressure: 0,
       idleTimeout: transportLimits.silentMsMax / 1_000,
       sendPingsAutomatically: true,
       upgrade: (response, request, context) => {
-        const announced = request.getHeader(maxMessageHeader)
-        if (this.#slots.wouldGrant(announced) !== isLarge) {
-          request.setYield(true)
-          return
-        }
         const address = Buffer.from(response.getRemoteAddressAsText()).toString()
         if (!this.#admission.onOpen(address)) {
           response
@@ -168,9 +156,8 @@ export class UwsListener implements Listener {
           return
         }
         const isLocal = isLocalUpgrade(address, name => request.getHeader(name) !== '')
-        const freeSlot = this.#slots.take(announced, address)
         response.upgrade(
-          { accepted: undefined, address, isLocal, freeSlot },
+          { accepted: undefined, address, isLocal },
           request.getHeader('sec-websocket-key'),
           request.getHeader('sec-websocket-protocol'),
           request.getHeader('sec-websocket-extensions'),
@@ -188,7 +175,7 @@ export class UwsListener implements Listener {
 
   #onOpen(ws: WebSocket<UserData>): void {
     this.#accepted++
-    const { address, isLocal, freeSlot } = ws.getUserData()
+    const { address, isLocal } = ws.getUserData()
     const accepted = new AcceptedSocket(
       this.#env,
       new UwsSocket(ws),
@@ -197,7 +184,6 @@ export class UwsListener implements Listener {
       `${address}#${this.#accepted}`,
     )
     accepted.isLocal = isLocal
-    accepted.freeSlot = freeSlot
     ws.getUserData().accepted = accepted
     accepted.handler = this.#accept(accepted)
   }

@@ -13,7 +13,6 @@ import { formatAddress } from '../address.js'
 import type { HostAndPort } from '../address.js'
 import { Admission, provingMax } from '../incoming/admission.js'
 import type { ListenerLimits } from '../incoming/admission.js'
-import { LargeMessageSlots, maxMessageHeader } from '../memory/large-messages.js'
 import { transportLimits } from '../limits.js'
 import { isLocalUpgrade } from '../auth/loopback.js'
 import { refusalCodeHeader, refusalHeader } from '../tls/tls-errors.js'
@@ -32,22 +31,11 @@ const tickMs = 1_000
 /** A connection is pinged after half of the time for which it may be silent. */
 const pingMs = transportLimits.silentMsMax / 2
 
-const upgrader = (maxPayload: number): WebSocketServer =>
-  new (library().WebSocketServer)({
-    noServer: true,
-    clientTracking: false,
-    perMessageDeflate: false,
-    skipUTF8Validation: true,
-    autoPong: false,
-    maxPayload,
-  })
-
 interface Upgraded {
   readonly address: string
   /** The address or certificate under which Admission counts the connection. */
   readonly origin: string
   readonly isLocal: boolean
-  readonly freeSlot: (() => void) | undefined
 }
 
 /** A listener that uses the `ws` package on node:http. */
@@ -68,9 +56,14 @@ export class WsListener implements Listener {
         .end('this port speaks karst, over WebSocket\n')
     },
   )
-  readonly #slots: LargeMessageSlots
-  readonly #small = upgrader(transportLimits.pieceBytesMax)
-  readonly #large = upgrader(transportLimits.messageBytesMax)
+  readonly #upgrader = new (library().WebSocketServer)({
+    noServer: true,
+    clientTracking: false,
+    perMessageDeflate: false,
+    skipUTF8Validation: true,
+    autoPong: false,
+    maxPayload: transportLimits.pieceBytesMax,
+  })
   #accepted = 0
   #tick: NodeJS.Timeout | undefined
 
@@ -86,7 +79,6 @@ export class WsListener implements Listener {
     this.#env = env
     this.#admission = new Admission(limits)
     this.#quota = new Quota(limits.connectionsMax)
-    this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
     this.#place = place
     this.#accept = accept
     this.#onGone = onGone
@@ -116,7 +108,7 @@ export class WsListener implements Listener {
   }
 
   metrics(): Record<string, number> {
-    return { ...this.#admission.metrics(), ...this.#slots.metrics() }
+    return this.#admission.metrics()
   }
 
   close(): void {
@@ -156,26 +148,17 @@ export class WsListener implements Listener {
       return
     }
     let isOpen = false
-    const freeSlot = this.#slots.take(String(request.headers[maxMessageHeader] ?? ''), address, client.identity)
     // `ws` itself responds to a malformed upgrade request, and closes the socket.
     tcp.once('close', () => {
-      if (isOpen) return
-      this.#admission.onClose(origin, 'handshaking')
-      freeSlot?.()
+      if (!isOpen) this.#admission.onClose(origin, 'handshaking')
     })
-    const server = freeSlot === undefined ? this.#small : this.#large
-    server.handleUpgrade(request, tcp, head, ws => {
+    this.#upgrader.handleUpgrade(request, tcp, head, ws => {
       isOpen = true
-      this.#onOpen(ws, tcp, {
-        address,
-        origin,
-        isLocal: isLocalUpgrade(address, name => name in request.headers),
-        freeSlot,
-      })
+      this.#onOpen(ws, tcp, { address, origin, isLocal: isLocalUpgrade(address, name => name in request.headers) })
     })
   }
 
-  #onOpen(ws: WebSocket, tcp: Socket, { address, origin, isLocal, freeSlot }: Upgraded): void {
+  #onOpen(ws: WebSocket, tcp: Socket, { address, origin, isLocal }: Upgraded): void {
     this.#accepted++
     this.#tick ??= realTime
       .setInterval(() => {
@@ -186,7 +169,6 @@ export class WsListener implements Listener {
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, origin, `${address}#${this.#accepted}`)
     accepted.identity = identityOf(tcp)
     accepted.isLocal = isLocal && accepted.identity === undefined
-    accepted.freeSlot = freeSlot
     this.#sockets.add(socket)
     tcp.setNoDelay(true)
     tcp.on('drain', () => accepted.onDrain())
@@ -207,8 +189,7 @@ export class WsListener implements Listener {
       accepted.onGone(failure || reason.toString() || `closed with code ${code}`)
     })
     accepted.handler = this.#accept(accepted)
-    const { pieceBytesMax, messageBytesMax } = transportLimits
-    receiveMessages(ws, tcp, freeSlot === undefined ? pieceBytesMax : messageBytesMax, (message, isBinary) => {
+    receiveMessages(ws, tcp, transportLimits.pieceBytesMax, (message, isBinary) => {
       socket.isAlive = true
       accepted.onMessage(message, isBinary)
     })
