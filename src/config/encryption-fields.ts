@@ -58,7 +58,7 @@ export const encryptionFields: readonly Field[] = [
     kind: 'choice',
     choices: encryptionMethods,
     default: 'plaintext',
-    doc: 'The cipher for new files. A cipher needs a master key. Older releases cannot open a folder that has encrypted data.',
+    doc: 'The cipher for new files. A cipher needs a master key.',
   },
   {
     key: `${table}.data-key-rotation-period`,

@@ -7,6 +7,7 @@ import { isOnline } from './fields.js'
 import type { Schema, Value } from './fields.js'
 import type { ConfigValues } from './load.js'
 import { written } from './load.js'
+import { migrateOnlineSettings } from './migrations/online-settings.js'
 import { isListed, unusedKeys } from './upstream.js'
 
 export interface OnlineFile {
@@ -23,9 +24,9 @@ interface Entry {
   readonly value: Value
   /** What the file or a flag said when the value was set; null: nothing. */
   readonly stated: Value | null
-  /** What the store had got from them, or from its node. Releases up to 0.5.0 save and compare only this. */
-  readonly replaced: Value | null
 }
+
+export type OnlineEntries = Readonly<Record<string, Entry>>
 
 const changesMax = 256
 const keyLengthMax = 128
@@ -77,11 +78,14 @@ export function mustFit(values: ConfigValues): void {
   if (mistakes.length > 0) throw invalid(mistakes.join('; '))
 }
 
+const dropWarning = (keys: readonly string[], reason: string): string[] =>
+  keys.length === 0 ? [] : [`the online values of ${keys.join(', ')} are dropped: ${reason}`]
+
 /** The latest change wins: an online value overrides the file and the flags until they give its key a new value. Immutable. */
 export class OnlineSettings {
-  readonly #entries: Readonly<Record<string, Entry>>
+  readonly #entries: OnlineEntries
 
-  constructor(entries: Readonly<Record<string, Entry>> = {}) {
+  constructor(entries: OnlineEntries = {}) {
     this.#entries = entries
   }
 
@@ -92,29 +96,21 @@ export class OnlineSettings {
   ): { readonly settings: OnlineSettings; readonly warnings: readonly string[] } {
     let settings = new OnlineSettings()
     try {
-      const saved = JSON.parse(file.read() ?? '{}') as Readonly<Record<string, Omit<Entry, 'stated'> & Partial<Entry>>>
-      const entries = Object.entries(saved)
-        .filter(([key]) => base.schema.fields.some(field => field.key === key && isOnline(field)))
-        .map(
-          ([
-            key,
-            { value, replaced, stated = isDeepStrictEqual(base.value(key), replaced) ? base.stated(key) : replaced },
-          ]) => {
-            const raw = written(base.schema.fields.find(field => field.key === key)!, value)
-            return [key, { value: parseChanges({ [key]: raw }, base.schema, true)[key]!, stated, replaced }] as const
-          },
-        )
-      const valid = new OnlineSettings(Object.fromEntries(entries)).stillValidOver(base)
+      const { entries, retiredKeys, isChanged } = migrateOnlineSettings(file.read() ?? '{}', base)
+      const checked = Object.entries(entries).map(([key, { value, stated }]) => {
+        const raw = written(base.schema.fields.find(field => field.key === key)!, value)
+        return [key, { value: parseChanges({ [key]: raw }, base.schema, true)[key]!, stated }] as const
+      })
+      const valid = new OnlineSettings(Object.fromEntries(checked)).stillValidOver(base)
       mustFit(base.withAll(valid.values))
       settings = valid
-      const dropped = Object.keys(saved).filter(key => !Object.hasOwn(valid.values, key))
-      if (dropped.length > 0 || Object.values(saved).some(({ stated }) => stated === undefined))
-        file.write(settings.text)
-      if (dropped.length === 0) return { settings, warnings: [] }
-      return {
-        settings,
-        warnings: [`the online values of ${dropped.join(', ')} are dropped: the file or the flags have newer ones`],
-      }
+      const outdatedKeys = Object.keys(entries).filter(key => !Object.hasOwn(valid.values, key))
+      if (isChanged || outdatedKeys.length > 0) file.write(settings.text)
+      const warnings = [
+        ...dropWarning(retiredKeys, 'these keys can no longer be set online'),
+        ...dropWarning(outdatedKeys, 'the file or the flags have newer ones'),
+      ]
+      return { settings, warnings }
     } catch (error) {
       return {
         settings,
@@ -134,9 +130,7 @@ export class OnlineSettings {
   with(changes: Changes, base: ConfigValues): OnlineSettings {
     const kept = Object.entries(this.#entries).filter(([key]) => !(key in changes))
     const added = Object.entries(changes).flatMap(([key, value]) =>
-      value === null
-        ? []
-        : [[key, { value, stated: base.stated(key), replaced: base.isGiven(key) ? base.value(key) : null }] as const],
+      value === null ? [] : [[key, { value, stated: base.stated(key) }] as const],
     )
     return new OnlineSettings(Object.fromEntries([...kept, ...added]))
   }

@@ -119,7 +119,7 @@ export const tuningFields: readonly Field[] = [
   },
 ]
 
-/** Releases up to 0.5.0 ignored the limit, so a store that has data starts despite a mistake in it. */
+/** A store that has data starts despite a mistake in the limit, with a warning. */
 export const memoryLimitRule: Rule = {
   keys: [memoryLimitKey, cacheKey],
   isForNewData: true,

@@ -97,6 +97,19 @@ t.test('the latest change wins, across restarts and reloads', async t => {
   t.match(start({ [qps]: 10 }, disk).config.all(), { [qps]: 10, 'log.level': 'info', 'gc.check-interval': '1500ms' })
 })
 
+t.test('a saved key that can no longer be set online is dropped once, and the others stay', async t => {
+  const entry = (value: number) => ({ value, stated: null, replaced: null })
+  const retired = ['raftstore.hibernate-timeout', 'server.max-large-message-connections']
+  const saved = { ...Object.fromEntries(retired.map(key => [key, entry(500)])), [qps]: entry(7) }
+  const { config, disk, warnings } = start({}, { text: JSON.stringify(saved) })
+  t.strictSame(warnings, [
+    `the online values of ${retired.join(', ')} are dropped: these keys can no longer be set online`,
+  ])
+  t.strictSame([config.onlineKeys, config.all()[qps]], [[qps], 7])
+  t.strictSame(JSON.parse(disk.text!), { [qps]: { value: 7, stated: null } })
+  t.strictSame(start({}, disk).warnings, [])
+})
+
 t.test('saved settings never keep a store from starting', async t => {
   const saved = (key: string, value: unknown): string => JSON.stringify({ [key]: { value, replaced: null } })
   for (const text of [
