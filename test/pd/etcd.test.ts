@@ -17,8 +17,6 @@ const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }
 const has = async (etcd: EtcdMember, key: string): Promise<boolean> =>
   (await readKeys(etcd, { key: utf8(key) })).count > 0n
 const memberOf = (cluster: Cluster, name = cluster.followers[0]!): EtcdMember => cluster.members.get(name)!.etcd
-const enabled = (cluster: Cluster) =>
-  cluster.until('the etcd store', () => [...cluster.members.values()].every(({ etcd }) => etcd.isEnabled))
 
 /** All that a client can observe. */
 const contents = ({ history, leases }: EtcdMember['state']): unknown => ({
@@ -31,7 +29,6 @@ const contents = ({ history, leases }: EtcdMember['state']): unknown => ({
 
 t.test('leases run out unless renewed, and get their whole TTL again from a new leader', t =>
   play(t, { members: 3, stores: 1 }, async cluster => {
-    await enabled(cluster)
     const etcd = memberOf(cluster)
     for (const id of [1n, 2n]) {
       await etcd.propose({ kind: 'grant', id, ttlSeconds: 10 })
@@ -51,7 +48,6 @@ t.test('leases run out unless renewed, and get their whole TTL again from a new 
 
 t.test('no acknowledged write is lost or applied twice while leaders are cut off', t =>
   play(t, { members: 3, stores: 1 }, async cluster => {
-    await enabled(cluster)
     const [names, acknowledged, stale] = [[...cluster.members.keys()], [] as string[], [] as string[]]
     const stops = names.map(name =>
       cluster.load(async round => {
@@ -90,7 +86,6 @@ t.test('no acknowledged write is lost or applied twice while leaders are cut off
 const smallLog = { compactEntries: 20, compactKeepEntries: 2 }
 t.test('a store larger than a frame travels in a snapshot, and survives restarts', t =>
   play(t, { members: 3, stores: 1, pd: smallLog }, async cluster => {
-    await enabled(cluster)
     const [behind, etcd] = [cluster.followers[0]!, memberOf(cluster, cluster.leader)]
     cluster.kill(behind)
     await etcd.propose({ kind: 'grant', id: -5n, ttlSeconds: 600 })
@@ -123,7 +118,6 @@ t.test('a store larger than a frame travels in a snapshot, and survives restarts
 
 t.test('a member without a leader queues a limited number of writes', t =>
   play(t, { members: 3, stores: 1 }, async cluster => {
-    await enabled(cluster)
     const etcd = memberOf(cluster)
     cluster.cut(cluster.followers[0]!, cluster.members.keys())
     const outcomes = await Promise.all(

@@ -6,9 +6,9 @@ import { CallError, Status } from '../grpc/call.js'
 import type { CallContext } from '../grpc/call.js'
 import type { MetadataStore } from '../pd/metadata-store.js'
 import { callErrorOf } from '../pd/pd-calls.js'
-import { importLegacyKeys } from './legacy-keys.js'
 import { checkTaskPuts } from './log-tasks.js'
 import type { TaskRules } from './log-tasks.js'
+import { importKeys } from './migrations/import-keys.js'
 
 export interface EtcdOptions extends TaskRules {
   readonly env: Env
@@ -16,12 +16,10 @@ export interface EtcdOptions extends TaskRules {
   /** This PD member's replica of the etcd store. */
   readonly etcd: EtcdMember
   readonly kept: MetadataStore
-  /** For `--grpc-addr`: a Put that an earlier release served is also written to the stores (store-copies.ts). */
+  /** For `--grpc-addr`: a plain Put is also written to the stores (store-copies.ts). */
   readonly savesCopies: boolean
 }
 
-/** A new cluster enables the store with its first store heartbeat. Calls that arrive before wait this long for it. */
-const enableWaitMs = 5_000
 /** After an import found too many keys, the next attempt waits this long. */
 const importRetryMs = 60_000
 /** Streams of clients that require a leader end after this long without one. It is longer than an election. */
@@ -30,7 +28,7 @@ const leaderlessMsMax = 5_000
 export const etcdCallError = (error: unknown): unknown =>
   error instanceof EtcdError ? new CallError(Status[error.status], error.message) : callErrorOf(error)
 
-/** The gateway's access to the etcd store. It opens once the feature is enabled and the keys of earlier releases are imported. */
+/** The gateway's access to the etcd store. It opens once the keys in the stores are imported. */
 export class EtcdAccess {
   readonly env: Env
   readonly etcd: EtcdMember
@@ -54,38 +52,23 @@ export class EtcdAccess {
     return checkTaskPuts(this.#options, call, ops)
   }
 
-  /** False while single keys are still served from the stores (legacy-keys.ts). */
-  async isOpen(): Promise<boolean> {
-    if (this.etcd.state.isImported) return true
-    if (!this.etcd.isEnabled || this.env.clock.monotonicMs() < (this.#refused?.untilMs ?? 0)) return false
-    await (this.#importing ??= this.#import().finally(() => {
-      this.#importing = undefined
-    }))
-    return this.etcd.state.isImported
+  /** @throws CallError if the keys cannot be imported, or the error of PD or a store */
+  async open(): Promise<void> {
+    if (this.etcd.state.isImported) return
+    if (this.env.clock.monotonicMs() >= (this.#refused?.untilMs ?? 0)) {
+      await (this.#importing ??= this.#import().finally(() => {
+        this.#importing = undefined
+      }))
+    }
+    if (this.#refused !== undefined) throw new CallError(Status.FAILED_PRECONDITION, this.#refused.reason)
   }
 
   async #import(): Promise<void> {
-    const reason = await importLegacyKeys(this.#options)
+    this.#refused = undefined
+    const reason = await importKeys(this.#options)
     if (reason === undefined) return
     this.env.log('error', 'etcd.import-refused', { reason })
     this.#refused = { reason, untilMs: this.env.clock.monotonicMs() + importRetryMs }
-  }
-
-  /** @throws CallError */
-  async open(): Promise<void> {
-    const { env, etcd } = this
-    const deadlineMs = env.clock.monotonicMs() + enableWaitMs
-    while (!etcd.isEnabled && !etcd.isClosed && env.clock.monotonicMs() < deadlineMs) {
-      await new Promise<void>(resolve => {
-        env.setTimer(50, resolve)
-      })
-    }
-    if (await this.isOpen()) return
-    if (this.#refused !== undefined) throw new CallError(Status.FAILED_PRECONDITION, this.#refused.reason)
-    throw new CallError(
-      Status.UNAVAILABLE,
-      'the etcd store is not enabled yet: start a store, and upgrade every PD member and store',
-    )
   }
 
   /** Wraps a handler: opens the store first, and turns failures into gRPC statuses. */

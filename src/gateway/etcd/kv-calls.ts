@@ -5,11 +5,9 @@ import type { KVService, RangeRequest, TxnRequest } from '../../kvproto/generate
 import { CallError, Status } from '../grpc/call.js'
 import type { Caller, UnaryCalls } from '../grpc/call.js'
 import { safePointIn, savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'
-import { etcdCallError } from './etcd-access.js'
 import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
-import { isLegacyPut, isLegacyRange, legacyPut, legacyRange, revisionBytes } from './legacy-keys.js'
 import { rangeFor } from './log-tasks.js'
-import { saveCopy } from './store-copies.js'
+import { isPlainPut, saveCopy } from './store-copies.js'
 
 const safePointKey = utf8(savedSafePointKey)
 const txnResponseBytesMax = 64 << 20
@@ -21,36 +19,22 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
     header: access.header(response.header.revision),
   })
 
-  const failed = (error: unknown): never => {
-    throw etcdCallError(error)
-  }
-  const range = (request: RangeRequest): Promise<RangeResponse> => readKeys(etcd, request, request.serializable)
-
   return {
-    Range: async (request, caller) => {
-      if (!isLegacyRange(request)) return headed(claimed(await access.serve(range)(request), caller))
-      const response = await beforeImport(
-        access,
-        () => legacyRange(options, request),
-        () => range(request),
-      ).catch(failed)
+    Range: access.serve(async (request, caller) => {
+      const response = await readKeys(etcd, request, request.serializable)
+      if (!isPlainGet(request)) return headed(claimed(response, caller))
       return headed(
         equalBytes(request.key, safePointKey)
-          ? await withSafePoint(options, request, response).catch(failed)
+          ? await withSafePoint(options, request, response)
           : rangeFor(caller.call, response),
       )
-    },
-    Put: async (request, caller) => {
+    }),
+    Put: access.serve(async (request, caller) => {
       await access.checkWrites(caller.call, [putOp(request)])
-      const put = () => putKey(etcd, request)
-      if (!isLegacyPut(request)) return headed(await access.serve(put)())
-      const putAndCopy = async () => {
-        const response = await put()
-        if (options.savesCopies) await saveCopy(options, request.key, response.header.revision)
-        return response
-      }
-      return headed(await beforeImport(access, () => legacyPut(options, request), putAndCopy).catch(failed))
-    },
+      const response = await putKey(etcd, request)
+      if (options.savesCopies && isPlainPut(request)) await saveCopy(options, request.key, response.header.revision)
+      return headed(response)
+    }),
     DeleteRange: access.serve(async request => headed(await deleteKeys(etcd, request))),
     Txn: access.serve(async (request, caller) => {
       await access.checkWrites(caller.call, [{ requestTxn: request }])
@@ -69,22 +53,17 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
   }
 }
 
-/** Runs `legacy` until the old keys are imported, then `current`. If a member imports them during `legacy`, both run, to lose nothing. */
-async function beforeImport<T>(access: EtcdAccess, legacy: () => Promise<T>, current: () => Promise<T>): Promise<T> {
-  if (await access.isOpen()) return await current()
-  const response = await legacy()
-  await access.etcd.sync()
-  return (await access.isOpen()) ? await current() : response
-}
+/** Whether a Range reads the latest version of one key. Such a read needs no reserved memory. */
+const isPlainGet = (request: RangeRequest): boolean =>
+  request.rangeEnd.length === 0 &&
+  request.revision <= 0n &&
+  [request.minModRevision, request.maxModRevision, request.minCreateRevision, request.maxCreateRevision].every(
+    bound => bound === 0n,
+  )
 
 /** The safe point that an external collector has written to the store; 0: none. */
-export function readSavedSafePoint(access: EtcdAccess, { kept }: EtcdOptions): Promise<bigint> {
-  const legacy = async () => (await kept.getEtcd(safePointKey))?.subarray(revisionBytes)
-  const current = async () => (await readKeys(access.etcd, { key: safePointKey })).kvs[0]?.value
-  return beforeImport(access, legacy, current).then(safePointIn, (error: unknown) => {
-    throw etcdCallError(error)
-  })
-}
+export const readSavedSafePoint = (access: EtcdAccess): Promise<bigint> =>
+  access.serve(async () => safePointIn((await readKeys(access.etcd, { key: safePointKey })).kvs[0]?.value))()
 
 /**
  * Reserves response memory for a range result. Otherwise many concurrent reads of a large range would all be encoded.

@@ -1,14 +1,33 @@
 /**
- * Earlier releases kept the keys that were put through `--grpc-addr` in the stores, where they survived the loss of PD. Such keys still
- * have a copy there, in the same format, which a rebuilt PD imports (legacy-keys.ts).
+ * A plain Put through `--grpc-addr` also writes a copy to the stores, where it survives the loss of PD. A rebuilt PD imports the copies
+ * (migrations/import-keys.ts). A copy is the key's revision followed by its value.
  */
 import { equalBytes } from '../../common/encoding/bytes.js'
-import { readU64 } from '../../common/keys/ts-codec.js'
+import { readU64, writeU64 } from '../../common/keys/ts-codec.js'
 import { spanOf } from '../../pd/api.js'
+import type { PutRequest } from '../../pd/api.js'
+import { etcdKeyBytesMax } from '../pd/metadata-store.js'
 import type { EtcdOptions } from './etcd-access.js'
-import { revisionBytes, storedValue } from './legacy-keys.js'
 
+export const revisionBytes = 8
+const valueBytesMax = 64 << 10
 const sweepIntervalMs = 60_000
+
+/** Whether a Put gets a copy. */
+export const isPlainPut = ({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutRequest): boolean =>
+  key.length <= etcdKeyBytesMax &&
+  value.length <= valueBytesMax &&
+  lease === 0n &&
+  !prevKv &&
+  !ignoreValue &&
+  !ignoreLease
+
+export function storedValue(revision: bigint, value: Uint8Array): Uint8Array {
+  const stored = new Uint8Array(revisionBytes + value.length)
+  writeU64(stored, 0, revision)
+  stored.set(value, revisionBytes)
+  return stored
+}
 
 const revisionOf = (stored?: Uint8Array): bigint =>
   stored === undefined || stored.length < revisionBytes ? 0n : readU64(stored, 0)

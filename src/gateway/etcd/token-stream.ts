@@ -1,5 +1,4 @@
 /** The stream on which TiDB requests tokens for its resource groups. PD's leader has the buckets (pd/core/token-bucket.ts). */
-import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type {
   GrantedTokenBucket,
@@ -35,8 +34,6 @@ async function acquire(
   try {
     return demands.length === 0 ? [] : (await pd.acquireTokens({ client, demands })).grants
   } catch (error) {
-    // A leader of an earlier release enforces nothing.
-    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return []
     throw callErrorOf(error)
   }
 }

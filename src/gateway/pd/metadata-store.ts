@@ -55,13 +55,10 @@ export class MetadataStore {
     }
   }
 
-  // --- etcd keys of earlier releases, and their copies (etcd/legacy-keys.ts, etcd/store-copies.ts)
+  // --- copies of etcd keys (etcd/store-copies.ts) ----------------------------------------------------------------------
 
   getEtcd(key: Uint8Array): Promise<Uint8Array | undefined> {
     return this.#raw.get(etcdKey(key))
-  }
-  async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> {
-    await this.#raw.put(etcdKey(key), value)
   }
 
   async *scanEtcd(): AsyncGenerator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {

@@ -84,7 +84,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
       ...externalTsCalls(pd, kept),
       ...scatterCalls(env, pd, () => api.keys()),
       ...v1PdCalls(regionCalls(options, port), () => api.keys()),
-      ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)),
+      ...gcStateCalls(pd, () => readSavedSafePoint(access)),
       ...globalConfigCalls(access),
     },
     {

@@ -61,11 +61,7 @@ export class EtcdReplica {
     this.#timers = new LeaseTimers(ports.env.clock)
     this.#proposals = new Proposals(ports.env.clock, command => {
       const { term } = ports.group()
-      // Until the `etcd` feature is enabled, the only command is a barrier. Propose a no-op that every release knows in its place.
-      const { clusterId } = ports.state()
-      const sequence = ports.append(
-        this.isEnabled ? { kind: 'etcd', term, command } : { kind: 'initCluster', clusterId },
-      )
+      const sequence = ports.append({ kind: 'etcd', term, command })
       return sequence === undefined ? undefined : { sequence, term }
     })
   }
@@ -122,7 +118,6 @@ export class EtcdReplica {
 
   async #propose(command: EtcdCommand): Promise<EtcdOutcome> {
     if (this.#isClosed) throw new EtcdError(etcdFailures.stopped)
-    if (!this.isEnabled && command.kind !== 'barrier') throw new EtcdError(notEnabled)
     return outcomeOf(
       await new Promise(resolve => {
         this.#proposals.add(command, bytesOf(command), resolve)
@@ -216,11 +211,6 @@ export class EtcdReplica {
     this.#notify()
   }
 }
-
-const notEnabled = {
-  status: 'UNAVAILABLE',
-  message: 'the etcd store is enabled once every PD member and store has started with this version of karst',
-} as const
 
 function outcomeOf(result: EtcdResult): EtcdOutcome {
   if (!result.ok) throw new EtcdError(result.error)

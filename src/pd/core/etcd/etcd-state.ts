@@ -50,7 +50,7 @@ export class EtcdState {
   get leases(): ReadonlyMap<bigint, Readonly<Lease>> {
     return this.#leases
   }
-  /** Whether the keys that earlier releases kept in the stores have been imported. */
+  /** Whether the keys in the stores have been imported (gateway/etcd/migrations). */
   get isImported(): boolean {
     return this.#isImported
   }

@@ -120,7 +120,7 @@ export interface ResponseOp {
   readonly responseTxn?: TxnResponse
 }
 
-/** A key that an earlier release kept in the stores. */
+/** A key that is imported from the stores. */
 export interface ImportedKey {
   readonly key: Uint8Array
   readonly value: Uint8Array
@@ -135,7 +135,7 @@ export type EtcdCommand =
   | { readonly kind: 'revoke'; readonly id: bigint }
   /** Revokes the lease unless it was renewed after the leader saw it at `stamp`. */
   | { readonly kind: 'expire'; readonly id: bigint; readonly stamp: number }
-  /** Adds keys and moves the store to `revision`. Ignored once a command with `isLast` is applied. */
+  /** Adds keys, even above the quota, and moves the store to `revision`. Ignored once a command with `isLast` is applied. */
   | {
       readonly kind: 'import'
       readonly keys: readonly ImportedKey[]

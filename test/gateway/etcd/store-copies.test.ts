@@ -1,11 +1,11 @@
-/** The import of the keys that release 290b2f5 kept in the stores. `npm run upgrade` does the same with that release's processes. */
+/** etcd keys in the stores: the import of those that release 0.1.0 kept there, and the copies of today's. */
 import t from 'tap'
 import type { KarstClient } from '../../../src/client/client.js'
 import { readU64 } from '../../../src/common/keys/ts-codec.js'
 import { EtcdAccess } from '../../../src/gateway/etcd/etcd-access.js'
 import { kvCalls } from '../../../src/gateway/etcd/kv-calls.js'
-import { legacyPut, revisionBytes, storedValue } from '../../../src/gateway/etcd/legacy-keys.js'
-import { keepCopiesCurrent } from '../../../src/gateway/etcd/store-copies.js'
+import { importBytesMax } from '../../../src/gateway/etcd/migrations/import-keys.js'
+import { keepCopiesCurrent, revisionBytes, storedValue } from '../../../src/gateway/etcd/store-copies.js'
 import type { PutRequest, RangeRequest } from '../../../src/kvproto/generated/etcdserverpb.js'
 import { metadataKeyspace, MetadataStore } from '../../../src/gateway/pd/metadata-store.js'
 import { deleteKeys, etcdLimits, putKey } from '../../../src/pd/api.js'
@@ -45,17 +45,20 @@ function gatewayOf(cluster: Cluster, name: string, change: Partial<EtcdMember> =
     options,
     put: (key: string, value: string) => calls.Put(putOf(key, value), caller),
     get: async (key: string) => text((await range({ key: bytes(key) })).kvs?.[0]?.value),
-    putAsRelease: async (key: string, value: string) => (await legacyPut(options, putOf(key, value))).header.revision,
+    /** Writes a key as 0.1.0 did: behind a timestamp, which is its revision. */
+    putAsRelease: async (key: string, value: string) => {
+      const revision = await client.pd.tso(1)
+      const stored = Buffer.concat([Buffer.alloc(8), bytes(value)])
+      stored.writeBigUInt64BE(revision)
+      await client.raw.put(Buffer.concat([bytes('etcd/'), bytes(key)]), stored)
+      return revision
+    },
     oldKeys: async () => (await client.raw.scan({ prefix: 'etcd/' }).toArray()).length,
   }
 }
 
-const enabled = (cluster: Cluster) =>
-  cluster.until('the etcd store', () => [...cluster.members.values()].every(({ etcd }) => etcd.isEnabled))
-
 t.test('all old keys are imported, also if an import is interrupted', t =>
   play(t, { members: 2, stores: 1 }, async cluster => {
-    await enabled(cluster)
     let chunks = 0
     const interrupted = gatewayOf(cluster, 'pd-1', {
       propose: command =>
@@ -88,15 +91,11 @@ t.test('all old keys are imported, also if an import is interrupted', t =>
 
 t.test('a put on a member that does not know of the import yet is not lost', t =>
   play(t, { members: 2, stores: 1 }, async cluster => {
-    await enabled(cluster)
     const first = gatewayOf(cluster, 'pd-1')
     await first.putAsRelease('k', 'old')
     const replica = cluster.members.get('pd-2')!.etcd
     let isBehind = true
     const behind = gatewayOf(cluster, 'pd-2', {
-      get isEnabled() {
-        return !isBehind
-      },
       get state() {
         return isBehind ? { ...replica.state, isImported: false } : replica.state
       },
@@ -111,32 +110,56 @@ t.test('a put on a member that does not know of the import yet is not lost', t =
   }),
 )
 
-t.test('keys that exceed the store stay where they are, and are served as before', t =>
+/** Adds a key to the import's scan only, because writing so much to simulated stores takes seconds. @returns a function that undoes it */
+function addToScan(kept: MetadataStore, key: string, valueBytes: number, count = 1): () => void {
+  const scan = kept.scanEtcd.bind(kept)
+  const value = storedValue(1n, new Uint8Array(valueBytes))
+  kept.scanEtcd = async function* () {
+    yield* scan()
+    for (let at = 0; at < count; at++) yield { key: bytes(key + String(at).padStart(6, '0')), value }
+  }
+  return () => {
+    kept.scanEtcd = scan
+  }
+}
+
+for (const [limit, valueBytes, count] of [
+  ['bytes', large, etcdLimits.liveBytesMax / large],
+  ['keys', 0, etcdLimits.liveKeysMax],
+] as const) {
+  t.test(`keys above the quota of ${limit} are imported, and the store grows again once some are deleted`, t =>
+    play(t, { members: 1, stores: 1 }, async cluster => {
+      const gateway = gatewayOf(cluster, 'pd-1')
+      await gateway.putAsRelease('k', 'old')
+      addToScan(gateway.options.kept, 'many/', valueBytes, count)
+      t.equal(await gateway.get('k'), 'old')
+      t.equal((await gateway.range({ ...prefixed('many/'), countOnly: true })).count, BigInt(count))
+      await gateway.put('k', 'new')
+      await t.rejects(gateway.put('later', 'refused'), /database space exceeded/)
+
+      await deleteKeys(gateway.replica, prefixed('many/0000'))
+      await gateway.put('later', 'written')
+      t.same([await gateway.get('k'), await gateway.get('later')], ['new', 'written'])
+    }),
+  )
+}
+
+t.test('keys that would not fit into a snapshot of PD stay in the stores, and are imported once they fit', t =>
   play(t, { members: 1, stores: 1 }, async cluster => {
-    await enabled(cluster)
     const gateway = gatewayOf(cluster, 'pd-1')
     await gateway.putAsRelease('k', 'old')
-    // Writing 64 MiB to simulated stores takes seconds, so only the import's scan sees the excess.
-    const { kept } = gateway.options
-    const scan = kept.scanEtcd.bind(kept)
-    kept.scanEtcd = async function* () {
-      yield* scan()
-      yield { key: bytes('huge'), value: new Uint8Array(etcdLimits.liveBytesMax) }
-    }
-    await t.rejects(gateway.range(prefixed('k')), /exceed the etcd store's 67108864 bytes.*raw keys under "etcd\/"/)
-    await gateway.put('later', 'written')
-    t.same([await gateway.get('k'), await gateway.oldKeys(), gateway.replica.state.history.liveBytes], ['old', 2, 0])
+    const undo = addToScan(gateway.options.kept, 'huge', importBytesMax)
+    await t.rejects(gateway.get('k'), /exceed 201326592 bytes.*raw keys under "etcd\/"/)
+    t.same([await gateway.oldKeys(), gateway.replica.state.history.liveBytes], [1, 0])
 
-    kept.scanEtcd = scan
+    undo()
     await cluster.sleep(61_000)
-    t.equal((await gateway.range({ ...prefixed('k'), countOnly: true })).count, 1n, 'they are imported once they fit')
-    t.same([await gateway.get('k'), await gateway.get('later')], ['old', 'written'])
+    t.equal(await gateway.get('k'), 'old')
   }),
 )
 
 t.test('the stores have a copy of each acknowledged put, and later changes follow', t =>
   play(t, { members: 2, stores: 1 }, async cluster => {
-    await enabled(cluster)
     const gateways = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')] as const
     const [{ options, replica, get, put }] = gateways
     const copyOf = async (key: string) => (await options.kept.getEtcd(bytes(key)))?.subarray(revisionBytes)
@@ -155,7 +178,7 @@ t.test('the stores have a copy of each acknowledged put, and later changes follo
     await putKey(replica, { key: bytes('changed'), value: bytes('new') })
     await putKey(replica, { key: bytes('leased'), lease: 1n })
     await deleteKeys(replica, { key: bytes('deleted') })
-    await options.kept.putEtcd(bytes('newer'), storedValue(1n << 62n, bytes('kept')))
+    await options.kept.swapEtcd(bytes('newer'), undefined, storedValue(1n << 62n, bytes('kept')))
     await cluster.sleep(61_000)
     t.same(await Promise.all(['changed', 'deleted', 'leased', 'newer'].map(copyOf)), [
       bytes('new'),
