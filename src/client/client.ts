@@ -90,13 +90,6 @@ export interface ClientParts {
   readonly tracing?: Tracing | undefined
 }
 
-/**
- * A `Promise<void>` that never rejects. `close` returned `void` up to 0.7.0, and only `any` fits both the programs that return its
- * result as `void` and the test doubles that return nothing.
- */
-// eslint-disable-next-line @typescript-eslint/no-explicit-any
-export type Closing = any
-
 export const defaultTimeoutMs = 10_000
 
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
@@ -308,10 +301,10 @@ export class KarstClient {
    * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
    * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
    *
-   * @returns a promise that resolves once the client has released its locks, or given up. Await it before the process exits
+   * @returns a promise that resolves once the client has released its locks, or given up, and never rejects. Await it before the process exits
    */
-  close(): Closing {
-    if (this.#isClosed) return this.#closing
+  close(): Promise<void> {
+    if (this.#closing !== undefined) return this.#closing
     this.#isClosed = true
     // The promise comes first, because a lock's abort listener may call `close` from within this call.
     let onClosed!: () => void
@@ -330,7 +323,7 @@ export class KarstClient {
 
   /** For `using`: calls `close`. */
   [Symbol.dispose](): void {
-    this.close()
+    void this.close()
   }
 
   /** For `await using`: calls `close`, and waits for the commits and rollbacks that it lets finish. */

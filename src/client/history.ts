@@ -12,8 +12,6 @@ type Bounds = Awaited<ReturnType<PdClient['getHistory']>>
 export interface History extends Bounds {
   readonly clusterId: bigint
   readonly keyspace: number
-  /** False if PD is older than 0.7.0, and does not say when the history began. */
-  readonly isKnown: boolean
 }
 
 const unbroken: Bounds = { beganTs: 0n, pointTs: 0n, tokensFromTs: 0n }
@@ -30,15 +28,16 @@ export class HistoryCache {
   get(keyspace: number): History | undefined {
     const { clusterId, path } = this.#pd
     const mark = path?.historyMark
-    if (mark === undefined || mark === 0) return { ...unbroken, clusterId, keyspace, isKnown: mark === 0 }
-    return this.#last?.mark === mark && this.#last.history.keyspace === keyspace ? this.#last.history : undefined
+    if (mark === 0) return { ...unbroken, clusterId, keyspace }
+    const last = this.#last
+    return last !== undefined && last.mark === mark && last.history.keyspace === keyspace ? last.history : undefined
   }
 
   /** Rejects with the errors of PdClient. */
   async fetch(keyspace: number): Promise<History> {
     const { clusterId, path } = this.#pd
     const mark = path?.historyMark ?? 0
-    const history = { ...(await this.#pd.getHistory(keyspace)), clusterId, keyspace, isKnown: true }
+    const history = { ...(await this.#pd.getHistory(keyspace)), clusterId, keyspace }
     this.#last = { mark, history }
     return history
   }

@@ -1,17 +1,12 @@
 /** Finds keyspaces by name. Only a restore or a rewind can give a name's number to another keyspace. */
 import { noKeyspaceText } from '../meta/keyspaces.js'
-import { PdRefusedError } from '../pd/api.js'
 import type { KeyspaceInfo, PdClient } from '../pd/api.js'
 import { InvalidArgumentError, PdUnreachableError } from './errors.js'
 import { pdDenial } from './routing/region-call.js'
 
 /** Rejects with InvalidArgumentError if there is no such keyspace, and with the errors of PdClient. */
 export async function findKeyspace(pd: PdClient, name: string): Promise<KeyspaceInfo> {
-  const { keyspaces } = await pd.listKeyspaces({ name }).catch((cause: unknown) => {
-    if (!(cause instanceof PdRefusedError)) throw cause
-    const isOld = cause.error.kind === 'Unimplemented'
-    throw isOld ? new InvalidArgumentError('this cluster has no named keyspaces: upgrade it, or use a number') : cause
-  })
+  const { keyspaces } = await pd.listKeyspaces({ name })
   const [found] = keyspaces
   if (found !== undefined) return found
   const advice = /^\d+$/.test(name)

@@ -66,7 +66,7 @@ t.test('a burst of calls that wait for their route sets a few timers', async t =
 const endings = {
   TimeoutError: { atMs: 300, end: (): void => undefined },
   AbortedError: { atMs: 100, end: (_: KarstClient, controller: AbortController): void => controller.abort() },
-  ClosedError: { atMs: 100, end: (client: KarstClient): void => client.close() },
+  ClosedError: { atMs: 100, end: (client: KarstClient): void => void client.close() },
 }
 
 for (const [name, { atMs, end }] of Object.entries(endings)) {

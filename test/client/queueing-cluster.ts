@@ -1,4 +1,4 @@
-/** Servers that only take time, for tests of the client under load. Like those of 0.5.0, they work through every request in order. */
+/** Servers that only take time, for tests of the client under load. They work through every request in order. */
 import { KarstClient } from '../../src/client/client.js'
 import type { KarstError } from '../../src/client/errors.js'
 import { createPdClient } from '../../src/client/pd-client.js'
@@ -35,7 +35,7 @@ export class QueueingServer {
   /** For how long the channel reports that it still holds a request. */
   uploadMs = 0
   refuses: (name: RpcName) => boolean = () => false
-  /** What its responses report that they have waited for. Default: nothing, like a server before 0.7.0. */
+  /** What its responses report that they have waited for. Default: nothing. */
   reports: WaitCause | undefined
   /** The part of a wait for admission that it sees. The rest is spent in its socket. */
   reportedShare = 1

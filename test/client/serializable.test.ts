@@ -375,6 +375,6 @@ test('what cannot be serializable is refused', async t => {
   const txn = clientWith(name => (name === 'KvCheckReads' ? 'unknown' : 'served')).begin()
   await txn.get('old/in')
   txn.put('old/out', '')
-  await t.rejects(txn.commit(), { name: 'UnsupportedError', message: /serializable transactions: upgrade every store/ })
+  await t.rejects(txn.commit(), { name: 'UnsupportedError', message: /does not support KvCheckReads/ })
   t.equal(await client.snapshot().get('old/out'), undefined)
 })

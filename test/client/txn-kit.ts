@@ -14,10 +14,10 @@ import type { SimClusterOptions } from './sim-cluster.js'
 
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it
- * was carried out, `broken`: before; `twice`: the network makes a copy that comes late; `older`: the store does not know `withOldValues`;
+ * was carried out, `broken`: before; `twice`: the network makes a copy that comes late;
  * `denied`: the client's role does not allow it; `unknown`: the store is too old for it.
  */
-export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'older' | 'denied' | 'unknown'
+export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'denied' | 'unknown'
 export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
@@ -69,8 +69,7 @@ class MeddlingChannel implements RpcChannel {
       }
       if (options.signal?.aborted) onAbort()
       else options.signal?.addEventListener('abort', onAbort, { once: true })
-    } else if (fate === 'older') this.inner.send(name, { ...request, withOldValues: undefined }, options, done)
-    else if (fate === 'lost')
+    } else if (fate === 'lost')
       this.inner.send(name, request, options, () => {
         fail('ConnectionLost')
       })

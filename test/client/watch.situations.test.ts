@@ -7,19 +7,6 @@ const world = await TxnWorld.start({ store: { regionHeartbeatMs: 500 } })
 const { cluster } = world
 const { test, pause } = cluster
 
-test('a watch with old values fails at a store that has none, and others go on', async t => {
-  const client = world.client(() => 'older')
-  const refused = client.watch({ prefix: 'older/', withOldValues: true })[Symbol.asyncIterator]()
-  const rejection = t.rejects(refused.next(), { name: 'UnsupportedError', message: /old values in a watch/ })
-  const stop = new AbortController()
-  const changes = client.watch({ prefix: 'older/', signal: stop.signal })[Symbol.asyncIterator]()
-  await pause(50)
-  await client.transact(txn => txn.put('older/1', 'v'))
-  await rejection
-  t.match(await changes.next(), { done: false })
-  stop.abort()
-})
-
 test('a part of a region is watched, with locks just outside of it, while it is cut, merged, led by others, and restarted', async t => {
   const client = world.client()
   let heldUntilMs = 0

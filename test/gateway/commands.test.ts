@@ -383,8 +383,7 @@ t.test('stores have their state and last heartbeat, and the removed are left out
     {
       clusterId: 5n,
       getStores: async () => all,
-      // A leader of 0.6.0 ignores the id.
-      getStore: async () => ({ stores: all }),
+      getStore: async (id: number) => ({ stores: all.filter(({ storeId }) => storeId === id), silentMs: 101_000 }),
       getScheduling: async () => ({
         stores: [
           { storeId: 1, state: 'preparing', silentMs: 0 },

@@ -44,12 +44,11 @@ function surveyOf(led: readonly Region[], locked: readonly number[], request: Re
 
 interface Trouble {
   readonly locked?: readonly number[]
-  readonly oldStore?: number
   readonly silentStore?: number
 }
 
 /** @returns the ranges that the stores have listed, and the regions that are left to scan */
-async function round(count: number, { locked = [], oldStore, silentStore }: Trouble = {}) {
+async function round(count: number, { locked = [], silentStore }: Trouble = {}) {
   const tree = new RegionTree()
   const keyOf = (at: number): string => (at % count === 0 ? '' : `k${1e6 + at}`)
   const regions = Array.from({ length: count }, (_, at) => {
@@ -61,7 +60,7 @@ async function round(count: number, { locked = [], oldStore, silentStore }: Trou
   const send = async (store: number, request: Requests['SurveyLocks']) => {
     if (store === silentStore) return undefined
     const led = regions.filter(({ peers }) => peers[0]!.storeId === store)
-    const result = await surveyOf(led, locked, store === oldStore ? { maxTs } : request)
+    const result = await surveyOf(led, locked, request)
     if (!result.ok) throw new Error(result.error.kind)
     listed += result.value.clean.length / 2
     return result.value
@@ -83,9 +82,7 @@ t.test('the stores list no clean region, and only the part around a lock', async
   }
 })
 
-t.test('the ranges of a store of 0.6.0 count, and the regions of a silent store are scanned', async t => {
-  t.strictSame(await round(1_024, { oldStore: 2 }), { listed: 341, toScan: [] })
-  t.strictSame((await round(1_024, { oldStore: 2, locked: [2, 700] })).toScan, [2, 700])
+t.test('the regions of a silent store are scanned', async t => {
   t.equal((await round(1_024, { silentStore: 2 })).toScan.length, 341)
 })
 

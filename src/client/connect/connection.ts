@@ -116,7 +116,7 @@ export function openConnection(options: ConnectionOptions): Connection {
     channel: (address, expected) => channels.to(address, expected),
     destroyUnchecked: (range, limitMs) => KarstClient.destroyUnchecked(client, range, limitMs),
     close: () => {
-      client.close()
+      void client.close()
     },
   }
 

@@ -26,7 +26,7 @@ export const mayWaitForLock = (name: RpcName, request: Requests[RpcName]): boole
 
 /**
  * A store with a backlog also reads its socket late, and cannot report that. So the unreported time counts too, up to as much again.
- * @param report  servers before 0.7.0 make none
+ * @param report  absent if the response has none
  * @param observedMs  the response time without the round trip
  */
 function serverMsOf(report: QueueReport | undefined, observedMs: number): number {

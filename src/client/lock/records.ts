@@ -34,7 +34,7 @@ export interface Entry {
   /** The start timestamp of the transaction that wrote the entry, so it differs with each renewal. */
   readonly beat: bigint
   readonly ttlMs: number
-  /** For how long other clients have seen this beat, at least. They add it to the entry. Clients of 0.6.0 ignore it. */
+  /** For how long other clients have seen this beat, at least. Absent until one of them adds it to the entry. */
   readonly silentMs?: number
 }
 

@@ -149,7 +149,7 @@ function extended(stored: StoredTable, declared: Declared, warnings: Warnings | 
   const missing = incomplete.find(index => !wasDropped(stored, index))
   const indexes = ready.length === 0 ? 'it has no indexes' : `its indexes are ${ready.map(indexText).join(', ')}`
   if (!stored.isAlterable && (missing !== undefined || ready.length !== declared.indexes.length)) refuse(indexes)
-  // Building the index here would let a program of an earlier release bring back one that was dropped.
+  // Building the index here would let an outdated program bring back one that was dropped.
   if (missing !== undefined) {
     throw new InvalidArgumentError(
       `table ${declared.name} exists without a complete index ${missing[0]} as declared; ${indexes}. ` +

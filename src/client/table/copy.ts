@@ -1,7 +1,7 @@
 /**
  * Copies the rows of one table into an empty one, which is how a table becomes alterable.
  *
- * Nothing can keep a client of 0.5.0 from writing the source, so the copy is compared with the source before it counts as done. The
+ * Nothing keeps other clients from writing the source, so the copy is compared with the source before it counts as done. The
  * comparison takes many snapshots, so a watch of the source reports the writes to rows that it has passed. The copy's state is stored in
  * the target. A repeated call therefore resumes, and one after the end does nothing, however the target has changed since.
  */

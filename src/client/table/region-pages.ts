@@ -6,7 +6,7 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 import { decodeResult, encodePlan } from '../../wire/query-codec.js'
 import { resultBytesMax } from '../../wire/query-messages.js'
 import type { QueryPlan, QueryResult, ResultChunk } from '../../wire/query-messages.js'
-import { InvalidArgumentError, RefusedError, UnsupportedError } from '../errors.js'
+import { InvalidArgumentError, RefusedError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
 import { RangeQueue } from '../routing/range-queue.js'
 import type { Place } from '../routing/route-finder.js'
@@ -132,12 +132,7 @@ async function request(
       }),
       { ...settings, attemptMs },
     )
-    if (outcome.kind !== 'done') {
-      const error = outcomeError(outcome)
-      throw error instanceof UnsupportedError
-        ? new UnsupportedError('table queries: upgrade every store to this release')
-        : error
-    }
+    if (outcome.kind !== 'done') throw outcomeError(outcome)
     const { errors, result, resume } = outcome.value
     if (errors.length > 0) {
       await reads.pass(errors, deadline, backoff)

@@ -19,7 +19,7 @@ export interface TableDefinition<Columns extends ColumnSpecs = ColumnSpecs, Key 
   readonly indexes?: Readonly<Record<string, IndexDefinition<keyof Columns & string>>>
   /**
    * Create the table so that its indexes can be added and dropped, and it can be dropped itself. Its transactions read its definition
-   * and always commit in two phases, and clients of 0.5.0 cannot open it. Default false.
+   * and always commit in two phases. Default false.
    */
   readonly alterable?: boolean
 }

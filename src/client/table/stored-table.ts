@@ -1,13 +1,9 @@
 /**
  * A table's record in the catalog, which is JSON in one of two formats.
  *
- * Clients up to 0.5.0 know only the first. They take an index's position for its id and never read the record again, so they must not
- * open an alterable table. They check no format number, but they do refuse a table that has a required column which they do not declare.
- * The second format therefore shows them such a column, whose type explains the refusal, and keeps the real definition in a field that
- * they ignore.
- *
- * A newer column type needs no such protection. Those clients cannot declare the column, so they refuse the table if it is required or
- * indexed, and otherwise keep its bytes in the rows that they update.
+ * A table that is not alterable has the first, in which an index's id is its position. An alterable table has the second, which keeps the
+ * definition in the field `table`. It also lists one required column, `refusedColumn`, which nobody declares. That column makes a client
+ * up to 0.5.0, which checks no format number, refuse the table instead of damaging its indexes.
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { KarstError } from '../errors.js'
@@ -36,7 +32,7 @@ export interface StoredTable {
   readonly lastIndexId: number
   /** The ids of dropped indexes whose keys have not all been deleted yet. */
   readonly droppedIndexIds: readonly number[]
-  /** The latest complete indexes that were dropped, which definitions may still declare. Clients of 0.6.0 only keep the list. */
+  /** The latest complete indexes that were dropped, which definitions may still declare. A drop by 0.6.0 added none. */
   readonly formerIndexes?: readonly StoredIndex[]
   /** The table was dropped. Its record is deleted after its keys. */
   readonly isDropped: boolean

@@ -2,12 +2,12 @@
  * Assigns table ids. The catalog's counter alone would repeat them, because `destroyKeys` or a rewind can reset it. So an id is the number
  * of a block of timestamps that PD has issued to one client only.
  *
- * Clients up to 0.7.0 take the counter plus one, and rely on it to tell a dropped table from a future one. So the counter still holds the
- * highest id. Their ids stay below later ones as long as they create less than one table in each millisecond of PD's time.
+ * The counter still holds the highest id. That keeps a new id above those of restored tables, whose cluster's timestamps may have been
+ * ahead of this one's.
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { Transaction } from '../txn/transaction.js'
-import { catalogId, catalogKey, lastTableIdKey } from './keys.js'
+import { catalogId, lastTableIdKey } from './keys.js'
 import { bytesOf } from './values.js'
 
 /** That gives 64 ids for each millisecond, which keep the tables' documented key prefix until the year 2109. */
@@ -32,11 +32,4 @@ export async function takeNewId(txn: Transaction): Promise<number> {
 /** Reserves the id of a table whose record is written again. It conflicts with every concurrent creation of a table. */
 export async function keepId(txn: Transaction, id: number): Promise<void> {
   txn.put(bytesOf(lastTableIdKey), String(Math.max(await lockLastId(txn), id)))
-}
-
-/** After a destruction, a client up to 0.7.0 may have given a table's id to another. */
-export async function isIdInCatalog(txn: Transaction, id: number): Promise<boolean> {
-  for await (const { value } of txn.scan({ prefix: bytesOf(catalogKey('')) }))
-    if ((JSON.parse(fromUtf8(value)) as { readonly id: number }).id === id) return true
-  return false
 }

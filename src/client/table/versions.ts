@@ -24,7 +24,7 @@ import type { Layout } from './keys.js'
 import { Presence } from './presence.js'
 import { decodeTable, readTable, writeTable } from './stored-table.js'
 import type { StoredTable } from './stored-table.js'
-import { isIdInCatalog, keepId } from './table-ids.js'
+import { keepId } from './table-ids.js'
 import { bytesOf } from './values.js'
 
 export type Source = Transaction | Snapshot
@@ -118,7 +118,7 @@ export class TableVersions {
   }
 
   /**
-   * A table that is not alterable goes on after a destruction of all its keys, as an empty one, unless its name or its id has been taken.
+   * A table that is not alterable goes on after a destruction of all its keys, as an empty one, unless its name has been taken.
    * A writer first stores its record again, so that the next `openTable` finds the rows.
    * @throws TableDroppedError
    */
@@ -130,8 +130,7 @@ export class TableVersions {
       if (this.#historyMark !== this.#presentMark) throw new TableDroppedError(name, restored)
       // Keys that have survived may lack their index entries, or have columns that this record lacks.
       const survivors = await txn.scan({ prefix: bytesOf(tablePrefix(id)) }, { limit: 1, keysOnly: true }).toArray()
-      if (found !== undefined || survivors.length > 0 || (await isIdInCatalog(txn, id)))
-        throw new TableDroppedError(name, destroyed)
+      if (found !== undefined || survivors.length > 0) throw new TableDroppedError(name, destroyed)
       if (!isWriter) return
       await keepId(txn, id)
       writeTable(txn, name, this.#stored)
@@ -212,7 +211,7 @@ export class TableVersions {
     if (text !== this.#record) {
       const stored = decodeTable(name, record)
       if (stored.id !== id || stored.isDropped) return undefined
-      // A client up to 0.7.0 repeats ids after a destruction. An earlier record may only lack columns that were added since.
+      // After a destruction, another client may have stored the record again as it knew it, without the columns that were added since.
       if (ts >= this.#openedTs && !isStoredAs(this.opened, stored)) return undefined
       layout = layoutOf(schemaOf(name, stored, columns))
     }

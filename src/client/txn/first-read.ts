@@ -26,7 +26,7 @@ export interface Unstarted {
   start(deadline: Deadline): Promise<SnapshotReads>
 }
 
-/** The read's fallback timestamp. An older store ignores `obtainsTs` and reads the latest version, which has no side effect there. */
+/** With `obtainsTs`, the store replaces this timestamp with the one that it obtains. */
 const at: Requests['KvGet']['at'] = {
   ts: tsMax,
   isolation: 'SI',

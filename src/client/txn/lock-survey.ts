@@ -3,14 +3,12 @@ import type { Env } from '../../common/env.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { knob, knobValue } from '../../common/knobs.js'
-import { CoverDigests, keysOf, rangesOf, spansAt } from '../../meta/cover-digest.js'
+import { CoverDigests, keysOf, rangesOf } from '../../meta/cover-digest.js'
 import type { Sha256 } from '../../meta/cover-digest.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 
 /** The regions whose ranges are requested and sorted in one go. */
 const listedRegionsMax = knob('gc.survey.listed-regions', { usual: 8_192, least: 1 })
-/** The event loop runs after this many ranges were read. A store of 0.6.0 lists all its ranges in every response. */
-const rangesPerTurn = 4_096
 
 /** A part of the key space, and about how many regions it has. */
 export interface KeyPart extends KeyRange {
@@ -55,7 +53,6 @@ export class LockSurvey {
     const digests = new CoverDigests(parts, this.#maxTs, sha256)
     await this.#ask({ maxTs: this.#maxTs, spans: keysOf(parts), wantsDigests: true }, response => {
       if (response.digests !== undefined) digests.merge(response.digests)
-      else for (const range of rangesOf(response.clean)) digests.add(range)
     })
     const [covered, regionsMax] = [digests.covered(), knobValue(listedRegionsMax, this.#ports.env.knobs)]
     const batches: KeyPart[][] = []
@@ -75,24 +72,17 @@ export class LockSurvey {
   async cleanIn(parts: readonly KeyRange[]): Promise<KeyRange[]> {
     const clean: KeyRange[] = []
     await this.#ask({ maxTs: this.#maxTs, spans: keysOf(parts) }, response => {
-      for (const range of rangesOf(response.clean)) if (spansAt(parts, range).length > 0) clean.push(range)
+      for (const range of rangesOf(response.clean)) clean.push(range)
     })
     return clean.sort((left, right) => compareBytes(right.start, left.start))
   }
 
   async #ask(request: Requests['SurveyLocks'], read: (response: Responses['SurveyLocks']) => void): Promise<void> {
-    const { env, send } = this.#ports
     const stores = [...this.#stores]
-    const responses = await Promise.all(stores.map(store => send(store, request)))
-    let ranges = 0
+    const responses = await Promise.all(stores.map(store => this.#ports.send(store, request)))
     for (const [at, response] of responses.entries()) {
-      if (ranges >= rangesPerTurn) {
-        await new Promise<void>(resolve => env.setTimer(1, resolve))
-        ranges = 0
-      }
       if (response === undefined) this.#stores.delete(stores[at]!)
       else read(response)
-      ranges += (response?.clean.length ?? 0) / 2
     }
   }
 }

@@ -5,7 +5,6 @@ import { containsKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
-import { UnsupportedError } from '../errors.js'
 import type { Backoff } from '../flow/backoff.js'
 import { outcomeError } from '../raw-scan.js'
 import { RangeQueue } from '../routing/range-queue.js'
@@ -55,8 +54,6 @@ class ReadCheck {
       await (ranges.length === 0 ? this.#checkKeys(keys) : Promise.all([this.#checkKeys(keys), this.#checkRanges()]))
     } catch (error) {
       this.#hasFailed = true
-      if (error instanceof UnsupportedError)
-        throw new UnsupportedError('serializable transactions: upgrade every store to this release')
       throw error
     }
   }

@@ -9,7 +9,6 @@ import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
 import type { Backoff } from '../flow/backoff.js'
-import { UnsupportedError } from '../errors.js'
 import { explaining } from '../explain.js'
 import { outcomeError, ownValue } from '../raw-scan.js'
 import type { ReadOptions } from '../raw-client.js'
@@ -223,8 +222,7 @@ const noBytes = (): number => 0
 export function foundIn({ rows, waterfall, commitTs }: Responses['KvGet'], withCommitTs: boolean): Found {
   const value = rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value)
   if (!withCommitTs || value === undefined) return { value, waterfall }
-  if (!commitTs[0]) throw new UnsupportedError('withCommitTs: upgrade the stores')
-  return { value, waterfall, commitTs: commitTs[0] }
+  return { value, waterfall, commitTs: commitTs[0]! }
 }
 
 /** The values of the first keys, as many as the response covers. */

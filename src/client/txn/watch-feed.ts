@@ -8,14 +8,7 @@ import { readU64, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { Responses } from '../../wire/messages.js'
 import type { Backoff } from '../flow/backoff.js'
-import {
-  AbortedError,
-  ClosedError,
-  MissedIngestError,
-  PdUnreachableError,
-  TimeoutError,
-  UnsupportedError,
-} from '../errors.js'
+import { AbortedError, ClosedError, MissedIngestError, PdUnreachableError, TimeoutError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
 import type { TxnCalls } from './calls.js'
 import type { WatchBlockers } from './watch-blockers.js'
@@ -220,8 +213,6 @@ export class WatchFeed {
   ): void {
     if (this.isShared && ingestedTs !== undefined)
       return this.#fail(new MissedIngestError(`versions were ingested into the watched range at ${ingestedTs}`))
-    if (this.#withOldValues && (oldValues?.length ?? 0) !== changes.length)
-      return this.#fail(new UnsupportedError('old values in a watch: upgrade all stores, or omit withOldValues'))
     stretch.backoff = undefined
     const oldRows = oldValues?.unpack().values()
     for (const { key, value } of changes.unpack()) {

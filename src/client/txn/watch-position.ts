@@ -1,6 +1,6 @@
 /**
  * The text form of a place in a watch's changes: `ts:` and the timestamp, then `:` and the key in hex if it is inside a transaction, then
- * `@` and its history: the cluster, the keyspace and the history's beginning. Release 0.6.0 reads and writes only the part before the `@`.
+ * `@` and its history: the cluster, the keyspace and the history's beginning. A position that 0.6.0 wrote ends before the `@`.
  */
 import { fromHex, toHex } from '../../common/encoding/bytes.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
@@ -18,17 +18,14 @@ export interface Position {
 
 const placeText = ({ clusterId, keyspace }: History): string => `${clusterId.toString(36)}.${keyspace}.`
 
-/** @returns undefined if PD does not say when the history began */
-export const historyText = (history: History): string | undefined =>
-  history.isKnown ? placeText(history) + history.beganTs.toString(36) : undefined
+export const historyText = (history: History): string => placeText(history) + history.beganTs.toString(36)
 
 export const positionText = ({ commitTs, key }: Position, history: string | undefined): string =>
   `ts:${commitTs}${key === undefined ? '' : `:${toHex(key)}`}${history === undefined ? '' : `@${history}`}`
 
 /** The stores check the timestamp too, which is all that a position without a history has. @throws MissedIngestError */
 export function checkHistory({ commitTs, key, history: saved }: Position, history: History): void {
-  if (saved === undefined || (history.isKnown ? saved === historyText(history) : saved.startsWith(placeText(history))))
-    return
+  if (saved === undefined || saved === historyText(history)) return
   const isOwnKeyspace = saved.split('.')[1] === String(history.keyspace)
   // The source and the restored keyspace have the same rows there.
   if (isOwnKeyspace && key === undefined && commitTs === history.pointTs) return

@@ -8,7 +8,7 @@ import { compareBytes, concatBytes } from '../../common/encoding/bytes.js'
 import { ts as toTs } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { timeoutMsMax } from '../arguments.js'
-import { InvalidArgumentError, UnsupportedError } from '../errors.js'
+import { InvalidArgumentError } from '../errors.js'
 import { valueOnly } from './get-options.js'
 import { toTxnKey } from './keys.js'
 import type { TxnContext } from './snapshot.js'
@@ -34,11 +34,8 @@ export async function checkResumable(
   const reads = new SnapshotReads(calls, resolver, toTs(change.commitTs))
   // Like the watch itself, these reads wait through an outage.
   const deadline = calls.deadline(timeoutMsMax, signal)
-  const found = await reads.get(key, deadline, { ...valueOnly, withCommitTs: true }).catch((error: unknown) => {
-    if (error instanceof UnsupportedError) return undefined
-    throw error
-  })
-  if (found?.value === undefined || found.commitTs === change.commitTs) return
+  const found = await reads.get(key, deadline, { ...valueOnly, withCommitTs: true })
+  if (found.value === undefined || found.commitTs === change.commitTs) return
   for await (const rows of reads.pages(pageRange(rest, false, true, 1), () => deadline)) {
     if (rows.length === 0) continue
     throw new InvalidArgumentError(

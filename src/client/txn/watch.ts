@@ -50,7 +50,7 @@ export interface WatchOptions {
    * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
    */
   readonly withState?: boolean
-  /** Give each change its `oldValue`, which the store has to read. A store of 0.4.0 causes an UnsupportedError. */
+  /** Give each change its `oldValue`, which the store has to read. */
   readonly withOldValues?: boolean
   /**
    * Gets the watch's `position` every 5 s, also while nothing changes. Save it, because GC passes the position of the last change. It is
@@ -396,7 +396,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     const ts = await calls.timestamp(deadline, this.#withState ? stateTimestamps : 1)
     const history = await calls.history(keyspace, deadline)
     if (this.#last !== undefined) checkHistory(this.#last, history)
-    this.#history = historyText(history) ?? this.#history
+    this.#history = historyText(history)
     return ts
   }
 

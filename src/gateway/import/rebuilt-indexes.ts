@@ -4,7 +4,7 @@
  * puts back the source's definition of the table, whose index has no entries any more. It then reports success.
  *
  * The stores keep no record either, because the target's TiDB has one: BR does not restore the source's DDL history, so the history has
- * only the target's own jobs. That also covers a cluster that an earlier release has restored. See docs/design/replay.md.
+ * only the target's own jobs. See docs/design/replay.md.
  */
 import { isObject } from '../../common/encoding/json.js'
 import type { Row } from '../../common/encoding/rows.js'

@@ -82,8 +82,6 @@ async function obstacleOf(external: ExternalStorages, batch: ReplayBatch): Promi
       return 'that needs an admin certificate, or without TLS a direct call from this machine or from one of security.tidb-hosts'
     const refusal = error instanceof Refused ? error.refusal : undefined
     if (refusal?.kind === 'InvalidArgument' && refusal.code === 'GcNotPaused') return refusal.reason
-    if (refusal?.kind === 'Unimplemented')
-      return 'every node must first report to PD with release 0.5.0 or later. Check that all are up'
     throw error
   }
 }

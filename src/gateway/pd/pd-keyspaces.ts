@@ -41,13 +41,7 @@ const metaOf = ({ id, name, state, createdAt, stateChangedAt, config }: Keyspace
 /** @param limit  0: all */
 async function listFrom(pd: PdClient, startId: number, limit: number): Promise<KeyspaceInfo[]> {
   const found: KeyspaceInfo[] = []
-  try {
-    for await (const page of keyspacePages(pd, startId)) if (found.push(...page) >= (limit || Infinity)) break
-  } catch (error) {
-    // During a rolling upgrade, PD's leader may not know the request.
-    if (!(error instanceof PdRefusedError && error.error.kind === 'Unimplemented')) throw error
-    return startId === 0 ? [defaultKeyspace] : []
-  }
+  for await (const page of keyspacePages(pd, startId)) if (found.push(...page) >= (limit || Infinity)) break
   return found.slice(0, limit || undefined)
 }
 

@@ -1,4 +1,3 @@
-import { ignore } from '../../common/assert.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Clock } from '../../common/env.js'
 import type { RegionId } from '../../common/ids.js'
@@ -63,11 +62,9 @@ function storeOut(store: StoreMeta, activity: Activity | undefined, port: Port, 
 }
 
 async function fetchActivities(pd: PdClient): Promise<ReadonlyMap<number, Activity>> {
-  const scheduling = await pd.getScheduling().catch((error: unknown) => {
-    ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
-  })
+  const scheduling = await pd.getScheduling()
   return new Map(
-    scheduling?.stores.map(({ storeId, state, silentMs }) => [
+    scheduling.stores.map(({ storeId, state, silentMs }) => [
       storeId,
       { isPreparing: state === 'preparing', silentMs },
     ]),
@@ -93,11 +90,10 @@ const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetReg
 export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
     const response = storeId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getStore(Number(storeId))
-    const store = response?.stores.find(one => one.storeId === Number(storeId))
+    const store = response?.stores[0]
     // Clients look for these words to learn that a store is gone for good.
     if (store === undefined) throw new CallError(Status.UNKNOWN, `invalid store ID ${storeId}, not found`)
-    const activity = response?.silentMs === undefined ? (await fetchActivities(pd)).get(store.storeId) : response
-    return { header, store: storeOut(store, activity, port, clock) }
+    return { header, store: storeOut(store, response, port, clock) }
   }),
   GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) => {
     const [all, activities] = await Promise.all([pd.getStores(), fetchActivities(pd)])

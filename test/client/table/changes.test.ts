@@ -297,10 +297,10 @@ void t.test('an abort or a disconnect stops the work on the store', async t => {
   }
 })
 
-void t.test('a store of an older release gets a clear error', async t => {
+void t.test('a store that does not know the request gets a clear error', async t => {
   t.teardown(() => {
     observed.reset()
   })
   observed.refusal = { kind: 'Unimplemented', what: 'frame kind 126' }
-  await t.rejects(total(), { code: 'Unsupported', message: /table queries: upgrade every store/ })
+  await t.rejects(total(), { code: 'Unsupported', message: /does not support frame kind 126/ })
 })

@@ -1,4 +1,4 @@
-/** Tables whose keys are destroyed while programs have them open. test/releases/shared-tables.long.test.ts has the released clients. */
+/** Tables whose keys are destroyed while programs have them open. */
 import type { KarstClient } from '../../../src/client/client.js'
 import { dropTable, openTable } from '../../../src/client/table/index.js'
 import { catalogId, catalogKey, lastTableIdKey, tablePrefix } from '../../../src/client/table/keys.js'
@@ -24,7 +24,7 @@ const rowIds = async (parts: Parts): Promise<number[]> => (await parts.query().t
 const insert = (parts: Parts, id: number, by: KarstClient = client): Promise<void> =>
   by.transact(txn => parts.insert(txn, partOf(id)))
 
-/** Creates a table as clients up to 0.7.0 do. */
+/** Creates a table with an id from the counter alone, as those that 0.7.0 stored have. */
 const createByCounter = (
   name: string,
   columns = partsDefinition.columns as object,
@@ -88,16 +88,11 @@ test('tables go on as empty ones after a destruction, and openTable finds their 
   t.equal(await idOf('fourth'), (await idOf('third')) + 1, 'the counter is the highest id again')
 })
 
-test('every use fails once the name or the id belongs to another table, or if only the record is gone', async t => {
+test('every use fails once the name belongs to another table, or if only the record is gone', async t => {
   const cases = {
     name: async () => {
       await destroyAll()
       await open('tokens', other)
-    },
-    id: async () => {
-      await destroyAll()
-      await createByCounter('posts')
-      await insert(await open('posts', other), 1)
     },
     both: async () => {
       await destroyAll()
