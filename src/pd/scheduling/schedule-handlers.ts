@@ -1,5 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import { storeId } from '../../common/ids.js'
+import type { RegionId } from '../../common/ids.js'
 import { holderOf, isLimited } from '../../common/flow/quota.js'
 import { err, ok } from '../../common/result.js'
 import { handlersOf } from '../../transport/api.js'
@@ -60,16 +61,35 @@ export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVo
     }),
   })
 
-function scatter({ coordinator, tree }: Leadership, request: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
+const unconfirmedText = (id: RegionId): string => `no store has confirmed region ${id} to this PD leader yet`
+
+/**
+ * Why the caller must repeat a request to scatter. A new leader can schedule only the regions that stores have confirmed to it, and
+ * TiKV's clients take a response without an error for a success. Once the stores have reported, a region that is still unconfirmed does
+ * not hold back the others of its request.
+ */
+function scatterDelay({ coordinator, tree, routes }: Leadership, regionIds: readonly RegionId[]): string | undefined {
+  const isConfirmed = (id: RegionId): boolean => tree.byId(id) !== undefined
+  const unconfirmed = regionIds.find(id => !isConfirmed(id) && routes.tree.byId(id) !== undefined)
+  if (unconfirmed === undefined) return routes.tree.coversAllKeys() ? undefined : coordinator.unknown()
+  return coordinator.unknown() ?? (regionIds.some(isConfirmed) ? undefined : unconfirmedText(unconfirmed))
+}
+
+function scatter(leadership: Leadership, request: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
+  const { coordinator, tree, routes } = leadership
   const [{ regionIds, group, holder }, { scatterer }] = [request, coordinator]
   const refusal =
     beyond('regionIdsMax', regionIds.length, scatterQueueMax) ?? beyond('groupLengthMax', group.length, groupLengthMax)
   if (refusal !== undefined || !coordinator.isPossible) return err(refusal ?? schedulingOff)
+  const delay = scatterDelay(leadership, regionIds)
+  if (delay !== undefined) return err({ kind: 'ServerIsBusy', reason: delay, backoffMs: 100 })
   const sizeMax = holder === undefined ? Infinity : scatterer.size + scatterer.quotaLeft(holder)
   const refused = regionIds.flatMap((regionId): Rejection[] => {
     const reason =
       tree.byId(regionId) === undefined
-        ? 'PD knows no such region'
+        ? routes.tree.byId(regionId) === undefined
+          ? 'PD knows no such region'
+          : unconfirmedText(regionId)
         : scatterer.size >= sizeMax
           ? `this client has used up its share of ${scatterQueueMax} regions to scatter: retry later`
           : scatterer.add(regionId, group, coordinator.nowMs, holder)
