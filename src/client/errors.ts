@@ -228,13 +228,17 @@ export class ClusterMismatchError extends KarstError {
   }
 }
 
-/** The server is older than the client and does not support this request. */
+/** The server runs a release that is too old for this client, or does not support this request. */
 export class UnsupportedError extends KarstError {
   override readonly name = 'UnsupportedError'
-  constructor(what: string) {
-    super('Unsupported', `the server does not support ${what}`)
+  constructor(what: string, message = `the server does not support ${what}`) {
+    super('Unsupported', message)
   }
 }
+
+/** @param reason  the handshake's, which names the server and the remedy */
+export const oldServerError = (address: string, reason: string): UnsupportedError =>
+  new UnsupportedError('this client', `${address}: ${reason}`)
 
 /** The client is not allowed to make this request. */
 export class PermissionDeniedError extends KarstError {

@@ -26,7 +26,7 @@ import type {
   StoreStats,
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
-import { InvalidArgumentError } from './errors.js'
+import { InvalidArgumentError, oldServerError } from './errors.js'
 import { isOverload } from './flow/flight.js'
 import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
@@ -97,7 +97,7 @@ function toUint32(value: number, what: string): number {
 
 /**
  * A PdClient over RPC. Every request is safe to repeat, so failures are retried at the current leader, with jittered back-off,
- * until the deadline.
+ * until the deadline. Calls fail earlier, with UnsupportedError, if PD runs a release that is too old.
  */
 class RemotePdClient extends PdWrites implements PdClient {
   readonly #env: Env
@@ -105,6 +105,7 @@ class RemotePdClient extends PdWrites implements PdClient {
   readonly #attemptMs: number
   readonly #leader: PdLeader
   readonly #awaitsLookUps: boolean
+  readonly #isNode: boolean
   /** How much longer than usual the next registration waits. */
   #registrationExtraMs = 0
   #isClosed = false
@@ -123,6 +124,7 @@ class RemotePdClient extends PdWrites implements PdClient {
     this.#deadlineMs = options.deadlineMs ?? defaultDeadlineMs
     this.#attemptMs = options.attemptMs ?? defaultAttemptMs
     this.#awaitsLookUps = options.awaitsLookUps === true
+    this.#isNode = options.isNode === true
     this.#leader = new PdLeader(options)
     this.#tsoWindow = new WindowSize(tsoWindow.most, options.env.knobs)
   }
@@ -194,10 +196,16 @@ class RemotePdClient extends PdWrites implements PdClient {
         failures++
         continue
       }
+      if (this.#leader.oldServer?.isFinal === true) break
       const pauseMs = this.#backoffMs(failures++) + (attempt.leastMs ?? 0)
       await this.#sleep(Math.min(pauseMs, deadline.atMs - this.#nowMs))
     }
     if (this.#isClosed) throw new PdUnavailableError(`${name}: the PD client is closed`)
+    const { oldServer } = this.#leader
+    if (oldServer !== undefined) {
+      const error = oldServerError(oldServer.address, oldServer.reason)
+      throw this.#isNode ? new PdUnavailableError(error.message, { refusal: 'TooOld' }) : error
+    }
     if (this.#leader.certificateRefusal !== undefined) last = undefined
     const { reason, refusal } = last ?? { reason: this.#leader.whyNone, refusal: this.#leader.dialRefusal }
     throw new PdUnavailableError(`${name}: ${reason}`, { refusal })

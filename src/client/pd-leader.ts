@@ -4,7 +4,7 @@ import { refusesCertificate } from '../common/errors.js'
 import type { DialRefusal } from '../common/errors.js'
 import { memberRefreshMs } from '../pd/api.js'
 import { anyMember, expecting, memberRef } from '../transport/api.js'
-import type { CallResult, NodeRef, RpcChannel } from '../transport/api.js'
+import type { CallFailure, CallResult, NodeRef, RpcChannel } from '../transport/api.js'
 import type { Member, Responses, RpcResult, StoreMeta } from '../wire/messages.js'
 import { Detour } from './routing/detour.js'
 import type { OpenTunnel } from './routing/detour.js'
@@ -23,7 +23,10 @@ export interface PdLeaderOptions {
   readonly channelFor: (address: string) => RpcChannel
   /** Lets the client reach the leader through another member. Default: it does not. */
   readonly openTunnel?: OpenTunnel | undefined
-  /** The channels prove the cluster secret, so all requests may go through a tunnel. */
+  /**
+   * The channels prove the cluster secret, so all requests may go through a tunnel. A PD that is too old causes a PdUnavailableError
+   * with that refusal, and no UnsupportedError.
+   */
   readonly isNode?: boolean
   /** The timeout of a first attempt, beyond the time that the last response took. It doubles on expiry. Default 3 s. */
   readonly attemptMs?: number
@@ -71,12 +74,23 @@ export function memberAt(members: readonly Member[], address: string): NodeRef {
   return owners.length === 1 ? memberRef(owners[0]!.memberId) : anyMember
 }
 
+/** Why an address has not responded as a PD member. */
+type Failure = Pick<CallFailure, 'kind' | 'reason' | 'refusal'>
+
 /** @returns undefined if a PD member has responded */
-function failureOf(response: CallResult<'GetMembers'>): string | undefined {
-  if (!response.answered) return response.failure.reason
+function failureOf(response: CallResult<'GetMembers'>): Failure | undefined {
+  if (!response.answered) return response.failure
   return !response.result.ok && response.result.error.kind === 'Unimplemented'
-    ? "it is a peer port of PD: use PD's client port, 2379 by default"
+    ? { kind: 'Refused', reason: "it is a peer port of PD: use PD's client port, 2379 by default" }
     : undefined
+}
+
+/** A server whose release is too old for this client. */
+export interface OldServer {
+  readonly address: string
+  readonly reason: string
+  /** No other address is worth waiting for. */
+  readonly isFinal: boolean
 }
 
 /** A client's view of PD: the members' addresses, and the current leader. */
@@ -104,7 +118,7 @@ export class PdLeader {
   /** Set when a member rejected this node's cluster secret or TLS failed, until a member responds. */
   #authFailure: { readonly text: string; readonly refusal: DialRefusal } | undefined
   /** Why each address that is not a responding member failed in the last search. */
-  readonly #failures = new Map<string, string>()
+  readonly #failures = new Map<string, Failure>()
   #refusal: { readonly reason: string; readonly atMs: number } | undefined
   #hasSearched = false
   #requestsOpen = 0
@@ -167,14 +181,34 @@ export class PdLeader {
       : undefined
   }
 
+  /**
+   * Set if no address leads to a usable member, and one leads to a member that is too old. The others may be restarting, so a client
+   * that has known the cluster keeps trying them. One that has not waits only for those that may be slow.
+   */
+  get oldServer(): OldServer | undefined {
+    if (this.#leader !== undefined) return undefined
+    const isNew = this.#clusterId === 0n
+    const addresses = [...this.#addresses, ...((isNew && this.#options.remembered?.addresses) || [])]
+    const failures = addresses.map(address => this.#failures.get(address))
+    const at = failures.findIndex(failure => failure?.refusal === 'TooOld')
+    if (at < 0 || failures.includes(undefined)) return undefined
+    const isFinal = failures.every(failure => failure!.refusal === 'TooOld' || (isNew && failure!.kind !== 'Timeout'))
+    return { address: addresses[at]!, reason: failures[at]!.reason, isFinal }
+  }
+
   get whyNone(): string {
     if (this.#authFailure !== undefined) return this.#authFailure.text
-    if (this.#answering.size > 0) return `${[...this.#answering].join(', ')} answers, but no member of PD leads`
+    const isAnswered = this.#answering.size > 0
     const causes = this.#addresses.flatMap(address => {
       const failure = this.#failures.get(address)
-      return failure === undefined ? [] : [`${address}: ${failure}`]
+      return failure === undefined || (isAnswered && failure.refusal !== 'TooOld')
+        ? []
+        : [`${address}: ${failure.reason}`]
     })
-    return `no PD member answers${causes.length === 0 ? '' : ` (${causes.join('; ')})`}`
+    const summary = isAnswered
+      ? `${[...this.#answering].join(', ')} answers, but no member of PD leads`
+      : 'no PD member answers'
+    return causes.length === 0 ? summary : `${summary} (${causes.join('; ')})`
   }
 
   #channel(address: string): RpcChannel {
@@ -367,7 +401,7 @@ export class PdLeader {
             this.#failures.delete(address)
           } else if (!isVague) this.#failures.set(address, failure)
           if (response.answered) this.#authFailure = undefined
-          else if (response.failure.refusal !== undefined)
+          else if (response.failure.refusal !== undefined && response.failure.refusal !== 'TooOld')
             this.#authFailure = { text: `${address}: ${response.failure.reason}`, refusal: response.failure.refusal }
           if (named !== undefined && (named !== this.#failedLeader || named === address)) this.#follow(named)
           else if (named !== undefined && this.#leader === undefined) this.#goAround(named)

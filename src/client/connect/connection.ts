@@ -227,8 +227,9 @@ function toPdAddresses(pd: unknown): string[] {
 
 /**
  * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
- * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
- * malformed, the TLS files cannot be used, or the keyspace does not exist, is not enabled or holds the keys of API V1 clients.
+ * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, with UnsupportedError if PD's release is too old, and
+ * with InvalidArgumentError if an address is malformed, the TLS files cannot be used, or the keyspace does not exist, is not enabled or
+ * holds the keys of API V1 clients.
  * @param pd  the same as the option `pd`
  */
 export function connect(pd: ConnectOptions['pd'], options?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient>

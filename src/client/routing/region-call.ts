@@ -22,6 +22,7 @@ import {
   InvalidArgumentError,
   LimitExceededError,
   MissedIngestError,
+  oldServerError,
   OverloadedError,
   PdUnreachableError,
   TimeoutError,
@@ -47,7 +48,7 @@ import { reactTo } from './region-errors.js'
 import type { Reaction } from './region-errors.js'
 import type { RetryPauses } from '../flow/retry-pauses.js'
 import type { Place, RouteFinder } from './route-finder.js'
-import type { StorePool } from './store-pool.js'
+import type { StorePool, StoreRefusal } from './store-pool.js'
 import type { LaneChoice } from '../flow/store-window.js'
 import type { ResponseTime } from '../flow/response-time.js'
 import type { RequestMessage, Tracing } from '../tracing.js'
@@ -269,15 +270,15 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
       if (connected !== undefined) return this.#send(connected, route, peer)
       const { pool, finder } = this.#parts
       if (pool.isClosed) return this.#fail(new ClosedError())
-      // One store may only be behind the others in its settings or grants.
-      const refusals = route.region.peers.map(({ storeId }) => pool.certificateRefusalOf(storeId))
+      // One store may only be behind the others in its settings, its grants or its release.
+      const refusals = route.region.peers.map(({ storeId }) => pool.refusalOf(storeId))
       const refusal = refusals.find(one => one !== undefined)
       if (refusal !== undefined && (!refusals.includes(undefined) || pool.pdRefusal !== undefined))
-        return this.#fail(new PermissionDeniedError(refusal))
+        return this.#fail(refusalError(refusal))
       this.#leave(route, peer)
       // The cached route may lack a store that joined the region later, so refresh it from PD.
       if (route.missed()) finder.refresh(route)
-      this.#hop('storeLost', refusal ?? pool.pdRefusal ?? `store ${peer.storeId} is unreachable`)
+      this.#hop('storeLost', refusal?.reason ?? pool.pdRefusal ?? `store ${peer.storeId} is unreachable`)
     })
   }
 
@@ -690,6 +691,9 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 }
 
+const refusalError = ({ code, address, reason }: StoreRefusal): KarstError =>
+  code === 'TooOld' ? oldServerError(address, reason) : new PermissionDeniedError(reason)
+
 export function errorOf(error: RequestError, timeoutMs: number, obstacle: string): KarstError {
   switch (error.kind) {
     case 'LimitExceeded':
@@ -714,8 +718,12 @@ export function errorOf(error: RequestError, timeoutMs: number, obstacle: string
   }
 }
 
-/** The error to end a call with if PD has denied its route lookup, as it does for a keyspace that the certificate has no grant for. */
-export function pdDenial(error: unknown): PermissionDeniedError | undefined {
+/**
+ * The error to end a call with if PD is too old, or has denied its route lookup, as it does for a keyspace that the certificate has no
+ * grant for.
+ */
+export function pdDenial(error: unknown): PermissionDeniedError | UnsupportedError | undefined {
+  if (error instanceof UnsupportedError) return error
   if (error instanceof PdUnavailableError && refusesCertificate(error.refusal))
     return new PermissionDeniedError(error.message)
   const refusal = error instanceof PdRefusedError ? error.error : undefined

@@ -1,6 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
 import { refusesCertificate } from '../../common/errors.js'
+import type { DialRefusal } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
 import { labelOf, sharedLevels } from '../../meta/labels.js'
 import type { Labels } from '../../meta/labels.js'
@@ -53,9 +54,16 @@ const leaderWaitMs = 500
 /** The most stores through which a detour is tried at once. */
 const viasMax = 4
 
+/** Why the client cannot use a store until an operator acts: the store refuses its certificate, or is too old. */
+export interface StoreRefusal {
+  readonly code: DialRefusal
+  readonly address: string
+  readonly reason: string
+}
+
 interface Link {
-  /** The reason, if the last ping failed because the store refuses the client's certificate. */
-  certificateRefusal?: string | undefined
+  /** Set if the last ping failed for such a reason. */
+  refusal?: StoreRefusal | undefined
   readonly channel: RpcChannel
   /** How many location labels the store shares with the client. */
   nearness: number
@@ -192,12 +200,11 @@ export class StorePool {
     })
   }
 
-  /** Why a store refuses the client's certificate, as after the withdrawal of its last grant. */
-  certificateRefusalOf(storeId: StoreId): string | undefined {
-    return this.#links.get(storeId)?.certificateRefusal
+  refusalOf(storeId: StoreId): StoreRefusal | undefined {
+    return this.#links.get(storeId)?.refusal
   }
 
-  /** Why PD refuses it. */
+  /** Why PD refuses the client's certificate, as after the withdrawal of its last grant. */
   get pdRefusal(): string | undefined {
     return this.#options.pd.path?.certificateRefusal
   }
@@ -206,10 +213,14 @@ export class StorePool {
     link.pingedAtMs = this.#nowMs
     channel.send('Ping', { sentAtMs: link.pingedAtMs }, pingOptions, response => {
       if (response.answered && response.result.ok) link.pdRoundTripMs = response.result.value.pdRoundTripMs ?? Infinity
-      // While the channel waits to dial again, a ping times out. That must not hide the refusal.
-      if (response.answered) link.certificateRefusal = undefined
-      else if (refusesCertificate(response.failure.refusal)) link.certificateRefusal = response.failure.reason
-      else if (response.failure.kind !== 'Timeout') link.certificateRefusal = undefined
+      if (response.answered) link.refusal = undefined
+      else {
+        const { kind, refusal: code, reason } = response.failure
+        if (code === 'TooOld' || refusesCertificate(code))
+          link.refusal = { code: code!, address: link.channel.address, reason }
+        // While the channel waits to dial again, a ping times out. That must not hide the refusal.
+        else if (kind !== 'Timeout') link.refusal = undefined
+      }
       done(response.answered)
     })
   }

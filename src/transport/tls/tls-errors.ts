@@ -97,8 +97,10 @@ export function tlsProblem(error: Error): string | undefined {
     : undefined
 }
 
-/** For a list of addresses that did not respond: ` (REASON)` if TLS failed at one of them, otherwise ''. */
+/** For a list of addresses that did not respond: ` (REASON)` if TLS failed at one of them or its server is too old, otherwise ''. */
 export function tlsCause(failures: readonly (CallFailure | undefined)[]): string {
-  const reason = failures.find(one => one?.refusal === 'Tls' || refusesCertificate(one?.refusal))?.reason
+  const reason = failures.find(
+    one => one?.refusal === 'Tls' || one?.refusal === 'TooOld' || refusesCertificate(one?.refusal),
+  )?.reason
   return reason === undefined ? '' : ` (${reason})`
 }
