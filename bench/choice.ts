@@ -20,7 +20,7 @@ export function choose(words: readonly string[], options: BenchOptions): Choice 
   for (const scenario of scenarios.toReversed()) {
     const own = scenario.name.split(' ').filter(word => /^[a-z]/.test(word))
     const names = words.slice(own.length)
-    const isNamed = own.every((word, at) => word === words[at]) || (words.length > 0 && scenario.alias === words[0])
+    const isNamed = own.every((word, at) => word === words[at])
     if (isNamed && scenario.when?.(names, options) !== false) return { scenario, names }
   }
   return { scenario: plainWorkloads, names: words }

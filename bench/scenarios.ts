@@ -32,8 +32,6 @@ export interface Part {
 }
 
 export interface Scenario extends Part {
-  /** A name that earlier releases have. */
-  readonly alias?: string
   /** Tells a variant from the scenario with the same words. */
   readonly when?: (names: readonly string[], options: BenchOptions) => boolean
   readonly help?: string
@@ -152,7 +150,7 @@ const clients: readonly Scenario[] = [
   {
     name: 'targets',
     about: "each row's ratio to a checkout, etcd or unistore, beside its required figure",
-    help: 'The rates are required against release 0.3.0, and the cpu-* rows against 0.5.0. With --pd, client-go also runs on that cluster.',
+    help: 'Pass a checkout of the previous release as --vs. A row may miss its figure against that if CHANGELOG.md has its command. With --pd, client-go also runs on that cluster.',
     parts: targets.map(row => ({ ...row, isOptional: row.cpuRatioMax !== undefined })),
     takes: `${loop} ${existing} vs with-tls with-node`,
     refuses: [],
@@ -349,7 +347,6 @@ export const overloadBesideTikv: Scenario = {
 const stress: readonly Scenario[] = [
   {
     name: 'overload',
-    alias: 'crowd',
     about: 'throughput and errors of transactions in closed loops, with up to 10,240 in flight',
     takes: 'seconds warm-up records value-bytes',
     load: async () => (await import('./scenarios/overload.js')).runOverload,
@@ -370,7 +367,6 @@ const stress: readonly Scenario[] = [
   overloadBesideTikv,
   {
     name: 'unauthenticated',
-    alias: 'strangers',
     about: 'latency and memory under flooding clients and 10,000 unauthenticated connections',
     takes: 'seconds',
     defaults: { seconds: 10 },

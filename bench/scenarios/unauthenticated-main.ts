@@ -1,4 +1,4 @@
-/** The unauthenticated clients of `karst bench strangers`, in a process of their own. One argument: a Siege as JSON. They stay until it is killed. */
+/** The unauthenticated clients of `karst bench unauthenticated`, in a process of their own. One argument: a Siege as JSON. They stay until it is killed. */
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'

@@ -1,5 +1,5 @@
 /**
- * Loaded with `--import` into the servers of `karst bench --profile`, so it works for any release. One SIGWINCH starts V8's CPU
+ * Loaded with `--import` into the servers of `karst bench --profile`, so it works for any checkout. One SIGWINCH starts V8's CPU
  * profiler on the main thread, and the next writes the profile to a file. loop-profile.ts sends both.
  */
 import { renameSync, writeFileSync } from 'node:fs'

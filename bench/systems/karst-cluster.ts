@@ -62,7 +62,7 @@ export interface ClusterPlan {
   readonly runtime?: string | undefined
   /** Mutual TLS, with one certificate for all nodes and clients. */
   readonly hasTls?: boolean
-  /** Opens the `--grpc-addr` ports, which every release has. TiKV's clients know only keyspace 0 there. */
+  /** Opens the `--grpc-addr` ports. TiKV's clients know only keyspace 0 there. */
   readonly hasGrpc?: boolean
   readonly isEncrypted?: boolean
   /** Default: `--keyspace`. */
@@ -277,8 +277,7 @@ export class KarstCluster {
    */
   async dealLeaders(keys: readonly string[], mode: 'raw' | 'txn' = 'raw'): Promise<void> {
     for (let deals = 0; deals < dealsMax; deals++, await pause(1_000)) {
-      // The first release does not list its operators.
-      const isPdIdle = (await this.runningOperators().catch(() => 0)) === 0
+      const isPdIdle = (await this.runningOperators()) === 0
       if (!(await this.dealLeadersOnce(keys, mode, 16)) && isPdIdle) return
     }
     this.bench.caveats.add(`PD still moved leaders after ${dealsMax} s, so the stores may lead unequal shares`)

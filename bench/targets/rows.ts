@@ -10,11 +10,11 @@ export interface Target {
   readonly setUp: SetUp
   readonly work: Workload
   readonly inFlight: number
-  /** The system that karst is compared with. `before` is the checkout given with --vs, which should be release 0.3.0. */
+  /** The system that karst is compared with. `before` is the checkout given with --vs, which should be the previous release. */
   readonly peer: 'before' | 'etcd' | 'unistore'
   /** The lowest acceptable ratio of the rates. A guard has none: it limits server CPU per operation instead. */
   readonly required?: number
-  /** A guard's own limit, relative to release 0.5.0. */
+  /** A guard's own limit. */
   readonly cpuRatioMax?: number
 }
 
@@ -25,6 +25,9 @@ export const guardRatioMax = 1.1
 export const variantNames = ['tls', 'node', 'node+tls'] as const
 /** The lowest acceptable rate of such a cluster, over that of the default one. */
 export const variantRatioMin = 0.85
+
+/** The lowest acceptable rate, over that of the previous release. */
+const rateRatioMin = 0.95
 
 const named = (name: string): Workload => findWorkload(name)!
 
@@ -39,17 +42,17 @@ export const targets: readonly Target[] = [
     name: 'go-put',
     about: 'client-go, 16 regions: raw put, against --vs and --pd',
     work: named('put'),
-    required: 1.25,
+    required: rateRatioMin,
   },
-  { ...go, name: 'go-get', about: 'the same: raw get', work: named('get'), required: 0.95 },
+  { ...go, name: 'go-get', about: 'the same: raw get', work: named('get'), required: rateRatioMin },
   {
     ...go,
     name: 'go-txn-2',
     about: 'the same: BatchGet, write and async commit of 2 keys',
     work: uniformTxn(2),
-    required: 1.25,
+    required: rateRatioMin,
   },
-  { ...go, name: 'go-txn-10', about: 'the same with 10 keys', work: uniformTxn(10), required: 1.25 },
+  { ...go, name: 'go-txn-10', about: 'the same with 10 keys', work: uniformTxn(10), required: rateRatioMin },
   {
     ...etcd,
     name: 'put-100',
@@ -109,7 +112,7 @@ export const targets: readonly Target[] = [
     about: 'the same for puts of 64 KiB, on 1,000 keys',
     work: named('put'),
     setUp: 'go-large',
-    cpuRatioMax: 1.15,
+    cpuRatioMax: 1.05,
   },
   {
     ...go,
@@ -117,6 +120,6 @@ export const targets: readonly Target[] = [
     about: 'the same for gets, with mutual TLS on both clusters',
     work: named('get'),
     setUp: 'go-tls',
-    cpuRatioMax: 0.8,
+    cpuRatioMax: 1.05,
   },
 ]

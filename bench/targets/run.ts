@@ -1,5 +1,6 @@
 import { tidbProgram } from '../../src/supervisor/tidb-process.js'
 import { scoped, withDefaults, type Bench } from '../harness/bench.js'
+import { changelogSpans } from '../harness/changelog.js'
 import { compare } from '../harness/comparison.js'
 import { BenchError } from '../harness/figures.js'
 import { nodeVersionOf } from '../harness/options.js'
@@ -74,7 +75,7 @@ async function measure(bench: Bench, setUp: SetUp, rows: readonly Target[], resu
     rate: 0,
   }))
   const { measurements, notes } = await compare(bench, { cells, systems, clients: clients[setUp] })
-  results.outcomes.push(...rows.map(row => outcomeOf(row, measurements)))
+  results.outcomes.push(...rows.map(row => outcomeOf(row, measurements, changelogSpans())))
   results.measurements.push(...measurements.map(one => ({ ...one, setUp })))
   results.notes.push(...[...notes].filter(note => !note.endsWith(onlyTypeScript)), ...failedRuns(measurements))
   const [karst, before] = ['karst', 'before'].map(name => peakStoreMib(systems.find(system => system.name === name)))

@@ -1,3 +1,4 @@
+import { namesRun } from '../harness/changelog.js'
 import { pairsOf, ratioIn, type Ratio } from '../harness/paired.js'
 import { summarize, type Measurement, type Summary } from '../harness/report.js'
 import { fixed, tableOf, type Cells, type Table } from '../harness/section.js'
@@ -23,6 +24,8 @@ export interface Outcome {
   readonly variantRatios: Readonly<Record<string, Ratio>>
   /** Undefined without a peer. A row with a failed operation is not met. */
   readonly isMet: boolean | undefined
+  /** The row misses its figure against the previous release, without a failed operation, and the changelog says so. */
+  readonly isAllowed: boolean
 }
 
 /** The peak resident memory of the largest store, in MiB. */
@@ -32,9 +35,11 @@ export interface PeakMemory {
   readonly before: number
 }
 
+/** @param changelog  its code spans for this version */
 export function outcomeOf(
   { name, peer, required, work, cpuRatioMax = guardRatioMax }: Target,
   all: readonly Measurement[],
+  changelog: readonly string[] = [],
 ): Outcome {
   const measurements = all.filter(one => one.work === work.name)
   const slowestFirst = summarize(measurements, undefined).sort((left, right) => left.perSecond - right.perSecond)
@@ -56,30 +61,33 @@ export function outcomeOf(
     }),
   )
   const externalRatio = ratioTo(external, 'perSecond')
-  return { name, peer, required, cpuRatioMax, systems, ratio, externalRatio, variantRatios, isMet }
+  const isAllowed =
+    isMet === false && !hasFailures && peer === 'before' && namesRun(changelog, 'karst bench targets', name)
+  return { name, peer, required, cpuRatioMax, systems, ratio, externalRatio, variantRatios, isMet, isAllowed }
 }
 
 const verdict = (isMet: boolean | undefined): string => (isMet === undefined ? '–' : isMet ? 'yes' : 'no')
+const verdictOf = ({ isMet, isAllowed }: Outcome): string => (isAllowed ? 'see changelog' : verdict(isMet))
 const interval = (ratio: Ratio | undefined): string =>
   ratio === undefined ? '–' : `${fixed(ratio.low, 2)}–${fixed(ratio.high, 2)}`
 
-const ratioCells = (ratio: Ratio | undefined, required: number | undefined, isMet: boolean | undefined): Cells => ({
+const ratioCells = (ratio: Ratio | undefined, required: number | undefined, met: string): Cells => ({
   ratio: fixed(ratio?.median, 2),
   '95 %': interval(ratio),
   required: fixed(required, 2),
-  met: verdict(isMet),
+  met,
 })
 
 function rateTable(outcomes: readonly Outcome[]): Table {
   return tableOf(
     outcomes.flatMap(outcome => {
       const { karst, before } = outcome.systems
-      const line = (peer: string, ratio: Ratio | undefined, required?: number, isMet?: boolean): Cells => ({
+      const line = (peer: string, ratio: Ratio | undefined, required?: number, met = verdict(undefined)): Cells => ({
         row: outcome.name,
         peer,
         'ops/s': fixed(karst?.perSecond),
         'peer ops/s': fixed(outcome.systems[peer]?.perSecond),
-        ...ratioCells(ratio, required, isMet),
+        ...ratioCells(ratio, required, met),
         'p99 ms': fixed(karst?.p99, 1),
         'peer p99': fixed(outcome.systems[peer]?.p99, 1),
         'before p99': fixed(before?.p99, 1),
@@ -88,7 +96,7 @@ function rateTable(outcomes: readonly Outcome[]): Table {
         'before µs/op': fixed(before?.serverCpuUs),
         'client µs/op': fixed(karst?.clientCpuUs),
       })
-      const own = line(outcome.peer, outcome.ratio, outcome.required, outcome.isMet)
+      const own = line(outcome.peer, outcome.ratio, outcome.required, verdictOf(outcome))
       return outcome.externalRatio ? [own, line(external, outcome.externalRatio)] : [own]
     }),
   )
@@ -107,7 +115,7 @@ function variantTable(outcomes: readonly Outcome[]): Table {
           ...ratioCells(
             ratio,
             variantRatioMin,
-            ratio.median >= variantRatioMin && own?.failed === 0 && usual?.failed === 0,
+            verdict(ratio.median >= variantRatioMin && own?.failed === 0 && usual?.failed === 0),
           ),
           'server µs/op': fixed(own?.serverCpuUs),
           'default server': fixed(usual?.serverCpuUs),
@@ -121,14 +129,14 @@ function variantTable(outcomes: readonly Outcome[]): Table {
 
 function guardTable(outcomes: readonly Outcome[], memory: readonly PeakMemory[]): Table {
   const limit = fixed(guardRatioMax, 2)
-  const cpu = outcomes.map(({ name, systems: { karst, before }, ratio, cpuRatioMax, isMet }) => [
+  const cpu = outcomes.map(({ name, systems: { karst, before }, ratio, cpuRatioMax }, at) => [
     `${name}: server µs/op`,
     fixed(karst?.serverCpuUs, 1),
     fixed(before?.serverCpuUs, 1),
     fixed(ratio?.median, 2),
     interval(ratio),
     fixed(cpuRatioMax, 2),
-    verdict(isMet),
+    verdictOf(outcomes[at]!),
   ])
   const peaks = memory.map(({ setUp, karst, before }) => [
     `${setUp}: peak store MiB`,

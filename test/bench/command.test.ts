@@ -144,16 +144,16 @@ t.test('every option is in the help of some scenario', async t => {
   t.strictSame(hidden, ['set', 'dir', 'json', 'markdown'], 'these are in every help')
 })
 
-t.test('each released name still selects its scenario', async t => {
-  const released =
-    'failover freeze startup idle regions mass-start pd loop cold strangers rebalance scale sustained shrink rolling hot-spot slow-store ' +
-    'tso locks crowd deadlock large watch coprocessor coprocessor-gets coprocessor-scale readers soak chart targets scale-out overload ' +
+t.test('each name selects its scenario', async t => {
+  const names =
+    'failover freeze startup idle regions mass-start pd loop cold unauthenticated rebalance scale sustained shrink rolling hot-spot slow-store ' +
+    'tso locks deadlock large watch coprocessor coprocessor-gets coprocessor-scale readers soak chart targets scale-out overload ' +
     'bulk feed pitr geo shape sql client-go'
   const chosen = (line: string): Choice => choose(line.split(' '), {} as BenchOptions)
-  const renamed = released
+  const others = names
     .split(' ')
     .flatMap(name => (chosen(name).scenario.name === name ? [] : chosen(name).scenario.name))
-  t.strictSame(renamed, ['unauthenticated', 'overload'])
+  t.strictSame(others, [])
   t.strictSame(
     ['regions dead-store spread', 'get put', 'sql', 'shape full move gc'].map(line => partsOf(chosen(line)).join(' ')),
     ['spread dead-store', 'get put', 'point range index queue group-by', 'gc move'],

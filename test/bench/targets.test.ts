@@ -1,5 +1,7 @@
 import t from 'tap'
+import { codeSpansOf } from '../../bench/harness/changelog.js'
 import type { Measurement } from '../../bench/harness/report.js'
+import type { Table } from '../../bench/harness/section.js'
 import { readSysbench } from '../../bench/systems/tidb-system.js'
 import { targets, type Target } from '../../bench/targets/rows.js'
 import { outcomeOf, tablesOf } from '../../bench/targets/tables.js'
@@ -50,7 +52,7 @@ t.test('guards limit CPU and memory', async t => {
   const guard = (serverCpuUs: number): boolean | undefined =>
     outcomeOf(row('guard-put'), [...runs('karst', [1], { serverCpuUs }), ...runs('before', [9])]).isMet
   t.same([guard(10.9), guard(11.1)], [true, false])
-  const tls = [7.9, 8.1].map(serverCpuUs =>
+  const tls = [10.4, 10.6].map(serverCpuUs =>
     outcomeOf(row('cpu-get-tls'), [
       ...runs('karst', [1], { work: 'get', serverCpuUs }),
       ...runs('before', [9], { work: 'get' }),
@@ -59,8 +61,8 @@ t.test('guards limit CPU and memory', async t => {
   t.same(
     tablesOf(tls, [])[0]!.rows.map(cells => cells.slice(-2)),
     [
-      ['0.80', 'yes'],
-      ['0.80', 'no'],
+      ['1.05', 'yes'],
+      ['1.05', 'no'],
     ],
     'a row may have its own limit',
   )
@@ -75,6 +77,20 @@ t.test('guards limit CPU and memory', async t => {
     table!.rows.map(cells => cells.at(-1)),
     ['yes', 'no'],
   )
+})
+
+t.test("a miss against the previous release is allowed if this version's changelog names the row", async t => {
+  const text =
+    '# Changelog\n## 2.0.0 (unreleased)\n- Slower: `karst bench targets\n  guard-put put-100`\n## 1.0.0\n`karst bench targets go-put`'
+  const verdict = (name: string, peer: string, more: Partial<Measurement> = {}): string | undefined => {
+    const all = [...runs('karst', [1], { serverCpuUs: 20, ...more }), ...runs(peer, [9])]
+    const [{ heads, rows }] = tablesOf([outcomeOf(row(name), all, codeSpansOf(text, '2.0.0'))], []) as [Table]
+    return rows[0]![heads.indexOf('met')]
+  }
+  t.equal(verdict('guard-put', 'before'), 'see changelog')
+  t.equal(verdict('guard-put', 'before', { failed: 1 }), 'no', 'not a failure')
+  t.equal(verdict('go-put', 'before'), 'no', 'not by an earlier version')
+  t.equal(verdict('put-100', 'etcd'), 'no', 'not against another system')
 })
 
 t.test('the output of sysbench', async t => {

@@ -125,7 +125,7 @@ t.test(
   },
 )
 
-t.test('the rows keep the defaults of 0.7.0, and --short shortens them', async t => {
+t.test('the rows have their defaults, and --short shortens them', async t => {
   const loadsOf = (isShort: boolean): string[] =>
     ['put', 'put-tls', 'put-spread', 'read-write', 'tpcc', 'get-large', 'read-write-large'].map(name => {
       const { inFlight, seconds } = loadOf(findTikvRow(name)!, isShort)
