@@ -11,7 +11,7 @@
  * @property {readonly string[]} [files]  those that such a folder must have
  * @property {number} [gib]  the free space that it needs in `dataFolder`
  * @property {boolean} [isPackaged]  it builds a package, whose servers have the pinned runtime, and needs root. Its own `node` is the
- *   machine's, because a bootstrap on another Node would install all npm packages again, and 0.5.0 does not compile on the pinned one
+ *   machine's, because a bootstrap on another Node would install all npm packages again
  */
 
 /** For a row's large files. It is deleted before and after each row. */
