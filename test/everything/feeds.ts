@@ -18,7 +18,7 @@ import { readTables, tableNames, withSql } from './sql-bank.js'
 export interface Feed {
   readonly summary: string
   /** Compares the copy with its source, while the load runs. @param ts  the present */
-  compare(ts: bigint, isUpgraded: boolean): Promise<void>
+  compare(ts: bigint): Promise<void>
   /** Waits until the copy has passed the end of the load, and compares it. @param counts  the final counts of TiDB's bank */
   finish(ts: bigint, counts: readonly number[]): Promise<void>
   close(): unknown
@@ -96,35 +96,35 @@ export async function ticdcFeed(program: string, site: Site, tidb: TidbProcess, 
 
   const compared = new Set<string>()
   let firstTs: bigint | undefined
-  const readAt = (server: TidbProcess, ts: string, scansDocuments: boolean) =>
+  const readAt = (server: TidbProcess, ts: string) =>
     withSql(server, async sql => {
       await sql.query(`set tidb_snapshot = '${ts}'`)
-      return await readTables(sql, ledger, scansDocuments)
+      return await readTables(sql, ledger)
     })
   const newestPoint = async (): Promise<Row | undefined> => {
     const query = 'select primary_ts, secondary_ts from tidb_cdc.syncpoint_v1 order by primary_ts desc limit 1'
     return (await withSql(standby, sql => rows(sql, query))).find(([sourceTs]) => BigInt(sourceTs!) > firstTs!)
   }
-  const compareAt = async ([sourceTs, targetTs]: Row, isUpgraded: boolean): Promise<void> => {
+  const compareAt = async ([sourceTs, targetTs]: Row): Promise<void> => {
     if (compared.has(sourceTs!)) return
-    const counts = ledger.check(`the snapshot ${sourceTs}`, await readAt(tidb, sourceTs!, isUpgraded))
-    ledger.checkEqual(`TiCDC's copy at the sync point ${sourceTs}`, await readAt(standby, targetTs!, true), counts)
+    const counts = ledger.check(`the snapshot ${sourceTs}`, await readAt(tidb, sourceTs!))
+    ledger.checkEqual(`TiCDC's copy at the sync point ${sourceTs}`, await readAt(standby, targetTs!), counts)
     compared.add(sourceTs!)
   }
   return {
     get summary() {
       return `TiCDC: ${compared.size} sync points`
     },
-    compare: async (ts, isUpgraded) => {
+    compare: async ts => {
       // Earlier sync points may lack the tables.
       firstTs ??= ts
       await ticdc.untilCheckpoint(changefeed, ts)
       const point = await newestPoint()
-      if (point !== undefined) await compareAt(point, isUpgraded)
+      if (point !== undefined) await compareAt(point)
     },
     finish: async (ts, counts) => {
       await ticdc.untilCheckpoint(changefeed, ts)
-      await compareAt(await waitFor('a sync point', patienceMs, newestPoint, 1_000), true)
+      await compareAt(await waitFor('a sync point', patienceMs, newestPoint, 1_000))
       ledger.checkEqual("TiCDC's final copy", await withSql(standby, sql => readTables(sql, ledger)), counts)
       await ticdc.changefeed('remove', changefeed)
       await Promise.all([ticdc.stop(), site.stopTidb(standby)])

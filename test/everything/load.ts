@@ -6,7 +6,6 @@ import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { scalar } from '../compat/tidb/kit.js'
 import type { Sql } from '../compat/tidb/kit.js'
-import { currentRoot } from '../releases/releases.js'
 import { ticdcFeed, watchFeed, watchTables } from './feeds.js'
 import type { Feed } from './feeds.js'
 import { Ledger } from './ledger.js'
@@ -55,7 +54,6 @@ export class Load {
   restored: RestoredTenant | undefined
   gcProbeTs = 0n
   indexBuilds = 0
-  isUpgraded = false
   readonly #pauseMs: number
   #exclusive: Promise<unknown> = Promise.resolve()
 
@@ -85,7 +83,6 @@ export class Load {
   /** @param root  the release that the cluster runs */
   async start(root: string): Promise<void> {
     const { site, tidb, ledger, workers, options } = this
-    this.isUpgraded = root === currentRoot
     await this.#startGc()
     if (options.cdc !== undefined) this.feeds.push(await ticdcFeed(options.cdc, site, tidb, ledger))
     await withSql(tidb, sql => createTables(sql, ledger, secretText))
@@ -114,7 +111,6 @@ export class Load {
     this.workers.repeat('GC', 10_000, collect, false)
   }
 
-  /** Serializable transactions need this release on every node. */
   async addTenants(): Promise<void> {
     const repeat = (name: string, step: () => Promise<void>): void => {
       this.tenantWorkers.push(name)
@@ -142,7 +138,7 @@ export class Load {
     const readFrom = this.points.length % 2 === 0 ? 'leader' : 'follower'
     await sql.query(`set tidb_replica_read = '${readFrom}'; begin`)
     const ts = BigInt((await scalar(sql, 'select @@tidb_current_ts'))!)
-    const found = [await readTables(sql, this.ledger, this.isUpgraded)]
+    const found = [await readTables(sql, this.ledger)]
     await sql.query('commit')
     for (const { client } of tenants) found.push(await readBank(client.snapshot(ts, { readFrom })))
     const what = `the ${readFrom}s' snapshot ${ts}`
@@ -157,7 +153,7 @@ export class Load {
 
   async compareFeeds(): Promise<void> {
     const ts = await this.site.admin.pd.tso(1)
-    await Promise.all(this.feeds.map(feed => feed.compare(ts, this.isUpgraded)))
+    await Promise.all(this.feeds.map(feed => feed.compare(ts)))
   }
 
   /** Waits until the location of the continuous backup has everything up to now. */

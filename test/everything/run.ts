@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sleep } from '../../src/verify/waiting.js'
-import { buildForUpgrade, currentRoot, manifestOf, releases } from '../releases/releases.js'
+import { buildForUpgrade, currentRoot, floorCommit, manifestOf } from '../releases/releases.js'
 import { checks } from './checks.js'
 import type { Own } from './checks.js'
 import { Load } from './load.js'
@@ -131,7 +131,7 @@ export class Run {
   }
 
   async #start(): Promise<Load> {
-    const root = this.options.parts.includes('upgrade') ? buildForUpgrade(releases.at(-1)!) : currentRoot
+    const root = this.options.parts.includes('upgrade') ? buildForUpgrade(floorCommit) : currentRoot
     const { seed, regions } = this.options
     this.#say(`seed ${seed}; starting ${manifestOf(root).version} from ${root} in ${this.folder}`)
     this.#say(`this tree runs on ${process.execPath}`)

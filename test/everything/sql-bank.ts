@@ -65,25 +65,21 @@ export async function transferInSql(sql: Sql, ledger: Ledger, teller: number): P
   ledger.acknowledged[teller] = number
 }
 
-/**
- * Reads all rows in the session's transaction or snapshot, and checks aggregates that the stores compute.
- * @param scansDocuments  false reads them by primary key, because a scan on 0.5.0 can repeat rows before a wide one
- */
-export async function readTables(sql: Sql, { shape }: Ledger, scansDocuments = true): Promise<Rows> {
+/** Reads all rows in the session's transaction or snapshot, and checks aggregates that the stores compute. */
+export async function readTables(sql: Sql, { shape }: Ledger): Promise<Rows> {
   const total = await scalar(sql, 'select sum(balance) from accounts')
   assert.ok(total === String(shape.accounts * openingBalance), `the sum of all balances is ${total}`)
   // The later scans find the rows in the column cache.
-  for (let scan = 0; scansDocuments && scan < 3; scan++) {
+  for (let scan = 0; scan < 3; scan++) {
     const count = await scalar(sql, 'select count(body) from documents')
     assert.ok(count === String(documentBytes.length), `a scan counts ${count} of ${documentBytes.length} documents`)
   }
-  const byKey = scansDocuments ? '' : `where id in (${[...documentBytes.keys()].join()})`
   const all: [string, string][] = []
   for (const query of [
     "select concat('account/', id), balance from accounts use index ()",
     "select concat('teller/', id), transfers from tellers",
     "select concat('receipt/', teller, '/', number), amount from receipts",
-    `select concat('document/', id), md5(body) from documents ${byKey}`,
+    "select concat('document/', id), md5(body) from documents",
   ])
     all.push(...((await rows(sql, query)) as [string, string][]))
   return all

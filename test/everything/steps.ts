@@ -32,7 +32,6 @@ export async function upgrade(load: Load, say: (text: string) => void): Promise<
     assert.equal(version, manifestOf(currentRoot).version)
     say(`${nameOf(one)} runs ${version}`)
   }
-  load.isUpgraded = true
 }
 
 /** Makes a host's member PD's leader, so that no fault hits host 0. */

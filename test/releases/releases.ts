@@ -62,6 +62,10 @@ export function entryPointsOf(root: string): Map<string, EntryPoint> {
 export const libraryOf = async (root: string): Promise<typeof karst> =>
   (await import(pathToFileURL(entryPointsOf(root).get('karst')!.module).href)) as typeof karst
 
+/** An internal module of a release. @param path  below its `dist` folder */
+export const moduleOf = async <T>(root: string, path: string): Promise<T> =>
+  (await import(pathToFileURL(join(root, 'dist', path)).href)) as T
+
 /**
  * Extracts a release from git history and builds it with its own bootstrap script, once. The builds are cached under
  * $KARST_RELEASES, or dist/releases.

@@ -1,4 +1,4 @@
-/** The real client of 0.6.0 and this tree's share locks and tables. */
+/** The real client of the previous release and this tree's share locks and tables. */
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { entryText, holderKey, holderText, lockKeys, toEntry } from '../../src/client/lock/records.js'
@@ -6,9 +6,9 @@ import { connect, openTable, startCluster } from '../../src/index.js'
 import type { KarstClient } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { byCode, interrupting, partOf, partsDefinition } from '../client/table/alter-kit.js'
-import { buildRelease, libraryOf } from './releases.js'
+import { buildRelease, floorCommit, libraryOf } from './releases.js'
 
-const old = await libraryOf(buildRelease('41f8f037'))
+const old = await libraryOf(buildRelease(floorCommit))
 const cluster = await startCluster({ stores: 1, timeoutMs: patienceMs })
 const options = { pd: cluster.pdAddresses, timeoutMs: patienceMs }
 const [ours, theirs] = [await connect(options), await old.connect(options)]
@@ -37,7 +37,7 @@ t.test("one of them holds a lock at a time, and each enforces the other's fence"
   t.equal(await ours.add('grants', 0), 60)
 })
 
-t.test('0.6.0 takes over a lock in which this client has recorded the silence of a dead holder', async t => {
+t.test('the release takes over a lock in which this client has recorded the silence of a dead holder', async t => {
   const key = lockKeys.key('dead', 1n)
   await ours.transact(txn => {
     txn.put(holderKey('dead'), holderText({ ticket: 1n, token: 1n, value: '' }))
@@ -69,7 +69,7 @@ t.test('0.6.0 takes over a lock in which this client has recorded the silence of
   await lock.release()
 })
 
-t.test('0.6.0 writes a table during the repair of an index, and finishes the build', async t => {
+t.test('the release writes a table during the repair of an index, and finishes the build', async t => {
   const definition = { ...partsDefinition, name: 'parts', indexes: { byCode } }
   const [own, other] = [await openTable(ours, definition), await old.openTable(theirs, definition)]
   await own.dropIndex('byCode')

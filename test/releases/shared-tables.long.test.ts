@@ -1,12 +1,12 @@
-/** The real client of 0.7.0 creates tables beside this tree's. test/client/table/destroyed.test.ts has the other cases. */
+/** The real client of the previous release creates tables beside this tree's. test/client/table/destroyed.test.ts has the other cases. */
 import t from 'tap'
 import * as current from '../../src/index.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { partOf, partsDefinition } from '../client/table/alter-kit.js'
 import type { Parts } from '../client/table/alter-kit.js'
-import { buildRelease, libraryOf } from './releases.js'
+import { buildRelease, floorCommit, libraryOf } from './releases.js'
 
-const old = await libraryOf(buildRelease('2f1d7745'))
+const old = await libraryOf(buildRelease(floorCommit))
 const cluster = await current.startCluster({ stores: 1, timeoutMs: patienceMs })
 t.teardown(() => cluster.close())
 
@@ -39,8 +39,7 @@ await t.test('each uses the tables of the other, in any order of creation', asyn
   }
 })
 
-await t.test('a write after a destruction reaches no later table, unless 0.7.0 does everything', async t => {
-  // Only a released client can repeat an id, and only this tree's client can notice that.
+await t.test('a write after a destruction reaches no later table', async t => {
   for (const [first, second, writer] of [
     [ours, ours, theirs],
     [ours, theirs, theirs],
@@ -54,13 +53,12 @@ await t.test('a write after a destruction reaches no later table, unless 0.7.0 d
     const tokens = await writer.open('tokens')
     await destroyAll()
     const posts = await second.open('posts')
-    if (first === theirs && second === theirs) await t.rejects(writer.insert(tokens, 1), { code: 'TableDropped' })
-    else await writer.insert(tokens, 1)
+    await writer.insert(tokens, 1)
     t.same(await rowIds(posts), [], 'no token appears as a post')
   }
 })
 
-await t.test('0.7.0 tells a dropped table of this client from one that is not created yet', async t => {
+await t.test('the release tells a dropped table of this client from one that is not created yet', async t => {
   const definition = { ...partsDefinition, name: 'dropped' }
   const before = theirs.client.snapshot(await theirs.client.pd.tso(1))
   await current.openTable(ours.client, definition)

@@ -4,12 +4,11 @@ import { calls } from './calls.js'
 import type { CallName } from './calls.js'
 import { drawProgram } from './draw.js'
 import { parseOptions } from './options.js'
-import { withoutCalls } from './program.js'
 import type { Activity, Outcome, Program } from './program.js'
 import { runProgram } from './run-program.js'
 import type { Host } from './run-program.js'
 import { currentSimulator } from './simulator.js'
-import { combine, confirmSlowdown, verdictOf, worstOf } from './verdict.js'
+import { combine, confirmSlowdown, verdictOf, withChangelog } from './verdict.js'
 import { runInVirtualTime } from './virtual-time.js'
 
 const good: Outcome = { tookMs: 1_000, limitShare: 0.66, failures: {}, wrongData: [] }
@@ -37,7 +36,9 @@ void t.test('the subject must match a release that had a third of its time to sp
   t.equal(verdict({ failures }, { limitShare: 0.67 }), 'not compared')
   t.equal(verdict({ failures }, { failures }), 'not compared')
   t.equal(verdict({ wrongData: ['lost'] }, { failures }), 'wrong data')
-  t.equal(worstOf(['not compared', 'passed', 'slower']), 'slower')
+  t.equal(withChangelog('slower', false), 'slower')
+  t.equal(withChangelog('slower', true), 'in the changelog')
+  t.equal(withChangelog('wrong data', true), 'wrong data')
   t.strictSame(combine([{ ...good, tookMs: 9_000, failures }, { ...good, tookMs: 5 }, good]), { ...good, failures })
 })
 
@@ -65,21 +66,13 @@ void t.test('the default seeds draw every call, pace and kind of site', async t 
     )
 })
 
-void t.test('calls that a release lacks are left out', async t => {
-  t.strictSame(withoutCalls(inTurn(['add', 'rawGet']), ['add'])?.activities[0]?.calls, ['rawGet'])
-  t.equal(withoutCalls(inTurn(['add']), ['add']), undefined)
-})
-
-void t.test('the options select programs and releases', async t => {
-  const { programs, releases } = parseOptions(['3-4', 'burst-of-gets', '--subject', '41f8f037'])
+void t.test('the options select programs', async t => {
+  const { programs } = parseOptions(['3-4', 'burst-of-gets'])
   t.strictSame(
     programs.map(([name]) => name),
     ['3', '4', 'burst-of-gets'],
   )
-  t.strictSame(releases, ['30611a33'])
-  t.strictSame(parseOptions(['1']).releases, ['30611a33', '41f8f037', '2f1d7745'])
   t.throws(() => parseOptions(['4-3']), /"4-3" is neither/)
-  t.throws(() => parseOptions(['--subject', '30611a33']), /--subject must be/)
 })
 
 void t.test('every call succeeds, and a second run has the same outcome', async t => {

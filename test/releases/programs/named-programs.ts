@@ -9,7 +9,7 @@ const burst = (count: number, call: CallName, more: Partial<Activity> = {}): Act
 })
 const gets: Activity = { pace: { kind: 'ticker', everyMs: 100 }, calls: ['rawGet'], valueBytes: 16 }
 
-/** Programs that succeed on 0.5.0 and fail on 0.6.0. Unlike seeds, they stay the same when the draw changes. */
+/** Programs that a change to flow control has broken before. Unlike seeds, they stay the same when the draw changes. */
 export const regressions: Readonly<Record<string, Program>> = {
   'burst-of-transactions': { seed: 1, site: { requestMs: 1 }, activities: [burst(2_000, 'txnGetPut')] },
   'burst-of-gets': { seed: 1, site: { requestMs: 4 }, activities: [burst(700, 'snapshotGet')] },

@@ -62,11 +62,3 @@ export interface Outcome {
   /** The first few wrong results, and writes that were lost or should not have been applied. */
   readonly wrongData: readonly string[]
 }
-
-/** @returns undefined if no burst or loop is left */
-export function withoutCalls(program: Program, missing: readonly CallName[]): Program | undefined {
-  const activities = program.activities
-    .map(activity => ({ ...activity, calls: activity.calls.filter(name => !missing.includes(name)) }))
-    .filter(({ calls }) => calls.length > 0)
-  return activities.some(({ pace }) => pace.kind !== 'ticker') ? { ...program, activities } : undefined
-}

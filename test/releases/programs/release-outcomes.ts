@@ -2,10 +2,9 @@
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { buildRelease } from '../releases.js'
-import type { ReleaseName } from '../releases.js'
+import { buildRelease, floorCommit } from '../releases.js'
 import type { Outcome, Program } from './program.js'
-import { chargedRequests, loadSimulator } from './simulator.js'
+import { chargedRequests, releasedSimulator } from './simulator.js'
 import { runInVirtualTime } from './virtual-time.js'
 
 /** The modules of this tree that shape a release's run. */
@@ -16,11 +15,11 @@ const modules = [
 const commonInputs = createHash('sha256').update(chargedRequests.join())
 for (const path of modules) commonInputs.update(readFileSync(new URL(path, import.meta.url)))
 
-export async function outcomeOfRelease(release: ReleaseName, program: Program): Promise<Outcome> {
-  const folder = join(buildRelease(release), 'program-outcomes')
+export async function outcomeOfRelease(program: Program): Promise<Outcome> {
+  const folder = join(buildRelease(floorCommit), 'program-outcomes')
   const path = join(folder, `${commonInputs.copy().update(JSON.stringify(program)).digest('hex')}.json`)
   if (existsSync(path)) return JSON.parse(readFileSync(path, 'utf8')) as Outcome
-  const outcome = await runInVirtualTime(await loadSimulator(release), program)
+  const outcome = await runInVirtualTime(await releasedSimulator(), program)
   mkdirSync(folder, { recursive: true })
   // Another run may read the cache meanwhile.
   writeFileSync(`${path}.${process.pid}`, JSON.stringify(outcome))

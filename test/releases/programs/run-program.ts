@@ -171,14 +171,14 @@ export async function runProgram(host: Host, program: Program): Promise<Outcome>
   const tally: Tally = { ledger: new Ledger(), failures: {}, limitShare: 0 }
   const runs = program.activities.map((activity, id) => new ActivityRun(host, tally, activity, id))
   for (const run of runs) await run.load()
-  // A client that has been used has its routes and connections, also on a release that skips the lock.
+  // A client that has been used has its routes and connections.
   if (program.idleMs !== undefined || program.holdsLock === true)
     await Promise.all([host.client.raw.batchGet(shards), host.client.snapshot().batchGet(shards)])
   if (program.idleMs !== undefined) {
     await useLightly(host, runs)
     await host.sleep(program.idleMs)
   }
-  const lock = program.holdsLock === true && 'lock' in host.client ? await host.client.lock('program') : undefined
+  const lock = program.holdsLock === true ? await host.client.lock('program') : undefined
 
   const startMs = host.nowMs()
   let isOver = false

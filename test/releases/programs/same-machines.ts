@@ -1,4 +1,4 @@
-/** A module hook that gives every release this tree's simulated machines. Those of 0.5.0 cannot be charged CPU time. */
+/** A module hook that gives the release this tree's simulated machines, so that both trees run on the same ones. */
 import type { ResolveHook } from 'node:module'
 
 const machines = new URL('../../../src/sim/sim-env.js', import.meta.url).href

@@ -1,11 +1,10 @@
-/** The rule: if a program succeeds on a release with a third of its time to spare, it succeeds on the subject, within 1.25 times that time. */
+/** The rule: if a program succeeds on the release with a third of its time to spare, it succeeds on the subject, this tree, within 1.25 times that time. */
 import type { Outcome } from './program.js'
 
 const limitShareMax = 2 / 3
 const slowdownMax = 1.25
 
-export type Verdict = 'wrong data' | 'failed' | 'slower' | 'passed' | 'not compared'
-const worstFirst: readonly Verdict[] = ['wrong data', 'failed', 'slower', 'passed', 'not compared']
+export type Verdict = 'wrong data' | 'failed' | 'slower' | 'in the changelog' | 'passed' | 'not compared'
 
 const hasFailures = ({ failures }: Outcome): boolean => Object.keys(failures).length > 0
 
@@ -16,10 +15,11 @@ export function verdictOf({ subject, release }: Outcomes): Verdict {
   return subject.tookMs > slowdownMax * release.tookMs ? 'slower' : 'passed'
 }
 
-export const worstOf = (verdicts: readonly Verdict[]): Verdict =>
-  worstFirst.find(verdict => verdicts.includes(verdict)) ?? 'not compared'
+/** The changelog can allow a failure or a slowdown, but no wrong data. */
+export const withChangelog = (verdict: Verdict, isNamed: boolean): Verdict =>
+  isNamed && (verdict === 'failed' || verdict === 'slower') ? 'in the changelog' : verdict
 
-export const isViolation = (verdict: Verdict): boolean => verdict !== 'passed' && verdict !== 'not compared'
+export const isViolation = (verdict: Verdict): boolean => ['wrong data', 'failed', 'slower'].includes(verdict)
 
 /** Combines runs of one program: the median of the times, and the failures of all runs. */
 export function combine(outcomes: readonly Outcome[]): Outcome {
@@ -37,7 +37,7 @@ export function combine(outcomes: readonly Outcome[]): Outcome {
 
 const confirmingSeeds = 9
 
-interface Outcomes {
+export interface Outcomes {
   readonly subject: Outcome
   readonly release: Outcome
 }
