@@ -1,14 +1,13 @@
 /** A folder of `karst cluster`. The release's own commands write it, while they deploy to the release's model of hosts. */
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import type * as folders from '../../src/deploy/folder.js'
 import type { Service } from '../../src/deploy/layout.js'
 import type * as operations from '../../src/deploy/operations.js'
 import type * as models from '../deploy/model.js'
 import type * as servicesModels from '../deploy/services-model.js'
 import { pack } from './archive.js'
-import { isSince, manifestOf } from './releases.js'
+import { isSince, manifestOf, moduleOf } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
 /** hosts.json: what the deployment left on the hosts. */
@@ -31,7 +30,7 @@ const withAllKeys = (template: string): string =>
     .replace(/^address = "10\.0\.0\.(\d)"/gm, '$&\nzone = "z$1"')
 
 export async function recordClusterFolder(release: ReleaseName, root: string, home: string): Promise<void> {
-  const load = async <T>(path: string): Promise<T> => (await import(pathToFileURL(join(root, 'dist', path)).href)) as T
+  const load = <T>(path: string): Promise<T> => moduleOf<T>(root, path)
   // Releases up to 0.6.0 have this module inside the command line's.
   const module = existsSync(join(root, 'src/deploy')) ? 'deploy' : 'cli/cluster'
   const { Model, release: packageOf } = await load<typeof models>(`test/${module}/model.js`)

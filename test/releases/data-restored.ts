@@ -5,13 +5,13 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { KarstClient } from '../../src/index.js'
-import { connectTo, engineKeyOfText, splitAt } from '../../src/verify/cluster-access.js'
+import type * as clusterAccess from '../../src/verify/cluster-access.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
 import { pack } from './archive.js'
 import { productOf, products, watchFirstJob } from './data-tenants.js'
 import { Nodes, pinnedNodeOf } from './nodes.js'
-import { libraryOf } from './releases.js'
+import { libraryOf, moduleOf } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import type { Rows } from './stored-contents.js'
 
@@ -67,6 +67,11 @@ export async function recordRestore(release: ReleaseName, root: string, home: st
   }
   try {
     const source = await start(join(home, 'source'))
+    // This tree's client refuses the servers of a release before the previous one.
+    const { connectTo, engineKeyOfText, splitAt } = await moduleOf<typeof clusterAccess>(
+      root,
+      'src/verify/cluster-access.js',
+    )
     const connection = connectTo(source.pdAddresses, patienceMs)
     const boundaries = regionRows.map(([key]) => engineKeyOfText(key))
     await splitAt(connection, boundaries).finally(() => connection.close())

@@ -1,5 +1,5 @@
 /** The encrypted folders of a release open whole, and its continuous backups restore and go on (data-logged.ts). */
-import { readFileSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -18,7 +18,7 @@ import { encryptionSettings, masterKeyPath, writeMasterKey } from './nodes.js'
 import { setClock } from './recorded-time.js'
 import { currentRoot, isSince, releases, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
-import { asBackedUp, contentsOf } from './stored-contents.js'
+import { asBackedUp, contentsOf, isLogProgress } from './stored-contents.js'
 import { isLong } from '../long.js'
 
 /** Unpacks a recording, and moves this process into its folder and its time, when the log still held GC. */
@@ -52,11 +52,10 @@ function entered(t: Test, release: ReleaseName, kind: LoggedKind) {
 
 type Found = Pick<Point, 'contents' | 'staged'>
 
-/** The task runs as soon as the cluster does, and keeps its progress in etcd keys. */
 const withoutProgress = ({ contents, staged }: Found): Found => ({
   contents: {
     ...contents,
-    etcd: contents.etcd.filter(({ key }) => !/^\/tidb\/br-stream\/(checkpoint\/|karst-progress)/.test(key)),
+    etcd: contents.etcd.filter(key => !isLogProgress(key)),
   },
   staged,
 })
@@ -135,6 +134,11 @@ for (const release of releasesSince('30611a33')) {
         .filter(path => /\.(log|meta)$/.test(path))
         .map(path => path.split('/').length)
       t.strictSame([...new Set(depths)], [isSince(release, '41f8f037') ? 3 : 2], 'group folders, from 0.6.0 on')
+      t.equal(
+        existsSync(join('backups', log, 'checkpoints_v2')),
+        isSince(release, '4a1f4840'),
+        'write-once, from 0.8.0 on',
+      )
       t.match(await backup('verify'), { name: base, logs: [{ name: log }] })
       // The last restore reads the whole log too.
       const triesEachPoint = isLong || (release === releases.at(-1) && kind !== 'encrypted')

@@ -115,7 +115,11 @@ function digestsOf(pairs: readonly KvPair[]): Contents['tidb'] {
   )
 }
 
-async function etcdKeysOf(pdAddress: string): Promise<EtcdKey[]> {
+/** A log backup task runs as soon as its cluster does, and keeps its progress in etcd keys. */
+export const isLogProgress = ({ key }: EtcdKey): boolean =>
+  /^\/tidb\/br-stream\/(checkpoint\/|karst-progress)/.test(key)
+
+export async function etcdKeysOf(pdAddress: string): Promise<EtcdKey[]> {
   const etcd = new EtcdClient(pdAddress)
   const { kvs } = await etcd.kv.call('Range', { key: bytes('\0'), rangeEnd: bytes('\0') }).finally(() => {
     etcd.close()
