@@ -1,6 +1,6 @@
-/** npm run compat -- record-release surface|data NAME [PART...]: records a release for the tests of this folder (README.md). */
+/** npm run compat -- record-release names | data COMMIT [PART...]: records a release for the tests of this folder (README.md). */
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { tidbProgram } from '../../src/supervisor/tidb-process.js'
@@ -8,13 +8,14 @@ import { sleep } from '../../src/verify/waiting.js'
 import { recordClusterFolder } from './data-cluster.js'
 import { recordDataFolders } from './data-folders.js'
 import { loggedKinds, recordLoggedCluster } from './data-logged.js'
+import { recordReplicas, replicatedReleases } from './data-replicated.js'
 import { recordRestore } from './data-restored.js'
 import { recordTenants } from './data-tenants.js'
-import { buildPinnedAddon, buildRelease, currentRoot, isSince, recordedFolder, releases } from './releases.js'
+import { documentedNamesPath, transient } from './documented-names.js'
+import { buildPinnedAddon, buildRelease, floorCommit, isSince, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
-import { transient } from './superseded.js'
 import { SurfaceProbe } from './surface.js'
-import { firstReleasePdPaths, pdPaths } from './surface-requests.js'
+import { UserDocs } from './user-docs.js'
 
 async function inTemporaryFolder<T>(run: (home: string) => Promise<T>): Promise<T> {
   const home = mkdtempSync(join(tmpdir(), 'karst-record-'))
@@ -23,33 +24,28 @@ async function inTemporaryFolder<T>(run: (home: string) => Promise<T>): Promise<
   })
 }
 
-const probe = (root: string, paths: readonly string[]): Promise<Set<string>> =>
+const probe = (root: string, docs: UserDocs): Promise<Set<string>> =>
   inTemporaryFolder(async home => {
     const surface = new SurfaceProbe(root, home)
     try {
-      await surface.probeOnce()
+      await surface.probeOnce(docs)
       await sleep(2_000)
-      await surface.probeCluster(paths)
+      await surface.probeCluster()
       return surface.found
     } finally {
       await surface.close()
     }
   })
 
-const surfacePath = (name: string): string => join(recordedFolder, 'surface', `${name}.txt`)
-const linesOf = (name: string): string[] =>
-  existsSync(surfacePath(name)) ? readFileSync(surfacePath(name), 'utf8').split('\n').filter(Boolean) : []
-
-/** Keeps the lines that two runs agree on and that no earlier release has. */
-async function recordSurface(name: string, root: string, earlier: readonly string[]): Promise<void> {
-  const paths = name === 'e87673d' ? firstReleasePdPaths : pdPaths
-  const [first, second] = [await probe(root, paths), await probe(root, paths)]
-  const known = new Set(earlier.flatMap(linesOf))
+/** Keeps the lines that two runs agree on, and that the release's user docs show. */
+async function recordNames(root: string): Promise<void> {
+  const docs = new UserDocs(root)
+  const [first, second] = [await probe(root, docs), await probe(root, docs)]
   const lines = [...first].filter(
-    line => second.has(line) && !known.has(line) && !transient.some(pattern => pattern.test(line)),
+    line => second.has(line) && docs.shows(line) && !transient.some(pattern => pattern.test(line)),
   )
-  writeFileSync(surfacePath(name), `${lines.sort().join('\n')}\n`)
-  console.log(`${surfacePath(name)}: ${lines.length} lines`)
+  writeFileSync(documentedNamesPath, `${lines.sort().join('\n')}\n`)
+  console.log(`${documentedNamesPath}: ${lines.length} lines`)
 }
 
 /** The recordings of a release, by the name of the part. */
@@ -68,7 +64,13 @@ const recordersOf = (release: ReleaseName): [string, (root: string, home: string
     ...(isSince(release, '2f1d7745') && {
       restored: (root: string, home: string) => recordRestore(release, root, home),
     }),
+    ...(replicatedReleases.includes(release) && {
+      replicated: (root: string, home: string) => recordReplicas(release, root, home),
+    }),
   })
+
+/** The parts whose stores run on the pinned runtime. */
+const pinnedParts = ['folders', 'encrypted', 'restored']
 
 const neutral = { host: 'karst-recorder', folder: '/srv' } as const
 
@@ -76,11 +78,11 @@ const neutral = { host: 'karst-recorder', folder: '/srv' } as const
  * Nodes, RocksDB and TiDB store the host's name and their own paths, also in compressed and encrypted files. So the recorder runs itself
  * again in namespaces of its own, with a neutral host name and a temporary folder mounted at a neutral path.
  */
-async function recordInNamespaces(release: ReleaseName, needsTidb: boolean): Promise<void> {
+async function recordInNamespaces(release: ReleaseName, parts: readonly string[]): Promise<void> {
   buildRelease(release)
-  if (isSince(release, '2f1d7745')) buildPinnedAddon(release)
+  if (isSince(release, '2f1d7745') && parts.some(part => pinnedParts.includes(part))) buildPinnedAddon(release)
   await inTemporaryFolder(async folder => {
-    if (needsTidb) copyFileSync(await tidbProgram(), join(folder, 'tidb-server'))
+    if (parts.includes('folders')) copyFileSync(await tidbProgram(), join(folder, 'tidb-server'))
     const script = `hostname ${neutral.host} && mount --bind "$0" ${neutral.folder} && exec "$@"`
     const { status, error } = spawnSync('unshare', ['-rmu', 'sh', '-c', script, folder, ...process.argv], {
       stdio: 'inherit',
@@ -99,7 +101,11 @@ async function recordData(release: ReleaseName, parts: readonly string[]): Promi
         .map(([part]) => part)
         .join(', ')}`,
     )
-  if (hostname() !== neutral.host) return await recordInNamespaces(release, recorders[0]![0] === 'folders')
+  if (hostname() !== neutral.host)
+    return await recordInNamespaces(
+      release,
+      recorders.map(([part]) => part),
+    )
   for (const [part, record] of recorders) {
     const home = join(neutral.folder, part)
     mkdirSync(home)
@@ -109,13 +115,11 @@ async function recordData(release: ReleaseName, parts: readonly string[]): Promi
 
 const [what, name, ...parts] = process.argv.slice(2)
 const release = releases.find(one => one === name)
-if (what === 'surface' && name === 'unreleased') await recordSurface(name, currentRoot, releases)
-else if (what === 'surface' && release !== undefined)
-  await recordSurface(release, buildRelease(release), releases.slice(0, releases.indexOf(release)))
+if (what === 'names' && name === undefined) await recordNames(buildRelease(floorCommit))
 else if (what === 'data' && release !== undefined) await recordData(release, parts)
 else {
   console.error(
-    `usage: npm run compat -- record-release surface|data ${releases.join('|')} [PART...]\n       npm run compat -- record-release surface unreleased`,
+    `usage: npm run compat -- record-release names\n       npm run compat -- record-release data ${releases.join('|')} [PART...]`,
   )
   process.exitCode = 2
 }

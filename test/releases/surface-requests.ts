@@ -231,33 +231,16 @@ const dashboardApi = [
   'playground',
 ]
 
-const onPd = (api: readonly string[]): string[] => [
+export const pdPaths: readonly string[] = [
   ...everyNode,
   '/dashboard',
-  ...api.map(path => `/pd/api/v1/${path}`),
+  ...pdApi.map(path => `/pd/api/v1/${path}`),
+  ...dashboardApi.map(path => `/dashboard/api/${path}`),
 ]
-
-export const pdPaths: readonly string[] = [...onPd(pdApi), ...dashboardApi.map(path => `/dashboard/api/${path}`)]
 /** PD's client port has the same routes. These respond differently there. */
 export const clientPortPaths: readonly string[] = ['version', 'status', 'members', 'stores', 'config'].map(
   path => `/pd/api/v1/${path}`,
 )
-/** e87673d ignored trailing path segments, so it would appear to have routes that it did not have. */
-export const firstReleasePdPaths: readonly string[] = onPd([
-  'members',
-  'version',
-  'status',
-  'health',
-  'cluster',
-  'stores',
-  'store/STORE',
-  'operators',
-  'regions',
-  'regions?limit=1',
-  'region/id/REGION',
-  'region/explain/REGION',
-  'region/key/72',
-])
 export const storePaths: readonly string[] = [...everyNode, '/regions', '/region/REGION']
 
 /** For a cluster with one `karst node`. Each runs once. */

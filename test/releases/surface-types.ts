@@ -4,9 +4,10 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import ts from 'typescript'
 import { entryPointsOf, manifestOf } from './releases.js'
+import { UserDocs } from './user-docs.js'
 
-/** Steps from an export into types that are not exported themselves, as in `Cluster.connection().pd`. */
-const depthMax = 3
+const isBuiltIn = ({ declarations }: ts.Symbol): boolean =>
+  declarations?.every(declaration => declaration.getSourceFile().fileName.includes('/typescript/lib/')) === true
 
 const isPublic = (member: ts.Symbol): boolean =>
   !/^(#|__#|prototype$)/.test(member.name) &&
@@ -14,73 +15,88 @@ const isPublic = (member: ts.Symbol): boolean =>
     declaration => (ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.NonPublicAccessibilityModifier) === 0,
   )
 
+/** Where a walk goes. A recording follows the documented names, and a check the recorded paths. */
+interface Guide {
+  follows(path: string, name: string): boolean
+  /** Whether to list the members of a type at this path. */
+  enters(path: string, type: ts.Type): boolean
+}
+
 /** Names everything by the path on which a program reaches it, so internal types and files may be renamed. */
 class TypeWalker {
   readonly lines: string[] = []
   readonly #checker: ts.TypeChecker
-  readonly #exported: ReadonlySet<ts.Symbol>
-  readonly #paths: ReadonlySet<string> | undefined
+  readonly #guide: Guide
+  /** Members wait here, so that a type is first reached by its shortest path. */
+  readonly #queue: [path: string, type: ts.Type][] = []
 
-  /**
-   * @param exported  the walk ends at these types, which have lines of their own
-   * @param paths  if given, only these are followed
-   */
-  constructor(checker: ts.TypeChecker, exported: ReadonlySet<ts.Symbol>, paths: ReadonlySet<string> | undefined) {
+  constructor(checker: ts.TypeChecker, guide: Guide) {
     this.#checker = checker
-    this.#exported = exported
-    this.#paths = paths
+    this.#guide = guide
   }
 
-  walk(path: string, type: ts.Type, depth: number, isRoot: boolean): void {
-    const checker = this.#checker
-    if (this.#paths?.has(path) === false) return
+  add(path: string, type: ts.Type): void {
+    this.lines.push(path)
+    this.#queue.push([path, type])
+  }
+
+  run(): void {
+    for (const [path, type] of this.#queue) this.#walk(path, type)
+  }
+
+  #walk(path: string, type: ts.Type): void {
+    const [checker, guide] = [this.#checker, this.#guide]
     // The type of a JSON value is an array of itself.
     if (path.endsWith('[][][]')) return
     // A program that names a generic type without arguments gets their defaults.
     const fallback = (type.flags & ts.TypeFlags.TypeParameter) === 0 ? undefined : type.getDefault()
-    if (fallback !== undefined) return this.walk(path, fallback, depth, isRoot)
-    if (type.isStringLiteral()) this.lines.push(`${path} = '${type.value}'`)
-    if (type.isUnion())
-      return type.types.forEach(one => {
-        this.walk(path, one, depth, isRoot)
-      })
+    if (fallback !== undefined) return this.#walk(path, fallback)
+    if (type.isStringLiteral() && guide.follows(path, type.value)) this.lines.push(`${path} = '${type.value}'`)
+    if (type.isUnion()) {
+      if (type.aliasSymbol !== undefined && !guide.enters(path, type)) return
+      for (const one of type.types) this.#walk(path, one)
+      return
+    }
     if ((type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) === 0) return
-    const symbol = type.aliasSymbol ?? type.getSymbol()
-    if (checker.isArrayType(type) || symbol?.name === 'Promise') {
-      return this.walk(
-        symbol?.name === 'Promise' ? path : `${path}[]`,
-        checker.getTypeArguments(type as ts.TypeReference)[0]!,
-        depth,
-        false,
-      )
-    }
-    if (depth >= depthMax || (!isRoot && symbol !== undefined && this.#exported.has(symbol))) return
+    const isPromise = type.getSymbol()?.name === 'Promise'
+    if (isPromise || checker.isArrayType(type))
+      return this.#walk(isPromise ? path : `${path}[]`, checker.getTypeArguments(type as ts.TypeReference)[0]!)
+    if (!guide.enters(path, type)) return
     for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
-      signature.parameters.forEach((parameter, at) => {
-        this.lines.push(`${path}(${at})`)
-        this.walk(`${path}(${at})`, checker.getTypeOfSymbol(parameter), depth, false)
-      })
-      if (type.getConstructSignatures().length === 0) this.walk(`${path}()`, signature.getReturnType(), depth, false)
+      for (const [at, parameter] of signature.parameters.entries())
+        this.add(`${path}(${at})`, checker.getTypeOfSymbol(parameter))
+      if (type.getConstructSignatures().length === 0) this.#queue.push([`${path}()`, signature.getReturnType()])
     }
-    for (const member of type.getProperties().filter(isPublic)) {
-      if (
-        member.declarations?.every(declaration => declaration.getSourceFile().fileName.includes('/typescript/lib/')) ===
-        true
-      )
-        continue
-      // The keys of brands were symbols that no release exported. Now they are strings, which all copies of the package share.
-      const name = `${path}.${member.name.replace(/^__@(\w+)@\d+$|^karst\.(\w+)$/, '[Symbol.$1$2]')}`
-      this.lines.push(name)
-      this.walk(name, checker.getTypeOfSymbol(member), depth + 1, false)
+    for (const member of type.getProperties()) {
+      if (isPublic(member) && !isBuiltIn(member) && guide.follows(path, member.name))
+        this.add(`${path}.${member.name}`, checker.getTypeOfSymbol(member))
     }
   }
+}
+
+/** Lists each declared type once. An instance of a generic type counts as that type, because they have no end. */
+function guideByDocs(docs: UserDocs): Guide {
+  const entered = new Set<ts.Symbol | ts.Type>()
+  return {
+    follows: (path, name) => docs.showsMember(name, path),
+    enters: (_path, type) => {
+      const isMapped = ((type as ts.ObjectType).objectFlags & ts.ObjectFlags.Mapped) !== 0
+      const identity = (isMapped ? undefined : type.getSymbol()) ?? type
+      return entered.size < entered.add(identity).size
+    },
+  }
+}
+
+function guideByRecording(recorded: readonly string[]): Guide {
+  const paths = new Set(recorded.filter(line => line.startsWith('type ')).flatMap(pathsTo))
+  return { follows: () => true, enters: path => paths.has(path) }
 }
 
 /** Every path that a line continues. */
 const pathsTo = (line: string): string[] =>
   [...line.matchAll(/[.([]| = /g)].map(({ index }) => line.substring(0, index))
 
-function typeLines(root: string, recorded: readonly string[] | undefined): string[] {
+function typeLines(root: string, guide: Guide): string[] {
   const entries = [...entryPointsOf(root)].map(([name, { types }]) => ({ name, file: types }))
   const program = ts.createProgram(
     entries.map(({ file }) => file),
@@ -95,64 +111,55 @@ function typeLines(root: string, recorded: readonly string[] | undefined): strin
   const checker = program.getTypeChecker()
   const exports = entries.flatMap(({ name, file }) =>
     checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!).map(alias => ({
-      path: `type ${name} ${alias.name}`,
+      entry: name,
+      name: alias.name,
       symbol: (alias.flags & ts.SymbolFlags.Alias) === 0 ? alias : checker.getAliasedSymbol(alias),
     })),
   )
-  // A check walks through exported types too: a type may have been exported since the recording.
-  const walker =
-    recorded === undefined
-      ? new TypeWalker(checker, new Set(exports.map(({ symbol }) => symbol)), undefined)
-      : new TypeWalker(checker, new Set(), new Set(recorded.filter(line => line.startsWith('type ')).flatMap(pathsTo)))
-  for (const { path, symbol } of exports) {
-    walker.lines.push(path)
+  const walker = new TypeWalker(checker, guide)
+  // The client's members are then named by their usual path.
+  exports.sort((left, right) => Number(right.name === 'connect') - Number(left.name === 'connect'))
+  for (const { entry, name, symbol } of exports.filter(one => guide.follows('', one.name))) {
     const isType = (symbol.flags & ts.SymbolFlags.Type) !== 0
-    walker.walk(path, isType ? checker.getDeclaredTypeOfSymbol(symbol) : checker.getTypeOfSymbol(symbol), 0, true)
+    walker.add(
+      `type ${entry} ${name}`,
+      isType ? checker.getDeclaredTypeOfSymbol(symbol) : checker.getTypeOfSymbol(symbol),
+    )
   }
+  walker.run()
   return walker.lines
 }
 
-/** The codes of `{"error": {"code": …}}` that commands and nodes raise themselves. Those of the library are among its types. */
-function cliErrorCodes(root: string): string[] {
-  const raised = /new (?:Command|Backup|Startup)Error\(\s*'(\w+)'/g
-  return readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
-    .filter(path => path.endsWith('.ts'))
-    .flatMap(path =>
-      [...readFileSync(join(root, 'src', path), 'utf8').matchAll(raised)].map(([, code]) => `error ${code}`),
+/**
+ * What no healthy cluster shows, and so is read from the source: the error codes that commands and nodes raise themselves, and the names of
+ * events, conditions, metrics, environment variables and alerts.
+ */
+function sourceLines(root: string): string[] {
+  const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+  const source = ['src', 'bin', 'scripts/install']
+    .flatMap(folder =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map(path => join(folder, path)),
     )
+    .filter(path => /\.(ts|mjs)$/.test(path))
+    .map(read)
+    .join('\n')
+  const linesOf = (start: string, text: string, name: RegExp): string[] =>
+    (text.match(name) ?? []).map(found => start + found)
+  return [
+    ...linesOf('error ', source, /(?<=new (?:Command|Backup|Startup)Error\(\s*')\w+/g),
+    ...linesOf('name ', source, /(?<='(?:debug|info|warn|error)',\s*')[a-z-]+\.[a-z.-]+(?=')|\bKARST_\w+/g),
+    ...linesOf('name ', source, /(?<=')[a-z]+(-[a-z]+)+(?=')/g),
+    ...linesOf('name karst_', read('src/runtime/metrics/metric-help.ts'), /(?<=^ {2})[a-z]\w+(?=:)/gm),
+    ...linesOf('name ', read('ops/alerts.yml'), /(?<=alert: )\w+/g),
+  ]
 }
 
-/** The npm scripts that users run. Those of maintainers are not a released interface. */
-const userScripts = [
-  'bench',
-  'bench:encryption',
-  'bench:first-put',
-  'bench:tables',
-  'bootstrap',
-  'build',
-  'check',
-  'check:cluster',
-  'check:deb',
-  'compat',
-  'pack:client',
-  'pack:deb',
-  'sim',
-  'start',
-  'test',
-  'test:all',
-  'test:backup',
-  'test:long',
-  'test:model',
-  'test:s3',
-  'upgrade',
-]
-
-/** @param recorded  the lines to look for; undefined for a new recording */
-export async function librarySurface(root: string, recorded: readonly string[] | undefined): Promise<string[]> {
+/** @param wanted  the lines to look for, or for a new recording the docs whose names are wanted */
+export async function librarySurface(root: string, wanted: readonly string[] | UserDocs): Promise<string[]> {
   const lines = [
-    ...userScripts.filter(name => name in manifestOf(root).scripts).map(name => `npm ${name}`),
-    ...cliErrorCodes(root),
-    ...typeLines(root, recorded),
+    ...Object.keys(manifestOf(root).scripts).map(name => `npm ${name}`),
+    ...sourceLines(root),
+    ...typeLines(root, wanted instanceof UserDocs ? guideByDocs(wanted) : guideByRecording(wanted)),
   ]
   for (const [entry, { module }] of entryPointsOf(root)) {
     const exported = (await import(pathToFileURL(module).href)) as Record<string, unknown>

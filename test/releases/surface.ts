@@ -1,6 +1,6 @@
 /**
  * Lists the public surface of a release as lines of text, by running it: commands and flags, configuration keys, the fields of JSON
- * output, HTTP routes, gRPC methods and metrics. A request that a release does not know yields no lines.
+ * output, HTTP routes, gRPC methods and metrics. A request that fails yields no lines.
  */
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
@@ -28,6 +28,7 @@ import {
 } from './surface-requests.js'
 import { librarySurface } from './surface-types.js'
 import { grpcMethodsAt, schemaLines } from './surface-wire.js'
+import type { UserDocs } from './user-docs.js'
 
 /** One line per field, with its type. Keys that are ids or names of stores become `*`. */
 export function shapeOf(path: string, value: unknown): string[] {
@@ -107,11 +108,11 @@ export class SurfaceProbe {
 
   /**
    * Everything that does not depend on timing. Starts the cluster.
-   * @param recorded  the lines to look for; absent for a new recording
+   * @param wanted  the lines to look for, or for a new recording the docs whose names are wanted
    */
-  async probeOnce(recorded?: readonly string[]): Promise<void> {
+  async probeOnce(wanted: readonly string[] | UserDocs): Promise<void> {
     const [root, home] = [this.#root, this.#home]
-    this.#add([...schemaLines(root), ...(await librarySurface(root, recorded))])
+    this.#add([...schemaLines(root), ...(await librarySurface(root, wanted))])
     for (const command of topCommands) this.#add((await this.#cli.tree(command)).map(line => `cli ${line}`))
     await this.#commands('sim', ['--seed 1 --level raft --until 1s', '--seed 1 --level cluster --until 1s'], [])
     this.#add(shapeOfLines('json setup $', await this.#output(['setup', '--json'])))
@@ -119,10 +120,8 @@ export class SurfaceProbe {
     this.#add(shapeOfLines('json usage error $', (await this.#cli.run(['--no-such-flag', '--json'])).out))
     await this.#commands('cluster', clusterCommands, [])
 
-    const encryptionArgs = this.found.has('cli karst ctl encryption')
-      ? setFlags(encryptionSettings(writeMasterKey(home)))
-      : []
-    const grpcArgs = this.found.has('cli karst pd --grpc-addr VALUE') ? ['--grpc-addr', '127.0.0.1:0'] : []
+    const encryptionArgs = setFlags(encryptionSettings(writeMasterKey(home)))
+    const grpcArgs = ['--grpc-addr', '127.0.0.1:0']
     const nodes = (this.#nodes = await Nodes.plan(home, {
       pd: 1,
       stores: 2,
@@ -151,15 +150,15 @@ export class SurfaceProbe {
     await nodes.untilReplicated(2)
     await this.#grpc(pd, store!)
     await this.#backupAndPlayground()
-    if (this.#hasContinuousBackup) await this.#continuousBackup()
-    if (this.found.has('cli karst node --stores VALUE')) await this.#node()
+    await this.#continuousBackup()
+    await this.#node()
   }
 
   /**
    * What a cluster reports only after a heartbeat or a scheduling round. May be repeated; `found` only grows.
    * @param missing  if given, only the requests that can yield these lines are sent
    */
-  async probeCluster(paths: readonly string[] = pdPaths, missing?: readonly string[]): Promise<void> {
+  async probeCluster(missing?: readonly string[]): Promise<void> {
     const nodes = this.#nodes!
     const wanted = (requests: readonly string[]): readonly string[] =>
       requests.filter(
@@ -173,11 +172,10 @@ export class SurfaceProbe {
       await client.raw.put('library', 'value')
       await client.raw.get('library')
       // An open watch holds a GC barrier, so that there is one to report.
-      if ('watch' in client)
-        await client
-          .watch({ key: 't', withState: true, signal: AbortSignal.timeout(patienceMs) })
-          [Symbol.asyncIterator]()
-          .next()
+      await client
+        .watch({ key: 't', withState: true, signal: AbortSignal.timeout(patienceMs) })
+        [Symbol.asyncIterator]()
+        .next()
       await (
         await nodes.pd[0]!.fetch('/pd/api/v1/config/region-label/rule', {
           method: 'POST',
@@ -185,22 +183,13 @@ export class SurfaceProbe {
         })
       ).text()
       await this.#commands('ctl', wanted(ctlCommands))
-      for (const path of wanted(paths)) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
-      if (this.#hasStandardPorts)
-        for (const path of wanted(clientPortPaths)) await this.#http('pd-client', nodes.pdAddresses[0]!, path)
+      for (const path of wanted(pdPaths)) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
+      for (const path of wanted(clientPortPaths)) await this.#http('pd-client', nodes.pdAddresses[0]!, path)
       for (const store of nodes.stores)
         for (const path of wanted(storePaths)) await this.#http('store', store.statusAddress, path)
     } finally {
       await client.close()
     }
-  }
-
-  get #hasStandardPorts(): boolean {
-    return this.found.has('json store $.standardGrpcAddress: string')
-  }
-
-  get #hasContinuousBackup(): boolean {
-    return this.found.has('cli karst backup create --continuous')
   }
 
   /** Empty if the command printed an error. */
@@ -273,8 +262,8 @@ export class SurfaceProbe {
       await this.#commands('ctl', nodeRequests.ctl, nodes.pdAddresses)
       for (const path of nodeRequests.pd) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
       for (const path of nodeRequests.node) await this.#http('node', nodes.stores[0]!.statusAddress, path)
-      if (this.#hasContinuousBackup) await this.#commands('backup', continuousRequests.restore, nodes.pdAddresses)
-      if (this.found.has('cli karst ctl keyspace')) await this.#keyspaces(nodes)
+      await this.#commands('backup', continuousRequests.restore, nodes.pdAddresses)
+      await this.#keyspaces(nodes)
     } finally {
       await nodes.kill()
     }
@@ -288,7 +277,7 @@ export class SurfaceProbe {
 
   async #grpc(pd: Record<string, unknown>, store: Record<string, unknown>): Promise<void> {
     const ports = {
-      'pd-client': this.#hasStandardPorts && this.#nodes!.pdAddresses[0],
+      'pd-client': this.#nodes!.pdAddresses[0],
       'store-standard': store.standardGrpcAddress,
       'pd-extra': pd.grpcAddress,
       'store-extra': store.grpcAddress,
