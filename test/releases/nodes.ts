@@ -27,6 +27,8 @@ export const pinnedNodeOf = (root: string): string => realpathSync(join(root, 'b
 export interface Service {
   /** The first line of standard output, parsed. Rejects when the process exits before, or prints an error. */
   readonly ready: Promise<Record<string, unknown>>
+  /** What it has printed so far, on both streams. */
+  output(): string
   /** @returns the exit code; null after a signal that was not handled */
   stop(signal?: NodeJS.Signals): Promise<number | null>
 }
@@ -42,6 +44,7 @@ export function startService(root: string, home: string, args: readonly string[]
         `karst ${args.join(' ')} exited with ${code ?? signal}: ${service.text.out}${service.text.err.slice(-4_000)}`,
       )
     }),
+    output: () => service.text.out + service.text.err,
     stop: async (signal = 'SIGTERM') => {
       service.signal(signal)
       return (await service.ended).code
@@ -66,6 +69,10 @@ export class Node {
   }
   get commandLine(): string[] {
     return [...this.args, '--status-addr', this.statusAddress, '--data-dir', this.dataDir]
+  }
+  /** Of its latest process. */
+  get output(): string {
+    return this.#service?.output() ?? ''
   }
 
   /** @returns its ready line */

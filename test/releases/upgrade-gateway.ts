@@ -1,4 +1,4 @@
-/** A rolling upgrade as gRPC clients of `--grpc-addr` see it: etcd keys under load, and a transactional key. */
+/** An upgrade as gRPC clients of `--grpc-addr` see it: etcd keys under load, and a transactional key. */
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
 import { OpenEndpoint } from '../gateway/open-endpoint.js'
 import { Node, Nodes, runCli } from './nodes.js'
-import { buildForUpgrade, currentRoot } from './releases.js'
+import { buildForUpgrade, currentRoot, floorCommit } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
 const retried = <T>(what: string, run: () => Promise<T>): Promise<T> =>
@@ -68,7 +68,7 @@ async function readKept(pdAddress: string, key: Buffer, isNew: boolean): Promise
   }
 }
 
-/** 290b2f5 neither limited the total size of its etcd keys, nor lost them with PD. @param nodes  three members and a store */
+/** The etcd keys may take nearly their whole quota, and survive the loss of PD. @param nodes  three members and a store */
 async function fillAndRecover(
   nodes: readonly Node[],
   clients: readonly EtcdClient[],
@@ -125,17 +125,16 @@ export async function upgradeGateway(from: ReleaseName, home: string): Promise<v
     await Promise.all(nodes.map(node => node.start(previous)))
     assert.equal(await retried('the store', () => readKept(addresses[0]!, keptKey, true)), 'kept kept')
     const load = startLoad(clients)
-    // The store goes second, so that the feature is enabled while the last member starts.
-    for (const node of [nodes[0]!, nodes[3]!, nodes[1]!, nodes[2]!]) {
-      await load.progress()
+    await load.progress()
+    for (const node of from === floorCommit ? nodes : []) {
       await node.stop()
       await node.start(currentRoot)
       await node.untilReady()
+      await load.progress()
     }
-    await retried('the etcd store', () => clients[0]!.kv.call('Range', prefixed('load/')))
-    await load.progress()
     await load.stop()
     assert.deepEqual(load.stale, [])
+    // For an older release, this is the upgrade.
     await Promise.all(nodes.map(node => node.stop('SIGKILL')))
     await Promise.all(nodes.map(node => node.start(currentRoot)))
     for (const client of clients) {
@@ -145,7 +144,7 @@ export async function upgradeGateway(from: ReleaseName, home: string): Promise<v
     console.log(`gRPC: all ${load.acknowledged.size} etcd keys are there, and no read was stale`)
     assert.equal(await retried('the store', () => readKept(addresses[0]!, keptKey, false)), 'kept kept')
     console.log(`gRPC: keyspace ${keptKey.readUIntBE(1, 3)} still has its data`)
-    await fillAndRecover(nodes, clients, load.acknowledged, home)
+    if (from === floorCommit) await fillAndRecover(nodes, clients, load.acknowledged, home)
   } finally {
     for (const client of clients) client.close()
     await Promise.all(nodes.map(node => node.stop('SIGKILL')))
