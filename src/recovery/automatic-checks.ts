@@ -3,7 +3,6 @@ import { peerId } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
 import type { StoreApi } from '../store/api.js'
 import type { RpcChannel } from '../transport/api.js'
-import { outcomeOf } from './region-checks.js'
 import type { RegionChecks } from './region-checks.js'
 
 export interface AutomaticChecksPorts {
@@ -31,12 +30,8 @@ export function automaticChecks({ env, store, digests, channelTo }: AutomaticChe
     const context = { regionId, epoch, peerId: peerId(0), timeoutMs: checkMsMax }
     isRunning = true
     // The leader reports the outcome to every replica. If the request fails, the region stays pending.
-    channel.send('CheckRegion', { context, safePoint: store.safePoint }, { timeoutMs: checkMsMax }, call => {
+    channel.send('CheckRegion', { context, safePoint: store.safePoint }, { timeoutMs: checkMsMax }, () => {
       isRunning = false
-      if (!call.answered || !call.result.ok) return
-      // A 0.4.0 leader reports it to none, and the region would be checked again and again.
-      const outcome = outcomeOf(call.result.value.replicas)
-      if (outcome.isComplete) store.checks.conclude(regionId, call.result.value.index, outcome)
     })
   }
 }

@@ -7,29 +7,7 @@
 import { err } from '../common/result.js'
 import { loadPdFacts, syncPdFacts } from '../datadir/pd-facts.js'
 import type { RaftLog } from '../engine/api.js'
-import { recoveryOfBounds } from '../meta/tso-gaps.js'
-import { PdRefusedError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
 import type { RpcHandler } from '../transport/api.js'
-import type { StoreSurvey } from '../wire/messages.js'
-
-/** The time of the last unsafe recovery that a store has kept; 0 if none. */
-export const keptRecoveryMs = ({ recoveredMs = 0, tsoGapsMs }: StoreSurvey): number =>
-  Math.max(recoveredMs, recoveryOfBounds(tsoGapsMs))
-
-/**
- * The time that the stores must confirm.
- * @returns 0 from a PD before 0.7.0, which neither checks tokens nor sends the time to the stores
- */
-export async function fetchRecoveredMs(pd: PdClient): Promise<number> {
-  try {
-    await pd.getHistory(0)
-  } catch (error) {
-    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return 0
-    throw error
-  }
-  return (await pd.controlLogBackup({})).recoveredMs ?? 0
-}
 
 /**
  * Makes a store's handler of SyncRegistry also wait for the request's `recoveredMs`.

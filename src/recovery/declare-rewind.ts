@@ -5,7 +5,7 @@
 import { physicalOf } from '../common/ids.js'
 import type { StoreId, Ts } from '../common/ids.js'
 import type { PdClient } from '../pd/api.js'
-import { oldVersion, RecoveryRefusedError } from './unsafe-recovery.js'
+import { RecoveryRefusedError } from './unsafe-recovery.js'
 
 export interface DeclaredRewind {
   /** A timestamp of the new history. */
@@ -22,14 +22,10 @@ const pollMs = 500
  */
 export async function declareRewind(pd: PdClient, sleep: (ms: number) => Promise<void>): Promise<DeclaredRewind> {
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
-  // Such a store would ignore the declaration.
-  const old = stores.find(({ version }) => oldVersion.test(version))
-  if (old !== undefined)
-    throw new RecoveryRefusedError(
-      `store ${old.storeId} runs ${old.version}: upgrade every node to 0.6.0 or later first`,
-    )
   const { rewoundMs } = await pd.controlLogBackup({ action: 'rewind' })
-  if (rewoundMs === undefined) throw new RecoveryRefusedError('PD cannot record a rewind until every node is upgraded')
+  // A new or rebuilt PD of 0.8.0 records nothing until every store has reported to it.
+  if (rewoundMs === undefined)
+    throw new RecoveryRefusedError('PD has not recorded the rewind: start every store, and run the command again')
   let ts = await pd.tso(1)
   let waitedMs = 0
   while (physicalOf(ts) <= rewoundMs) {

@@ -18,7 +18,6 @@ import { nextIncarnation } from '../datadir/store-identity.js'
 import { PdIdentityKeeper } from '../datadir/pd-identity.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { LogStorage } from '../datadir/storage.js'
-import { keptRecoveryMs } from './break-record.js'
 import { RegionPool } from './region-pool.js'
 
 /** A store needs up to a second to check whether PD responds, and then reads its disk. */
@@ -121,7 +120,7 @@ export const nextGeneration = ({ surveys }: Surveyed, { random }: Env): number =
 export function rebuildFrom({ surveys }: Surveyed, { clock }: Env, generation: number): Rebuild {
   const rebuild = rebuildPd(surveys, { wallMs: clock.wallMs(), generation })
   const rewoundMs = Math.max(...surveys.map(survey => survey.rewoundMs ?? 0))
-  const recoveredMs = Math.max(...surveys.map(keptRecoveryMs))
+  const recoveredMs = Math.max(...surveys.map(survey => survey.recoveredMs ?? 0))
   const { parts } = rebuild
   const breaks = { ...parts.breaks, ...(rewoundMs > 0 && { rewoundMs }), ...(recoveredMs > 0 && { recoveredMs }) }
   return { ...rebuild, parts: { ...parts, breaks } }

@@ -4,7 +4,6 @@ import { regionId } from '../common/ids.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { announceRecovery } from '../logbackup/announce-recovery.js'
-import { keepsOnlyBounds } from '../meta/tso-gaps.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { planRecovery } from '../pd/core/recovery-plan.js'
@@ -12,7 +11,6 @@ import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../pd/core/reco
 import { attemptOf, storeRef } from '../transport/api.js'
 import type { NodeRef, RpcChannel } from '../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../wire/messages.js'
-import { fetchRecoveredMs, keptRecoveryMs } from './break-record.js'
 import { RegionPool } from './region-pool.js'
 
 export interface RecoveryOptions {
@@ -44,9 +42,6 @@ export interface RecoveryReport {
 export class RecoveryRefusedError extends Error {
   override readonly name = 'RecoveryRefusedError'
 }
-
-/** The releases before 0.6.0. */
-export const oldVersion = /^0\.[0-5]\./
 
 const callMsMax = 30_000
 const knockMsMax = 2_000
@@ -99,7 +94,7 @@ export class UnsafeRecovery {
     const failed = await this.#failedStores()
     let plan = await this.#plan()
     if (isAborted?.() === true) return this.#report('aborted', plan)
-    // Stores do this too before they create a region, except those of release 0.5.0.
+    // This sets the time of the recovery, which the stores must have before the first step.
     if (plan.losses.length > 0) await this.#endLogBackup()
     // Tombstone the lost stores first, so that one that returns cannot serve alongside its replacement.
     for (const store of failed.filter(one => one.state !== 'tombstone')) {
@@ -129,8 +124,7 @@ export class UnsafeRecovery {
   async #endLogBackup(): Promise<void> {
     await announceRecovery(this.#options.pd).catch((cause: unknown) => {
       if (!(cause instanceof PdRefusedError)) throw cause
-      const reason = `PD cannot end the log backup (${cause.message}): run \`karst backup stop\` first`
-      throw new RecoveryRefusedError(reason, { cause })
+      throw new RecoveryRefusedError(`PD cannot record the recovery: ${cause.message}`, { cause })
     })
     this.#isAnnounced = true
   }
@@ -140,28 +134,19 @@ export class UnsafeRecovery {
     if (this.#isBreakKept || steps.every(({ losses }) => losses.length === 0)) return true
     try {
       if (!this.#isAnnounced) await this.#endLogBackup()
-      const recoveredMs = await fetchRecoveredMs(this.#options.pd)
-      // Stores before 0.6.0 do not know the request.
-      const stores = recoveredMs === 0 ? [] : this.#living.filter(({ version }) => !oldVersion.test(version))
+      const { recoveredMs } = await this.#options.pd.controlLogBackup({})
       // A store that is cut off from PD cannot get the time, and must not stop the recovery of other stores' regions.
       const cutOff = (await this.#options.pd.getHealth()).stores.filter(
         ({ liveness }) => liveness === 'disconnected' || liveness === 'down',
       )
-      const connected = stores.filter(({ storeId }) => !cutOff.some(one => one.storeId === storeId))
-      await Promise.all((connected.length > 0 ? connected : stores).map(store => this.#keepBreak(store, recoveredMs)))
+      const connected = this.#living.filter(({ storeId }) => !cutOff.some(one => one.storeId === storeId))
+      const stores = connected.length > 0 ? connected : this.#living
+      await Promise.all(stores.map(store => this.#call(store, 'SyncRegistry', { revision: 0, recoveredMs })))
       this.#isBreakKept = true
     } catch (error) {
       this.#noteObstacle(error)
     }
     return this.#isBreakKept
-  }
-
-  async #keepBreak(store: StoreMeta, recoveredMs: number): Promise<void> {
-    await this.#call(store, 'SyncRegistry', { revision: 0, recoveredMs })
-    if (!keepsOnlyBounds(store.version)) return
-    // It has ignored the time in the request, and gets it with its next heartbeat.
-    if (keptRecoveryMs(await this.#call(store, 'SurveyStore', { generation: 0, afterRegionId: 0 })) < recoveredMs)
-      throw new RecoveryRefusedError(`store ${store.storeId} has not got the time of the recovery from PD yet`)
   }
 
   async #failedStores(): Promise<readonly StoreMeta[]> {
@@ -262,7 +247,7 @@ export class UnsafeRecovery {
     this.#options.onRecovered?.({ ...loss, regionId: id })
   }
 
-  async #call<N extends 'SurveyReplicas' | 'Salvage' | 'SyncRegistry' | 'SurveyStore'>(
+  async #call<N extends 'SurveyReplicas' | 'Salvage' | 'SyncRegistry'>(
     store: StoreMeta,
     name: N,
     request: Requests[N],

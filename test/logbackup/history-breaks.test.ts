@@ -72,7 +72,6 @@ function place(c: Cluster, id: string, store: string, start: Uint8Array): Promis
 
 /** Splits at `m`, and puts the only replicas of the two regions on store-1 and store-2. */
 async function separate(c: Cluster): Promise<void> {
-  await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
   const { name, context } = await leaderOf(c, 'm')
   await c.channel(`${name}:20160`).call('SplitRegion', { context, keys: [txnKey('m')] }, context)
   for (const [store, id] of c.storeIds) await c.pd.setStoreLabels(id, { name: store })
@@ -244,7 +243,6 @@ t.test(
   t =>
     withLog(t, {}, async (c, log) => {
       log.settings.maxFlushIntervalMs = 3_000
-      await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
       const { etcd } = c.members.get('pd-1')!
       const keys = keysOfTask('pitr')
       const startTs = await c.pd.tso(1)
@@ -401,18 +399,15 @@ t.test('a store that is cut off from PD does not stop the recovery of the region
   }),
 )
 
-t.test('stores of 0.6.0 keep the time after their TSO gaps, where a rebuilt PD finds it', t =>
-  play(t, { ...rareHeartbeats, storeVersion: '0.6.0' }, async c => {
-    const heard = t.capture(ClusterView.prototype, 'learn', ClusterView.prototype.learn)
+t.test('a rebuilt PD finds the time that a store has kept after its TSO gaps', t =>
+  play(t, rareHeartbeats, async c => {
     await loseMajority(c)
     t.equal(await recover(c, ['store-2', 'store-3']), 'finished')
-    const { recoveredMs } = await c.pd.controlLogBackup({})
-    // That release stores the list as it has come, and reports it in a survey.
-    const [{ tsoGapsMs }] = heard.calls.at(-1)!.args
+    const { recoveredMs, tsoGapsMs = [] } = await c.pd.controlLogBackup({})
     const found = await surveyStores(['store-1:20160'], c.channel, 0)
-    t.same(found.surveys[0]!.tsoGapsMs ?? [], tsoGapsMs!.slice(0, -1), 'an upgraded store takes it for no bound')
-    const surveys = found.surveys.map(survey => ({ ...survey, tsoGapsMs, recoveredMs: undefined }))
-    t.equal(rebuildFrom({ ...found, surveys }, c.env, 1).parts.breaks.recoveredMs, recoveredMs)
+    t.same(found.surveys[0]!.tsoGapsMs ?? [], tsoGapsMs, 'the store takes it for no bound')
+    t.ok(recoveredMs! > 0)
+    t.equal(rebuildFrom(found, c.env, 1).parts.breaks.recoveredMs, recoveredMs)
   }),
 )
 
@@ -430,10 +425,9 @@ t.test('a watch fails although its store was cut off from PD until after the bou
   }),
 )
 
-t.test('a store has the time before it creates a region, also for the command of 0.6.0', t =>
+t.test('a store has the time before it creates a region, even if the command has not sent it', t =>
   play(t, rareHeartbeats, async c => {
     await loseMajority(c)
-    // That command sends no SyncRegistry.
     const channel = (address: string): RpcChannel => {
       const real = c.channel(address)
       const call: RpcChannel['call'] = (name, request, options) =>
@@ -458,7 +452,6 @@ t.test("a declared rewind names a store that has missed it, although a jump of P
 t.test('a watch that starts during a declaration fails once, and not in a loop', t =>
   withLog(t, {}, async c => {
     await putBoth(c)(1)
-    await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
     await c.pd.controlLogBackup({ action: 'rewind' })
     await c.sleep(1_000)
     t.match(await openWatch(c, { key: 'a', from: await c.pd.tso(1) })(), [/^MissedIngest/])
@@ -469,7 +462,6 @@ t.test('a watch that starts during a declaration fails once, and not in a loop',
 t.test('a leader issues no timestamp in a gap whose first window was never saved', t =>
   withLog(t, { members: 3 }, async c => {
     await putBoth(c)(1)
-    await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
     const leader = c.members.get(c.leader)!
     const { tsoBoundMs } = leader.state
     const tsoGaps = [{ fromMs: tsoBoundMs, toMs: tsoBoundMs + 60_000 }]

@@ -132,29 +132,3 @@ await t.test('a period of 0 turns off the check after an ingest too', t =>
     t.same([checks(c), total(c, 'store_checks_pending')], [0, 0])
   }),
 )
-
-await t.test(
-  'a follower takes the outcome from the response, because a 0.4.0 leader sends it to no replica',
-  async t => {
-    const outcomesOf = (...verdicts: string[]): unknown[] => {
-      const outcomes: unknown[] = []
-      const value = { index: 9, replicas: verdicts.map((verdict, at) => ({ storeId: at + 1, verdict })) }
-      const send = (_name: string, _request: object, _options: object, done: (call: object) => void): void =>
-        done({ answered: true, result: { ok: true, value } })
-      const takeDue = (): object => ({ region: { regionId: 4 }, leader: 1 })
-      automaticChecks({
-        env: { clock: { monotonicMs: () => 0 } },
-        store: {
-          foreground: { isOverloaded: false },
-          checks: { takeDue, conclude: (...outcome: unknown[]) => outcomes.push(outcome) },
-        },
-        digests: { restedAtMs: 0 },
-        channelTo: () => ({ send }),
-      } as unknown as AutomaticChecksPorts)()
-      return outcomes
-    }
-    t.same(outcomesOf('equal', 'equal', 'equal'), [[4, 9, { isComplete: true, differingStoreIds: [] }]])
-    t.same(outcomesOf('equal', 'differs', 'equal'), [[4, 9, { isComplete: true, differingStoreIds: [2] }]])
-    t.same(outcomesOf('equal', 'equal', 'skipped'), [], 'an incomplete check must not count as two attempts')
-  },
-)
