@@ -10,7 +10,7 @@ export const continuousTaskName = 'karst-backup'
 export const taskPrefix = `${root}info/`
 /** PD's own record of the checkpoint. */
 export const progressKey = `${root}karst-progress`
-/** Exists if the last task of `karst backup` was started with a write-once log. The definition cannot say so: older commands rewrite it. */
+/** Exists if the last task of `karst backup` was started with a write-once log. */
 export const writeOnceKey = `${root}karst-write-once`
 
 /** The keys of one task, with one character for each byte. Those that end in `/` are prefixes. */

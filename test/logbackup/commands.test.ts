@@ -59,28 +59,6 @@ async function putTask(to: EtcdClient, info: Sent<StreamBackupTaskInfo>): Promis
   return await to.kv.call('Txn', { success: puts.map(requestPut => ({ requestPut })) })
 }
 
-await t.test('a PD that has not enabled log backup yet is not mistaken for an older release', async t => {
-  const create = (refuses: (action: string | undefined) => boolean): Promise<Created> =>
-    onCluster(cluster, link => {
-      const control = link.pd.controlLogBackup.bind(link.pd)
-      link.pd.controlLogBackup = request =>
-        refuses(request.action)
-          ? Promise.reject(new PdRefusedError('ControlLogBackup', { kind: 'Unimplemented', what: 'log backup' }))
-          : control(request)
-      const storage = new DirectoryStorage(join(allowed, 'early'))
-      const options = { concurrency: 1, bytesPerSecond: 0, isIncremental: false, holdMs: 0, karstVersion: 'test' }
-      return createContinuous(link, storage, { ...options, usesNodeCredentials: false })
-    })
-  await t.rejects(
-    create(action => action === 'start'),
-    { code: 'TaskFailed', message: /has not enabled log backup.*run this command again/ },
-  )
-  await t.rejects(
-    create(() => true),
-    { code: 'TaskFailed', message: /upgrade them/ },
-  )
-})
-
 await t.test('create --continuous, status and stop', async t => {
   const location = join(allowed, 'karst')
   t.match(await karst(command('status')), { code: 0, out: /no log backup task/ })

@@ -45,7 +45,6 @@ export class SimLog {
 
   /** Starts the task of `karst backup`, and waits for its first checkpoint. */
   async start(c: Cluster, storage: Parameters<typeof encodeContinuousTask>[0] = { noop: {} }): Promise<void> {
-    await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
     const startTs = await c.pd.tso(1)
     await c.pd.controlLogBackup({
       action: 'start',

@@ -64,18 +64,23 @@ scenario(
 
 const sequential = new SimLog()
 scenario(
-  'destructions in a row leave few above the checkpoint, because a replica of 0.7.0 would coalesce more',
+  'destructions in a row leave no more above the checkpoint than a region keeps exact',
   async (t, one) => {
     await sequential.start(one.c)
     await sequential.catchUp(one.c)
     await one.client.destroyKeys({ prefix: 'k' }, { only: 'raw' })
     t.same((await one.history('k')).ranges, [], 'raw keys need no record')
-    const counts: number[] = []
-    for (const prefix of numbered(20)) {
-      await one.client.destroyKeys({ prefix }, { only: 'txn' })
-      counts.push(destructionsAfter(await one.history(prefix), sequential.checkpoint!.checkpointTs).length)
-    }
-    t.equal(Math.max(...counts), 8)
+    sequential.bucket.downUntilMs = Infinity
+    await write(one, ['other'])
+    await one.c.sleep(5_000)
+    const [last, ...prefixes] = numbered(97)
+    const destroy = (prefix: string): Promise<void> => one.client.destroyKeys({ prefix }, { only: 'txn' })
+    for (const prefix of prefixes) await destroy(prefix)
+    t.equal(destructionsAfter(await one.history('k'), sequential.checkpoint!.checkpointTs).length, 96)
+    t.match(await refusalOf(destroy(last!)), /until the continuous backup has caught up/)
+    sequential.bucket.downUntilMs = 0
+    await sequential.catchUp(one.c)
+    await t.resolves(destroy(last!))
   },
   { ...oneStore, logBackup: sequential.host },
 )

@@ -86,7 +86,6 @@ export async function restart(c: Cluster, ...names: string[]): Promise<void> {
 }
 
 export async function startBrTask(c: Cluster): Promise<void> {
-  await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
   const keys = keysOfTask('pitr')
   const task = { storage: directory, startTs: await c.pd.tso(1) }
   const info = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo').encode(task)

@@ -13,7 +13,7 @@ import { ReportBuffer } from '../../src/logbackup/pd/report-buffer.js'
 import { SpanSweep } from '../../src/logbackup/pd/span-sweep.js'
 import { TaskRecord } from '../../src/logbackup/pd/task-record.js'
 import { coveredTs } from '../../src/logbackup/spans.js'
-import { isWanted } from '../../src/logbackup/store/log-backup.js'
+import { isWanted, reportOf } from '../../src/logbackup/store/log-backup.js'
 import { RegionFeeds } from '../../src/logbackup/store/region-feeds.js'
 import type { CheckpointSpan } from '../../src/wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
@@ -192,7 +192,11 @@ async function reported(
       ? Array(count).fill(Object.assign(new Span(), allKeys, { ts: composeTs(2_000 * flush, 0) }))
       : []
     const common = { revision: 1n, incarnation: 1, startTs: 1n, wantedTs: 0n, head: '', problem: '', failure: [] }
-    const request = { ...common, flush: spans.length > 0 ? flush : 0, spans, storedTs: task.progress.checkpointTs }
+    const request = {
+      ...common,
+      ...(spans.length > 0 && reportOf({ flush, spans, head: '' })),
+      storedTs: task.progress.checkpointTs,
+    }
     last = await advancer.sync(1, request as unknown as Requests['SyncLogBackup'])
     found.reports += Number(spans.length > 0)
     found.lagMs = Math.max(found.lagMs, nowMs - physicalOf(task.progress.checkpointTs))
@@ -227,32 +231,6 @@ t.test(
     t.ok(waited.lagMs <= 8_000 / 2 + 2_000, `the checkpoint is at most ${waited.lagMs} ms old`)
   },
 )
-
-t.test('stores pack their spans only for a PD that takes them, and lose no report to one that does not', t => {
-  const log = new SimLog()
-  return play(t, { members: 1, stores: 3, logBackup: log.host }, async c => {
-    await log.start(c)
-    const { sync } = Advancer.prototype
-    let isOld = false
-    const syncs = t.capture(Advancer.prototype, 'sync', async function (this: Advancer, storeId, request) {
-      if (!isOld) return await sync.call(this, storeId, request)
-      const response = await sync.call(this, storeId, { ...request, packedFlush: undefined, packedSpans: undefined })
-      return { ...response, takesPackedSpans: undefined }
-    } as typeof sync)
-    const formsUntil = async (key: string): Promise<string[]> => {
-      await c.client().transact(txn => Promise.resolve(txn.put(key, 'v')))
-      await log.catchUp(c)
-      const forms = syncs().flatMap(({ args: [, { flush, packedFlush }] }) =>
-        flush > 0 ? 'plain' : packedFlush ? 'packed' : [],
-      )
-      return [...new Set(forms)]
-    }
-    t.strictSame(await formsUntil('a'), ['packed'])
-    isOld = true
-    t.equal((await formsUntil('b')).at(-1), 'plain')
-    t.strictSame(await log.rows(), { a: 'v', b: 'v' })
-  })
-})
 
 t.test("PD parses a task's progress once for each change", t => {
   const log = new SimLog()

@@ -93,7 +93,6 @@ t.test(
     const exceptions = await withSlowLoads(t, async (c, log) => {
       const client = c.client()
       const put = (key: string) => client.transact(txn => Promise.resolve(txn.put(key, 'v')))
-      await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
       for (let round = 0; round < 12; round++) {
         const now = await c.pd.tso(1)
         const startTs = [now, now, 1n, now + (1n << 40n)][round % 4] as Ts

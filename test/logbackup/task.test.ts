@@ -19,7 +19,6 @@ import { deleteKeys, putKey, putOp, readKeys } from '../../src/pd/api.js'
 import type { EtcdMember } from '../../src/pd/api.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
-import { features, ownFeatures } from '../../src/wire/features.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { drawKnobs } from '../knobs.js'
 import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
@@ -255,7 +254,7 @@ t.test('the rows of a bulk write are complete when every page and part holds one
   })
 })
 
-t.test("a restarted store neither destroys nor replays before it knows the cluster's features", t =>
+t.test('a restarted store neither destroys nor replays before PD has responded', t =>
   withLog(t, oneStore, async (c, log) => {
     await log.start(c)
     const client = c.client()
@@ -265,7 +264,6 @@ t.test("a restarted store neither destroys nor replays before it knows the clust
     await c.startStore('store-1')
     c.cut('store-1', ['pd-1'])
     await c.sleep(5_000)
-    t.notOk(c.stores.get('store-1')!.supports('logBackup'))
     const range = { start: engineKey('a', 'x'), end: engineKey('b', 'x') }
     t.match(await toLeader(c, range.start, 'KvDeleteRange', range), /ServerIsBusy/)
     const check = { rows: PackedRows.of([]), isRangeUnused: false, isResumable: false }
@@ -285,16 +283,6 @@ t.test('a key that no backup holds, and no restore accepts, is not logged', t =>
     t.equal(await toLeader(c, at, 'KvCommit', { keys: [stray.key], startTs, commitTs: await c.pd.tso(1) }), '')
     await log.catchUp(c)
     t.same(await log.rows(), {})
-  }),
-)
-
-t.test('no task starts while a store has an older release', t =>
-  withLog(t, { ...oneStore, storeFeatures: ownFeatures & ~features.logBackup }, async (c, log) => {
-    await c.sleep(10_000)
-    t.match(await refusalOf(c.pd.controlLogBackup({ action: 'start' })), /until every node is upgraded/)
-    await startBrTask(c)
-    await c.sleep(200_000)
-    t.equal(log.bucket.writes.length, 0)
   }),
 )
 

@@ -17,6 +17,7 @@ import { ApplyOp } from '../../src/store/api.js'
 import type { RpcHandler } from '../../src/transport/api.js'
 import type { TxnHandlers } from '../../src/txn/requests/handlers.js'
 import type { Requests, Responses, RpcResult } from '../../src/wire/messages.js'
+import { FloorRaiser } from '../../src/txn/stream/floor-raiser.js'
 import { engineKey, play } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { key, put } from '../txn/stores.js'
@@ -342,11 +343,8 @@ t.test('the log does not pass a lock without a floor for the raised floors of it
 t.test('no stream passes a guarded lock for what its primary key or a watcher says', t =>
   withGrant(t, 'read-write', 1, async scene => {
     const { c, tenant, admin, now } = scene
-    // As while a node runs 0.7.0.
-    for (const store of c.stores.values()) {
-      const supports = store.supports.bind(store)
-      store.supports = feature => feature !== 'raisedFloors' && supports(feature)
-    }
+    // As while the write that raises the floors has not been applied.
+    t.capture(FloorRaiser.prototype, 'raise', () => {})
     const startTs = await now()
     // A tenant can commit the locks of a client with a role too.
     await admin.prewrite('a', startTs)

@@ -4,7 +4,6 @@ import type { Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { decodeCheckpoint, encodeCheckpoint, numberedPath } from '../../src/logbackup/format/continuous.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
-import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
 import { folder } from './kit.js'
@@ -214,18 +213,3 @@ t.test('another directory gets no checkpoint, and the log is whole afterwards', 
     t.same(Object.keys(await log.rows()).sort(), ['first', ...Object.keys(directories)])
   }),
 )
-
-t.test('only the start of a write-once log enables its feature, and an older store gets the older layout', async t => {
-  const layoutOf = async (shape: Partial<Shape>, isWriteOnce: boolean): Promise<boolean[]> => {
-    let found: boolean[] = []
-    await withLog(t, shape, async (c, { log }) => {
-      log.isWriteOnce = isWriteOnce
-      await log.start(c)
-      found = [log.checkpoint!.number !== undefined, hasFeature(c.members.get('pd-1')!.state.features, 'writeOnceLog')]
-    })
-    return found
-  }
-  t.same(await layoutOf({}, true), [true, true])
-  t.same(await layoutOf({}, false), [false, false])
-  t.same(await layoutOf({ storeFeatures: ownFeatures & ~features.writeOnceLog }, true), [false, false])
-})

@@ -3,7 +3,8 @@
  * document names the last file of every chain. So a listing shows whether any file is missing.
  *
  * The files of a store are kept in *groups* of consecutive sequence numbers, one folder each, so a restore lists only the groups of its
- * interval. Release 0.5.0 writes the same names without those folders, and a chain may change between the two at any file.
+ * interval. Release 0.5.0 writes *ungrouped* files, which have the same names without those folders. A chain may change between the two
+ * at any file.
  */
 import { assert } from '../../common/assert.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
@@ -56,7 +57,10 @@ export const landmarksAfter = (number: number): number[] => [
   ...new Set(landmarkSteps.map(step => number - (number % step) + step)),
 ]
 
-/** The only checkpoint file of a write-once log that releases up to 0.7.0 find. Its version makes them ask for a newer karst. */
+/**
+ * The only checkpoint file of a write-once log that releases up to 0.7.0 find. Its version makes them ask for a newer karst. Without it,
+ * their `prune` would delete the log as one without a checkpoint.
+ */
 export const noticeName = 'newer-format.json'
 
 /** The number of sequence numbers in a group. */
@@ -73,7 +77,7 @@ export function placeOf(path: string): Pick<MetaFile, 'storeId' | 'sequence'> | 
   return match === null ? undefined : { storeId: Number(match[1]), sequence: Number(match[2]) }
 }
 
-/** Where a `.meta` file may be inside the log's folder: in its group, or where release 0.5.0 writes it. */
+/** Where a `.meta` file may be inside the log's folder: in its group, or ungrouped. */
 export const metaPathsOf = ({
   storeId,
   sequence,

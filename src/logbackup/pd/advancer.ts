@@ -11,7 +11,6 @@ import type { Slices } from '../../pd/slices.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { mayBeBase } from '../format/continuous.js'
-import { packSpans } from '../packed-spans.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
 import { nextPublication, noPublication, withoutLists } from './publication.js'
@@ -124,6 +123,7 @@ export class Advancer {
       writesCheckpoint,
       isBackingUp: isBackingUp(this.#ports.gc),
       defersSpans: this.#defersSpans(storeId) || undefined,
+      // Without this, a store of 0.8.0 would not pack them.
       takesPackedSpans: true,
     }
   }
@@ -198,7 +198,7 @@ export class Advancer {
   async #take(storeId: number, request: Requests['SyncLogBackup']): Promise<void> {
     const {
       incarnation,
-      spans,
+      packedFlush: flush = 0,
       packedSpans,
       head,
       storedTs,
@@ -223,10 +223,9 @@ export class Advancer {
     if (report.incarnation !== incarnation) report.flush = 0
     const isStored = storedTs > report.storedTs
     Object.assign(report, { incarnation, atMs, problem, flushIntervalMs, storedTs: laterTs(storedTs, report.storedTs) })
-    const flush = request.packedFlush ?? request.flush
     // A request that timed out can arrive after its successor.
-    if (flush > report.flush) {
-      report.spans.replace(packedSpans ?? packSpans(spans))
+    if (flush > report.flush && packedSpans !== undefined) {
+      report.spans.replace(packedSpans)
       Object.assign(report, { flush, spansAtMs: atMs, head })
       this.#hasNews = true
     }

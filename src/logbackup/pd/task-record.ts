@@ -22,9 +22,9 @@ export interface Progress {
   /** Set once the log has ended for good. It is kept here, because `br log resume` deletes the keys of a pause. */
   readonly endReason?: string
   readonly endCause?: string
-  /** See `LogTask`. Release 0.5.0 drops the list, which then starts again at the checkpoint. */
+  /** See `LogTask`. */
   readonly bases: readonly string[]
-  /** The newest of them whose manifest is written, or 0. Release 0.6.0 drops it, and the last of `bases` then stands for it. */
+  /** The newest of them whose manifest is written, or 0. */
   readonly baseTs: Ts
   /** The newest numbered checkpoint of a write-once log. The location has all earlier ones. */
   readonly publication?: LogPublication | undefined
@@ -163,6 +163,7 @@ export class TaskRecord {
       publication,
     }: Record<string, unknown> = parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
     if (logId !== this.#logId || !isTsText(checkpointTs) || !isTsText(fromTs) || !isObject(heads)) return noProgress
+    // Release 0.5.0 stores no `bases`, so the list begins at the checkpoint. Up to 0.6.0 there is no `baseTs` and no `endCause`.
     const listed = Array.isArray(bases) && bases.length > 0 && bases.every(isTsText) ? bases : [checkpointTs]
     return {
       checkpointTs: BigInt(checkpointTs) as Ts,
@@ -214,7 +215,7 @@ export class TaskRecord {
   }
 
   /**
-   * Stops the checkpoint for good, and shows BR and release 0.5.0 a task that has failed. The first reason stays.
+   * Stops the checkpoint for good, and shows BR a task that has failed. The first reason stays.
    * @returns false if the task or the progress has changed since this call
    */
   end(reason: string, cause: EndCause | undefined, atMs: number): Promise<boolean> {

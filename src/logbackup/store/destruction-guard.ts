@@ -11,9 +11,7 @@ import { txnRanges } from '../../common/keys/row-kinds.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { destructionsAfter } from '../../meta/files/ingest-history.js'
 import type { PdClient } from '../../pd/api.js'
-import type { RegionStore } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { DestructionOutcome, LoggedDestructions } from '../../txn/ingest/logged-destructions.js'
 import { checkBounds } from '../../txn/limits.js'
@@ -26,7 +24,6 @@ import { brKeys } from './task-keys.js'
 
 export interface GuardPorts {
   readonly env: Env
-  readonly store: Pick<RegionStore, 'ingestHistory'>
   readonly pd: Pick<PdClient, 'tso'>
   readonly log: LogBackup
   readonly dropped: Pick<DroppedRanges, 'has'>
@@ -37,11 +34,6 @@ export interface GuardPorts {
 const waitMsMax = 10_000
 /** A request waits for an older checkpoint to advance. So a stalled log collects no destructions, which keep regions from merging. */
 const checkpointAgeMsMax = 60_000
-/**
- * A request also waits if its region has this many destructions above the checkpoint. That bounds the ranges that a region's ingest
- * history must keep apart until the log has them.
- */
-const unloggedMax = 8
 const waitingMax = 1_024
 const pollMs = 200
 const occupiedMs = 20
@@ -87,14 +79,13 @@ async function destroyWhenLogged(
   checkpointTs: Ts,
   untilMs: number,
 ): Promise<Response> {
-  const { env, store, pd, destructions } = ports
+  const { env, pd, destructions } = ports
   let unfence: (() => void) | undefined
   let late = lagging
   try {
     const requestTs = await pd.tso(1)
     const isRecent = checkpointTs !== tsZero && physicalOf(requestTs) - physicalOf(checkpointTs) <= checkpointAgeMsMax
-    const unlogged = destructionsAfter(store.ingestHistory(request.context.regionId), checkpointTs)
-    for (let ts = isRecent && unlogged.length < unloggedMax ? checkpointTs : requestTs; ; ) {
+    for (let ts = isRecent ? checkpointTs : requestTs; ; ) {
       const logged = await awaitCheckpoint(ports, ts, untilMs, late)
       if (!logged.ok) return logged
       const outcome = await new Promise<Result<DestructionOutcome, ServerError>>(resolve => {

@@ -176,7 +176,7 @@ export class LocationGuard extends Guard {
     return (await Promise.all(reads)).flat()
   }
 
-  /** A log of `karst backup` has no marker when it begins, if release 0.5.0 has written it so far, or once the marker has expired. */
+  /** A log of `karst backup` may have checkpoints and no marker (see `startedPath`). It has neither when it begins. */
   async #mayLackMarker(found: readonly Found[], { peek }: LogReader): Promise<boolean> {
     const { layout, directory, task } = this.ports
     // BR's marker matters only for a directory, and stores need not be allowed to read BR's bucket.

@@ -39,14 +39,13 @@ type FlushReport = Pick<Requests['SyncLogBackup'], 'flush' | 'spans' | 'head' | 
 
 export const noFlush: FlushReport = { flush: 0, spans: [], head: '' }
 
-/** A flush in the form that PD takes, by its last response. */
-export const reportOf = (
-  { flush, spans, head }: FlushReport,
-  last: Responses['SyncLogBackup'] | undefined,
-): FlushReport =>
-  last?.takesPackedSpans === true
-    ? { ...noFlush, head, packedFlush: flush, packedSpans: packSpans(spans) }
-    : { flush, spans, head }
+/** A flush with its spans packed, as PD takes it. */
+export const reportOf = ({ flush, spans, head }: FlushReport, _last?: unknown): FlushReport => ({
+  ...noFlush,
+  head,
+  packedFlush: flush,
+  packedSpans: packSpans(spans),
+})
 
 /**
  * A store's part of log backup. backup-status.ts lists its states.
@@ -175,8 +174,8 @@ export class LogBackup implements FlushedCheckpoints {
     if (spans.length === 0) this.#sizeProblem = ''
     if (spans.length === 0 || !isWanted(number, this.state)) return noFlush
     const bytes = unpackedBytesOf(spans)
-    const report = bytes > unpackedBytesMax ? undefined : reportOf({ flush: number, spans, head }, this.state)
-    if (report !== undefined && (report.packedSpans?.length ?? bytes) <= reportBytesMax) {
+    const report = bytes > unpackedBytesMax ? undefined : reportOf({ flush: number, spans, head })
+    if (report !== undefined && report.packedSpans!.length <= reportBytesMax) {
       this.#sizeProblem = ''
       return report
     }

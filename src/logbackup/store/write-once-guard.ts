@@ -13,7 +13,7 @@ import { Guard, otherWriter } from './guard.js'
 import type { GuardPorts, NeededFiles } from './guard.js'
 import type { ContinuousLayout, LogReader, StoredCheckpoint } from './log-layouts.js'
 
-/** The notice for older releases is written again after this many checkpoints, if it has expired. */
+/** The file `noticeName` is written again after this many checkpoints, if it has expired. */
 const noticePeriod = 1_000
 
 export class WriteOnceGuard extends Guard {
