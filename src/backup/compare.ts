@@ -7,7 +7,6 @@
  *
  * The range of an SST file is not scanned if the digest that its leaders compute is the file's, or was before the later steps were written.
  */
-import { KarstError } from '../client/errors.js'
 import { compareBytes, equalBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { endWithin } from '../common/cluster/region.js'
@@ -74,15 +73,12 @@ async function digestsOf(
   const spec = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs, asKeyspace }
   let [keys, rows] = [emptyDigest(), emptyDigest()]
   for (let from = start; compareBytes(from, end) < 0; ) {
-    const sent = await send(undefined, { ...spec, start: from }).catch((error: unknown) => {
-      if (error instanceof KarstError && error.code === 'Unsupported') return undefined
-      throw error
-    })
-    const [keyDigest, , rowDigest] = sent?.value.digests ?? []
+    const { value, route } = await send(undefined, { ...spec, start: from })
+    const [keyDigest, , rowDigest] = value.digests
     if (rowDigest === undefined) return undefined
     keys = sumDigests([keys, keyDigest!])
     rows = sumDigests([rows, rowDigest])
-    from = sent!.value.resume ?? endWithin(end, sent!.route.region)
+    from = value.resume ?? endWithin(end, route.region)
   }
   const isWhole = sameDigest(rows, { keys: file.rows, sum: file.rowSum }) && (kind === 'raw' || keys.keys === rows.keys)
   return { keys, rows: rows.keys, isWhole }

@@ -7,7 +7,6 @@ import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import { continuousTaskName } from '../logbackup/etcd-keys.js'
 import { describeFailure, encodeContinuousTask } from '../logbackup/task-info.js'
 import type { PdClient } from '../pd/api.js'
-import { PdRefusedError } from '../pd/api.js'
 import type { LogTask } from '../wire/log-backup-messages.js'
 import type { Responses } from '../wire/messages.js'
 import { nameOf } from './catalog.js'
@@ -55,15 +54,10 @@ const pollMs = 200
 /** A store learns of a task with its next heartbeat, and PD waits for one that is down. */
 const startMs = 30_000
 
-const notUpgraded = 'log backup needs this release on every PD member and store: upgrade them'
-/** A PD that knows the request refuses only `start`, while the feature is off. In a new or rebuilt PD it is off at first. */
-const notEnabled =
-  'PD has not enabled log backup. It does so once every PD member and store has reported to it with release 0.5.0 or later. ' +
-  'Check with `karst ctl status` that all are up, and run this command again'
-
+/** Only a PD leader of 0.8.0 starts such a log. */
 const notWriteOnce =
-  'this log replaces its checkpoint files, because a node runs 0.7.0 or earlier, or has not reported to PD. ' +
-  'For a write-once log, run `karst backup stop` and this command when all nodes are upgraded and up'
+  "this log replaces its checkpoint files, because a node has not reported to PD's leader. " +
+  'For a write-once log, run `karst backup stop` and this command when all nodes are up'
 
 function describeLocation(location: StorageLocation): string {
   if (location.kind !== 's3') return location.kind === 'noop' ? 'noop://' : location.path
@@ -78,13 +72,6 @@ const problemsOf = ({ task, problems, failures }: Control): string[] => [
     ...problems,
   ]),
 ]
-
-async function control(pd: PdClient, request: Parameters<PdClient['controlLogBackup']>[0] = {}): Promise<Control> {
-  return await pd.controlLogBackup(request).catch((cause: unknown) => {
-    if (!(cause instanceof PdRefusedError && cause.error.kind === 'Unimplemented')) throw cause
-    throw new BackupError('TaskFailed', request.action === 'start' ? notEnabled : notUpgraded, { cause })
-  })
-}
 
 function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
   const { name, isPaused, checkpointTs, storedTs, baseTs, endCause } = task
@@ -116,7 +103,7 @@ export async function taskStatus(
   pd: PdClient,
   open?: OpenLocation,
 ): Promise<{ readonly task: TaskStatus | undefined; readonly problems: readonly string[] }> {
-  const response = await control(pd)
+  const response = await pd.controlLogBackup({})
   const problems = [...problemsOf(response), ...(response.baseProblem === undefined ? [] : [response.baseProblem])]
   const { task } = response
   if (task === undefined) return { task, problems }
@@ -136,7 +123,7 @@ async function waitFor(
   isDone: (task: LogTask) => boolean,
 ): Promise<Control> {
   for (const untilMs = link.router.nowMs + forMs; ; await link.router.sleep(pollMs, undefined)) {
-    const response = await control(link.pd, { wantedTs })
+    const response = await link.pd.controlLogBackup({ wantedTs })
     const { task } = response
     if (task === undefined || task.isPaused || isDone(task) || link.router.nowMs >= untilMs) return response
   }
@@ -154,11 +141,11 @@ export async function stopTask(
   const response = await waitFor(link, now, Math.min(link.timeoutMs, startMs), ({ storedTs }) => storedTs >= now)
   const { task } = response
   if (task === undefined && response.problems.length > 0) {
-    await control(link.pd, { action: 'stop' })
+    await link.pd.controlLogBackup({ action: 'stop' })
     return undefined
   }
   if (task === undefined) throw new BackupError('NoTask', 'the cluster has no log backup task')
-  if ((await control(link.pd, { action: 'stop', revision: task.revision })).task !== undefined)
+  if ((await link.pd.controlLogBackup({ action: 'stop', revision: task.revision })).task !== undefined)
     throw new BackupError('TaskExists', 'the task was changed meanwhile: check it with `karst backup status`')
   return { ...statusOf(response, task, now), isComplete: task.storedTs >= now }
 }
@@ -191,13 +178,13 @@ async function ensureTask(
   warnings: string[],
 ): Promise<boolean> {
   const { pd } = link
-  let { task } = await control(pd)
+  let { task } = await pd.controlLogBackup({})
   if (task !== undefined && task.name !== continuousTaskName) throw otherTask(task)
   const clusterId = String(pd.clusterId)
   const identity = await checkOwner(storage, clusterId)
   const shared = await sharedLocation(link, storage.encryption?.inner ?? storage)
   if (task?.endReason !== undefined) {
-    await control(pd, { action: 'stop', revision: task.revision })
+    await pd.controlLogBackup({ action: 'stop', revision: task.revision })
     warnings.push(
       `the previous log had ended (${task.endReason}), so a new one was started. The time between them cannot be restored`,
     )
@@ -214,7 +201,7 @@ async function ensureTask(
     )
   if (identity === undefined) await writeIdentity(storage, clusterId)
   if (task?.isPaused === true && (await pd.getGcStatus()).safePoint > laterTs(task.checkpointTs, running!.startTs)) {
-    await control(pd, { action: 'stop', revision: task.revision })
+    await pd.controlLogBackup({ action: 'stop', revision: task.revision })
     warnings.push(
       `GC had passed the log ${running!.folder}, so a new one was started. The time between them cannot be restored`,
     )
@@ -232,7 +219,7 @@ async function ensureTask(
   const startTs = running?.startTs ?? (await pd.tso(1))
   const folder = running?.folder ?? `log-${nameOf(startTs)}`
   const info = encodeContinuousTask(backend, startTs, folder, logKeyOf(folder))
-  const changed = await control(pd, {
+  const changed = await pd.controlLogBackup({
     action: task ? 'resume' : 'start',
     revision: task?.revision ?? 0n,
     info,
@@ -278,8 +265,9 @@ export async function createContinuous(
   const stillRuns = 'The task goes on trying: run this command again, or end it with `karst backup stop`'
   const { fromTs } = await storedPast(link, await pd.tso(1), isNew ? 'The task was removed' : stillRuns).catch(
     async (error: unknown) => {
-      const { task } = await control(pd)
-      if (isNew && task?.name === continuousTaskName) await control(pd, { action: 'stop', revision: task.revision })
+      const { task } = await pd.controlLogBackup({})
+      if (isNew && task?.name === continuousTaskName)
+        await pd.controlLogBackup({ action: 'stop', revision: task.revision })
       throw error
     },
   )

@@ -33,7 +33,7 @@ interface SectionCopy extends Copy, Route {
   readonly isOnlySection: boolean
 }
 
-/** A backup of one section has no pieces, and so has the format that release 0.6.0 reads. */
+/** A backup of one section has no pieces: its manifest lists the files. */
 export async function copyCluster(
   route: Route,
   plan: Plan & { readonly sections: Sections },

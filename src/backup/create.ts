@@ -1,4 +1,4 @@
-import { textKey, toHex } from '../common/encoding/bytes.js'
+import { textKey } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
@@ -16,7 +16,6 @@ import { confirmBase, continuousTask, joinLog, runningLog } from './log/running-
 import { checkFiles, piecesOf } from './pieces.js'
 import { RestoreState } from './restore-state.js'
 import { cutSections } from './sections.js'
-import { dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 import { readRegistry } from './registry.js'
 import { StoreAccess } from './store-access.js'
@@ -93,11 +92,8 @@ export async function createBackup(
       )
     }
     const isAheadOfLog = log !== null && !(await joinLog(link, log, tsOf(plan.ts)))
-    const logsRegistry = async (): Promise<boolean> => (await continuousTask(link))?.registryTs !== undefined
-    const wasLogged = log !== null && (await logsRegistry())
+    const isRegistryLogged = log !== null && (await continuousTask(link))?.registryTs !== undefined
     const { registry, warnings: missing } = await readRegistry(link, tsOf(plan.ts))
-    // In a mixed cluster, the first change of the registry ends its logging.
-    const isRegistryLogged = wasLogged && (registry.length === 0 || (await logsRegistry()))
     const manifest: Manifest = {
       ts: plan.ts,
       clusterId,
@@ -185,10 +181,7 @@ async function unfinishedPlan(
 }
 
 function newPlan(clusterId: string, ts: Ts, base: Backup | undefined): Plan {
-  const ranges = (['txn', 'raw'] as const).flatMap(kind =>
-    dataRanges[kind].map(({ start, end }) => ({ kind, start: toHex(start), end: toHex(end) })),
-  )
-  const plan = { ts: String(ts), clusterId, ranges }
+  const plan = { ts: String(ts), clusterId }
   return base === undefined ? plan : { ...plan, base: { name: base.folder.name, ts: base.manifest.ts } }
 }
 

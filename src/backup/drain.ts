@@ -38,11 +38,8 @@ async function drainPart({ router, timeoutMs }: ClusterLink, { start, end }: Key
   const settings = { kind: 'idempotentWrite', timeoutMs, attemptMs, signal: undefined } as const
   let key = start
   do {
-    const place = { key, isBefore: false }
-    const outcome = await router.call('DrainRestores', place, context => ({ context }), settings)
-    // A store of 0.7.0 or earlier has no fence.
-    const isOld = outcome.kind === 'failed' && outcome.error.code === 'Unsupported'
-    if (outcome.kind !== 'done' && !isOld) throw outcomeError(outcome)
-    key = (outcome.kind === 'done' ? outcome.route : await router.locate(place, settings)).region.endKey
+    const outcome = await router.call('DrainRestores', { key, isBefore: false }, context => ({ context }), settings)
+    if (outcome.kind !== 'done') throw outcomeError(outcome)
+    key = outcome.route.region.endKey
   } while (key.length > 0 && isBeforeEnd(key, end))
 }

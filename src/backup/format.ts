@@ -11,14 +11,13 @@ import type { Row } from '../common/encoding/rows.js'
 import { BackupError } from './errors.js'
 import type { KeyDigest } from './key-digest.js'
 import { spaceBytesOf, spaceOf } from './spaces.js'
-import type { RowKind } from './spaces.js'
 import { readSstFiles } from './sst-rows.js'
 import type { BackupStorage } from './storage/api.js'
 import { isEncryptedFile } from './storage/encrypted.js'
 
 /**
- * Version 2 adds SST files, and version 4 pieces. A document is written with the lowest version that has what it names, so that older
- * releases read it if they can. Version 3 is taken by storage/encrypted.ts.
+ * The version that documents are written with. Version 2 added SST files, and version 4 pieces, so a document of an earlier version is
+ * also one of this version. Version 3 is taken by storage/encrypted.ts.
  */
 export const formatVersion = 4
 /** A file is closed when its rows have this size. Backup and restore hold one file per task in memory. */
@@ -81,10 +80,8 @@ export interface Sections {
 
 /** The plan of a backup, which is written first. */
 export interface Plan extends Header {
-  /** Releases up to 0.6.0 do not write this. */
+  /** Releases up to 0.6.0 do not write this. A backup that resumes such a plan adds it. */
   readonly sections?: Sections
-  /** Only those releases read this, if they resume the backup. Bounds are engine keys in hex. */
-  readonly ranges: readonly { readonly kind: RowKind; readonly start: string; readonly end: string }[]
 }
 
 /** The record of one finished range of a backup. The digests cover its transactional keys at `ts` and at the base's timestamp. */
@@ -146,13 +143,8 @@ export const spaceHexOf = ({ firstKey }: Pick<DataFile, 'firstKey'>): string =>
 export const byFirstKey = (left: Pick<DataFile, 'firstKey'>, right: Pick<DataFile, 'firstKey'>): number =>
   left.firstKey < right.firstKey ? -1 : 1
 
-function versionOf(content: Document): number {
-  if ('pieces' in content) return formatVersion
-  return 'files' in content && content.files.some(({ format }) => format === 'sst') ? 2 : 1
-}
-
 export async function writeDocument(storage: BackupStorage, path: string, content: Document): Promise<void> {
-  const checked = JSON.stringify({ version: versionOf(content), content })
+  const checked = JSON.stringify({ version: formatVersion, content })
   await storage.write(path, Buffer.from(`${checked.slice(0, -1)},"sha256":"${sha256(checked)}"}`))
 }
 

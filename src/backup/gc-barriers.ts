@@ -3,17 +3,18 @@ import { createHash } from 'node:crypto'
 import { ignore } from '../common/assert.js'
 import type { Env, Timer } from '../common/env.js'
 import type { Ts } from '../common/ids.js'
-import { awareBackupMark } from '../meta/keyspace-restores.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
-import { nameOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import type { LocationIdentity, Plan } from './format.js'
+import { findPathBarrier, findPathHold } from './migrations/path-barriers.js'
 import type { BackupStorage } from './storage/api.js'
 
 /** An interrupted backup is resumed for this long. After that its timestamp is too old for a new request. */
 const barrierTtlMs = 3_600_000
 const renewMs = 60_000
+/** While a running backup's barrier has a reason that does not end in this, a PD of 0.8.0 finishes no restore of a keyspace. */
+const awareBackupMark = ' (allows keyspace restores)'
 
 const ownerOf = (text: string): string => `backup-${createHash('sha256').update(text).digest('hex').slice(0, 12)}`
 const oldestTs = ({ ts, base }: Plan): Ts => BigInt(base?.ts ?? ts) as Ts
@@ -24,8 +25,6 @@ export class GcBarriers {
   readonly #storage: BackupStorage
   readonly #location: string
   readonly #owner: string
-  /** Release 0.3.0 names barriers after the path alone, so one with this name may be another location's. */
-  readonly #pathOwner: string
   #timer: Timer | undefined
 
   constructor({ env, pd }: ClusterLink, storage: BackupStorage, { id }: LocationIdentity) {
@@ -35,15 +34,15 @@ export class GcBarriers {
     this.#location = storage.describe('').slice(0, 100)
     // A copy of a location has the same id, and needs barriers of its own.
     this.#owner = ownerOf([id, storage.endpoint, storage.describe('')].join('\n'))
-    this.#pathOwner = ownerOf(storage.describe(''))
   }
 
   /** Takes over the barrier of an interrupted backup. @returns false if it has expired */
   async resume(plan: Plan): Promise<boolean> {
     const { barriers } = await this.#pd.getGcStatus()
-    const isOld = barriers.some(({ owner, ts }) => owner === this.#pathOwner && ts === oldestTs(plan))
-    if (!(isOld || barriers.some(({ owner }) => owner === this.#owner)) || !(await this.set(plan))) return false
-    if (isOld) await this.#drop(this.#pathOwner)
+    const old = findPathBarrier(barriers, this.#storage, oldestTs(plan))
+    const isHeld = old !== undefined || barriers.some(({ owner }) => owner === this.#owner)
+    if (!isHeld || !(await this.set(plan))) return false
+    if (old !== undefined) await this.#drop(old.owner)
     return true
   }
 
@@ -75,8 +74,8 @@ export class GcBarriers {
   async hold(ts: Ts, ttlMs: number): Promise<void> {
     const reason = `next incremental backup to ${this.#location}`
     const { barriers } = await this.#pd.setGcBarrier({ owner: `${this.#owner}-hold`, ts, ttlMs, reason })
-    const old = barriers.find(({ owner }) => owner === `${this.#pathOwner}-hold`)
-    if (old !== undefined && (await this.#storage.folders()).includes(nameOf(old.ts))) await this.#drop(old.owner)
+    const old = await findPathHold(barriers, this.#storage)
+    if (old !== undefined) await this.#drop(old.owner)
   }
 
   stopRenewing(): void {

@@ -95,9 +95,9 @@ export async function ingestFile(
     } catch (error) {
       if (!(error instanceof KarstError)) throw error
       const code = refusalCodeOf(error)
-      // A store of an earlier release has no staged files. A resumed restore writes old versions under its own deletes, which an ingest
-      // refuses once GC has passed them: it is safe here, because the deletes are written again.
-      if (error.code === 'Unsupported' || code === 'UnderCollectedDelete') {
+      // A resumed restore writes old versions under its own deletes, which an ingest refuses once GC has passed them. It is safe here,
+      // because the deletes are written again.
+      if (code === 'UnderCollectedDelete') {
         await writeThroughLog(ingest, kind, sorted, first, attempts)
         break
       }

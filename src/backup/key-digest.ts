@@ -5,7 +5,7 @@ import { tsBytes, writeTs } from '../common/keys/ts-codec.js'
 export interface KeyDigest {
   keys: number
   sum: number
-  /** A checksum of the keys with their commit timestamps. Absent if release 0.3.0 wrote a part of the backup. */
+  /** A checksum of the keys with their commit timestamps. Absent if a key was added without one, or a stored part has none. */
   versions?: number | undefined
 }
 

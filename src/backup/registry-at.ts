@@ -113,7 +113,7 @@ export async function registryAt(base: Backup, point?: Point): Promise<RegistryA
     problems = [],
     previousTs,
   } = (await point?.log.folder.readSteps(point.log.checkpoint, point.base.ts)) ?? {}
-  // A cluster without keyspaces and grants can still run 0.6.0, and does not log those that are created meanwhile.
+  // The base has no keyspaces or grants, and the first step follows some whose creation the log lacks.
   const hasUnlogged = manifest.registry === undefined && previousTs === unloggedTs
   const isLogged = !hasUnlogged && manifest.isRegistryLogged === true && point?.log.checkpoint.registryTs !== undefined
   const isComplete = point === undefined || (isLogged && problems.length === 0)

@@ -19,13 +19,7 @@ import { BackupError } from './errors.js'
 import type { RegistryAt } from './registry-at.js'
 
 export async function fetchRegistry(link: ClusterLink): Promise<Registry> {
-  try {
-    return Registry.decode((await link.callPd('GetRegistry', {})).registry)
-  } catch (error) {
-    // A release without this request has no registry.
-    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return new Registry()
-    throw error
-  }
+  return Registry.decode((await link.callPd('GetRegistry', {})).registry)
 }
 
 /** The keyspaces and grants for the manifest of a backup that has the rows of `ts`. */
@@ -56,24 +50,14 @@ async function send(
     })
   } catch (cause) {
     if (!(cause instanceof PdRefusedError) || isFenceRefusal(cause)) throw cause
-    const reason = cause.error.kind === 'Unimplemented' ? 'upgrade every node' : errorText(cause.error)
+    const reason = errorText(cause.error)
     throw new BackupError('TargetMismatch', `the target refuses the backup's keyspaces or grants: ${reason}`, { cause })
   }
 }
 
-const cannotRecord = "a node is older than 0.7.0, or has not reported to PD's leader"
+const cannotRecord = "a node has not reported to PD's leader"
 
-/** A PD before 0.7.0 has no histories, so clients check nothing against it. */
-async function hasHistories({ pd }: ClusterLink): Promise<boolean> {
-  try {
-    await pd.getHistory(0)
-    return true
-  } catch (error) {
-    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return false
-    throw error
-  }
-}
-
+/** @returns whether PD has recorded them, or could. A leader of 0.8.0 may need a report from every node first */
 async function sendHistories(
   link: ClusterLink,
   entries: readonly RegistryChange[],
@@ -89,14 +73,13 @@ const refusalBesideRows = (): BackupError =>
   new BackupError(
     'TargetMismatch',
     `the target cannot begin a new history for single keyspaces, because ${cannotRecord}. Earlier fencing tokens would commit ` +
-      'again. Upgrade, start or remove that node, and run the command again',
+      'again. Start or remove that node, and run the command again',
   )
 
 /** Fails if `beginHistory` would fail for these keyspaces. It changes nothing. */
 export async function checkHistory(link: ClusterLink, keyspaces: readonly number[]): Promise<void> {
   const entries = keyspaces.map(id => historyChange(id, firstHistory))
-  if (entries.length > 0 && !(await sendHistories(link, entries, true)) && (await hasHistories(link)))
-    throw refusalBesideRows()
+  if (entries.length > 0 && !(await sendHistories(link, entries, true))) throw refusalBesideRows()
 }
 
 /** Makes the cluster refuse the watch positions and fencing tokens from before a restore. @returns warnings */
@@ -107,15 +90,14 @@ export async function beginHistory(
 ): Promise<string[]> {
   const entries = keyspaces.map(id => historyChange(id, start))
   if (entries.length === 0 || (await sendHistories(link, entries, false))) return []
-  const unchecked = [
-    'the target cannot refuse the watch positions and fencing tokens of the source, because it runs a release before 0.7.0. ' +
-      'Applications must discard them',
-  ]
-  if (!(await hasHistories(link))) return unchecked
   if (!keyspaces.includes('all')) throw refusalBesideRows()
-  // A rewind needs neither the feature nor every store, but ends the history of every keyspace.
+  // A rewind does not need every store, but ends the history of every keyspace.
   const { rewoundMs } = await link.pdWrites.controlLogBackup({ action: 'rewind' })
-  if (rewoundMs === undefined) return unchecked
+  if (rewoundMs === undefined)
+    return [
+      `the target cannot refuse the watch positions and fencing tokens of the source, because ${cannotRecord}. ` +
+        'Applications must discard them',
+    ]
   while (physicalOf(await link.pd.tso(1)) <= rewoundMs) await link.router.sleep(500, undefined)
   return [
     `the new history was declared as a rewind, because ${cannotRecord}. So a watch from exactly the restored point fails too`,
@@ -313,6 +295,7 @@ export class RegistryRestore {
     if (target.all.length > 1) this.#unnamedIds = unnamed.filter(id => !isOwn || target.byId(id) === undefined)
     const { renumbered } = await this.#sendNames(true)
     const [taken] = this.#unnamedIds.flatMap(id => target.byId(id) ?? [])
+    // A leader of 0.8.0 that lacks a node's report renumbers nothing, and does not check these numbers.
     if (renumbered === undefined && taken !== undefined)
       throw refusal(taken.id, `is "${taken.name}" in the target, where another application could read them`)
   }

@@ -7,8 +7,6 @@
  * older records would hide them, so those are destroyed first. Without its GC pause, a restore has to start again there.
  */
 import { destroyRange } from '../client/destroy-range.js'
-import { InvalidArgumentError, KarstError } from '../client/errors.js'
-import { PackedRows } from '../common/encoding/rows.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
@@ -53,7 +51,7 @@ export interface RestoredPoint extends Restored {
   readonly changes: number
   /** The time for checking and replaying them. */
   readonly replayMs: number
-  /** The keyspaces and grants are those of the point. Otherwise they are the base's, as with a log of release 0.6.0. */
+  /** The keyspaces and grants are those of the point. They are the base's if the log lacks their changes. */
   readonly isRegistryLogged: boolean
 }
 
@@ -70,7 +68,6 @@ export async function restorePoint(
   const chain = await chainOf(storage, base.name)
   const restore = await Restore.open(link, chain, options, { log, base, toTs })
   await checkKeyView(link, chain.at(-1)!.manifest)
-  await checkSupport(link)
   const earlier = await restore.state.read()
   const isResumed = isSamePoint(earlier, { log, base, toTs })
   if (!isResumed) await restore.checkEmpty(earlier, true)
@@ -150,23 +147,6 @@ const isSamePoint = (record: RestoreRecord | undefined, { log, base, toTs }: Poi
   record.clusterId === log.checkpoint.clusterId &&
   record.name === base.name &&
   record.ts === String(toTs)
-
-/** A store checks its features before the pause, so it responds with Unsupported only if it is old, or PD has not enabled replays. */
-async function checkSupport(link: ClusterLink): Promise<void> {
-  const request = { rows: PackedRows.of([]), isRangeUnused: true, isResumable: false }
-  await link
-    .call('KvReplay', 'read', destroyableRanges[0]!.start, context => ({ context, ...request }))
-    .catch((cause: unknown) => {
-      if (cause instanceof KarstError && cause.code === 'Unsupported')
-        throw new BackupError(
-          'TargetMismatch',
-          'the target cannot replay a log until every PD member and store has reported to PD with release 0.5.0 or later. ' +
-            'Check with `karst ctl status` that all are up, and run this command again. Nothing was written',
-          { cause },
-        )
-      if (!(cause instanceof InvalidArgumentError)) throw cause
-    })
-}
 
 /** The owner of the barrier that PD sets for a client that raises the safe point. */
 const externalCollector = 'gc_worker'

@@ -10,20 +10,16 @@ import { gcPauseOwners } from '../meta/files/gc-pause.js'
 import { parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { shellWord } from '../common/shell.js'
-import { PackedRows } from '../common/encoding/rows.js'
-import { PdRefusedError } from '../pd/api.js'
-import { nameOf } from './catalog.js'
 import { isFenceRefusal } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import { drainRestores } from './drain.js'
 import { BackupError } from './errors.js'
+import { deleteCheckpoints, recordOfCheckpoints } from './migrations/restore-checkpoints.js'
 import { prefixRange, restorePrefix } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 
 const rawKey = `${restorePrefix}record`
 const etcdKey = utf8(restoreRecordKey)
-/** Release 0.3.0 keeps the first commit timestamp under `CLUSTER/TS/ts`, beside a key for each finished file. */
-const checkpointKey = new RegExp(`^${restorePrefix}(\\d+)/(\\d+)/ts$`)
 
 export const locationArguments = (storage: BackupStorage): string =>
   [storage.describe(''), ...(storage.endpoint === '' ? [] : ['--s3-endpoint', storage.endpoint])]
@@ -51,8 +47,6 @@ export class RestoreState {
   #own: RestoreRecord | undefined
   /** The revision of PD's copy, as PD last reported it. */
   #revision = 0n
-  /** Whether every node refuses the writes of a command that has lost the restore. */
-  #isFenced = false
 
   constructor(link: ClusterLink) {
     this.#link = link
@@ -66,18 +60,9 @@ export class RestoreState {
   /** The record of the unfinished restore, if there is one. */
   async read(): Promise<RestoreRecord | undefined> {
     this.#stored = await this.#link.metadata.get(rawKey)
-    const inStores = parseRestoreRecord(this.#stored) ?? (await this.#readCheckpoint())
+    const inStores = parseRestoreRecord(this.#stored) ?? (await recordOfCheckpoints(this.#link))
     this.#isOnlyInPd = inStores === undefined
     return (this.#earlier = inStores ?? (await this.#readFromPd()))
-  }
-
-  async #readCheckpoint(): Promise<RestoreRecord | undefined> {
-    for await (const { key, value } of this.#link.metadata.scan({ prefix: restorePrefix })) {
-      const [, clusterId, ts] = checkpointKey.exec(fromUtf8(key)) ?? []
-      if (clusterId === undefined || ts === undefined) continue
-      return { clusterId, ts, name: nameOf(BigInt(ts) as Ts), location: 'LOCATION', firstTs: fromUtf8(value), run: '' }
-    }
-    return undefined
   }
 
   async #readFromPd(): Promise<RestoreRecord | undefined> {
@@ -134,19 +119,9 @@ export class RestoreState {
     this.#earlier = undefined
   }
 
-  /**
-   * Fails if another command has claimed the restore. That is the only check for the writes to nodes of 0.7.0 or earlier. With those, a
-   * record that the other command has already removed is put back, because this one may have written rows since.
-   */
+  /** Fails if another command has claimed the restore. */
   async confirm(): Promise<void> {
-    const found = await this.#link.metadata.get(rawKey)
-    if (isSame(found, this.#stored)) return
-    if (found === undefined && this.#own !== undefined && !this.#isFenced) {
-      // With the old run, it would let this command's delayed requests pass the other nodes.
-      const value = utf8(JSON.stringify({ ...this.#own, run: this.#newRun() }))
-      if (await this.#swap(undefined, value)) await this.#putInPd(value)
-    }
-    throw new DisplacedError()
+    if (!isSame(await this.#link.metadata.get(rawKey), this.#stored)) throw new DisplacedError()
   }
 
   /** Runs the command's writes. If the cluster refuses one because of another command, it fails as `confirm` does. */
@@ -166,11 +141,10 @@ export class RestoreState {
     await this.unmark()
   }
 
-  /** Removes this command's restore record and the checkpoints, and ends the GC pause of a restore to a point. */
+  /** Removes this command's restore record, and ends the GC pause of a restore to a point. */
   async unmark(): Promise<void> {
     const isPaused = (await this.pauseTs()) !== undefined
-    // Delete the checkpoint keys, which start with a digit.
-    await this.#link.metadata.deleteRange({ start: `${restorePrefix}0`, end: `${restorePrefix}:` })
+    await deleteCheckpoints(this.#link)
     if (!(await this.#swap(this.#stored, undefined))) throw new DisplacedError()
     this.#stored = undefined
     if (isPaused) await this.fenced.pdWrites.dropGcBarrier(gcPauseOwners.karst)
@@ -187,22 +161,13 @@ export class RestoreState {
    * So it cannot overwrite the copy of a later command, however late it arrives.
    */
   async #copyToPd(): Promise<void> {
-    const value = this.#stored ?? emptyBytes
+    const record = fromUtf8(this.#stored ?? emptyBytes)
     for (;;) {
-      const request = { record: fromUtf8(value), revision: this.#revision }
-      const marked = await this.#link.callPd('MarkRestore', request).catch((error: unknown) => {
-        if (!(error instanceof PdRefusedError && error.error.kind === 'Unimplemented')) throw error
-      })
-      this.#isFenced = marked?.isFenced === true
-      if (marked === undefined) return await this.#putInPd(value)
+      const marked = await this.#link.callPd('MarkRestore', { record, revision: this.#revision })
       this.#revision = marked.revision
       if (marked.isStored) return
       await this.confirm()
     }
-  }
-
-  async #putInPd(value: Uint8Array): Promise<void> {
-    await this.#link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of([{ key: etcdKey, value }]) })
   }
 
   /**

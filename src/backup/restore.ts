@@ -45,7 +45,7 @@ export interface RestoreOptions extends WorkOptions {
   readonly withWithdrawnGrants?: boolean
   /** The same for single grants. */
   readonly allowedGrants?: RestoredRegistry['allowedGrants']
-  /** Restore only this keyspace, in place and open. That is for keyspace 0, which cannot be closed: keyspace/restore.ts has the others. */
+  /** Restore only this keyspace, in place and open. See `isFilledInPlace` in keyspace/restore.ts. */
   readonly keyspace?: string | undefined
   /** Whether stores may read the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean

@@ -17,8 +17,7 @@ type Use = 'Export' | 'StageBackup'
  */
 const transferWaitMs = 3_600_000
 
-export const reasonOf = (error: ServerError): string =>
-  error.kind === 'Unimplemented' ? 'it runs an older release' : 'reason' in error ? error.reason : error.kind
+export const reasonOf = (error: ServerError): string => ('reason' in error ? error.reason : error.kind)
 
 export class StoreAccess {
   /** The number of stores that have passed the check. 0: the stores cannot use the location. */

@@ -146,7 +146,7 @@ async function lostLogs(
     ([log, name]) => `${storage.describe(log)} is missing, and backup ${name} was taken beside that log. Put it back`,
   )
   const newest = backups.findLast(({ ts }) => ts !== undefined)
-  // A backup of release 0.5.0 names no log, and `prune` never deletes the newest one.
+  // A manifest without the field `log` may have been written beside one, and `prune` never deletes the newest one.
   if (logs.length === 0 && newest?.log === undefined && (await storage.folders()).includes(logCheckFolder))
     texts.push(
       `${storage.describe('log-*')} is missing, although a continuous backup was started here. Put it back. If that start had ` +

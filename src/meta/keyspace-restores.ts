@@ -157,27 +157,6 @@ export function lostNameText(registry: Registry, { id, name, state }: Keyspace):
     : undefined
 }
 
-/** Ends the reason of a running backup's GC barrier, if its command applies `withoutLaterRestores`. */
-export const awareBackupMark = ' (allows keyspace restores)'
-
-/**
- * The `karst backup create` of 0.6.0 and 0.7.0 stores the registry of its end beside the rows of its start. A keyspace that is opened
- * between the two would be enabled there, with some of its rows. Those commands set their barrier before they take their timestamp.
- * @returns why no restore may finish now
- */
-export function oldBackupText(
-  barriers: readonly { readonly owner: string; readonly reason: string }[],
-): string | undefined {
-  const old = barriers.find(
-    ({ owner, reason }) => /^backup-[\da-f]{12}$/.test(owner) && !reason.endsWith(awareBackupMark),
-  )
-  return (
-    old &&
-    `a command of 0.7.0 or earlier is taking a ${old.reason}, which would get only a part of the restored keyspace. Let it finish, or ` +
-      `stop it and run \`karst ctl gc drop ${old.owner}\``
-  )
-}
-
 const stemOf = (name: string): string => name.substring(0, 36)
 
 /** A free name for a keyspace that is on its way to `name`, or has lost it. */

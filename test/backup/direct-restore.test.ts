@@ -22,7 +22,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { losingResponse, noResponse, onFaultyLink } from './faulty-link.js'
+import { losingResponse, noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
 import { checksumOf, onCluster } from './kit.js'
 
 useSteadyClock()
@@ -250,7 +250,6 @@ await t.test('a command that has lost its restore does not repeat an ingest', as
 })
 
 await t.test('a command that loses its restore while it stages a file does not write it', async t => {
-  const unsupported = { answered: true, result: err({ kind: 'Unimplemented', what: 'StageRows' } as const) } as const
   for (const path of ['downloaded', 'staged', 'through the log']) {
     let isOvertaken = false
     const restoring = onFaultyLink(
@@ -264,7 +263,7 @@ await t.test('a command that loses its restore while it stages a file does not w
           await restore(new Watched(), { name: full.name })
           await to.raw.put('a', 'later')
         }
-        return path === 'through the log' ? unsupported : undefined
+        return path === 'through the log' ? underCollectedDelete : undefined
       },
       link => {
         const isDirect = path === 'downloaded'

@@ -1,5 +1,6 @@
 /** A ClusterLink whose requests a test can lose, delay or refuse. */
 import { ClusterLink } from '../../src/backup/cluster-link.js'
+import { err } from '../../src/common/result.js'
 import type { CallResult, RpcChannel } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { protocolVersion } from '../../src/wire/messages.js'
@@ -24,6 +25,12 @@ export type Fault = (sent: Sent) => Response | undefined | Promise<Response | un
 export const noResponse: Response = {
   answered: false,
   failure: { kind: 'Timeout', sent: true, reason: 'no response in time' },
+}
+
+/** As the response to StageRows, it makes a restore write the file's rows through the Raft log. */
+export const underCollectedDelete: Response = {
+  answered: true,
+  result: err({ kind: 'InvalidArgument', reason: 'GC has collected a later delete', code: 'UnderCollectedDelete' }),
 }
 
 export const losingResponse = ({ deliver }: Sent): Promise<Response> => deliver().then(() => noResponse)

@@ -12,7 +12,7 @@ import { err } from '../../src/common/result.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { losingResponse, noResponse, onFaultyLink } from './faulty-link.js'
+import { losingResponse, noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
 import type { Fault, Sent } from './faulty-link.js'
 import { onCluster } from './kit.js'
 
@@ -195,9 +195,8 @@ await t.test('GC spares a delete while rows are repeated through the log', async
     await deleteAndCollect(t, 'log/1000')
     return noResponse
   })
-  const unsupported = refusal({ kind: 'Unimplemented', what: 'StageRows' })
   await load('log', 2, sent => {
-    if (sent.name === 'StageRows') return unsupported
+    if (sent.name === 'StageRows') return underCollectedDelete
     // A request without rows only finds the leader.
     return (sent.request as Partial<Requests['KvIngest']>).isRangeUnused === true ? lose(sent) : undefined
   })

@@ -4,12 +4,16 @@ import { join } from 'node:path'
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { restoreBackup } from '../../src/backup/restore.js'
 import { restoreKeyspace } from '../../src/backup/keyspace/restore.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
+import { err } from '../../src/common/result.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { folder, karst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
+import { onFaultyLink } from './faulty-link.js'
+import type { Fault } from './faulty-link.js'
 import { onCluster } from './kit.js'
 
 useSteadyClock()
@@ -98,3 +102,40 @@ await t.test('--replace prints how to undo it, with an encrypted location', asyn
   t.match(await run(.../to undo this: +karst (.*)/.exec(out)![1]!.split(' ')), { code: 0 })
   t.same(await rowsOf('shop'), mistaken)
 })
+
+await t.test(
+  "a keyspace's restore that release 0.7.0 has left under the cluster's mark is finished, or abandoned",
+  async t => {
+    const location = folder(t)
+    await create('marked')
+    t.match(await run('backup', 'create', location), { code: 0 })
+    const saved = await rowsOf('marked')
+    const interrupt = async (): Promise<void> => {
+      t.match(await run('ctl', 'keyspace', 'disable', 'marked'), { code: 0 })
+      t.match(await run('ctl', 'keyspace', 'remove', 'marked', '--confirm', 'marked'), { code: 0 })
+      let ingests = 0
+      const fault: Fault = ({ name }) =>
+        name === 'IngestFiles' && ++ingests > 1
+          ? { answered: true, result: err({ kind: 'InvalidArgument', reason: 'interrupted' }) }
+          : undefined
+      // That release restores every keyspace like this.
+      const options = { concurrency: 1, bytesPerSecond: 0, withMetadata: true, keyspace: 'marked' }
+      const restoring = onFaultyLink(cluster, fault, link =>
+        restoreBackup(link, new DirectoryStorage(location), options),
+      )
+      await t.rejects(restoring, { message: /finish it with `karst backup restore .* --keyspace marked`/ })
+    }
+    const restore = (...args: string[]) => run('backup', 'restore', location, '--keyspace', 'marked', ...args)
+
+    await interrupt()
+    t.match(await restore('--replace'), { code: 1, err: /is unfinished/ })
+    t.match(await restore(), { code: 0, out: /resumed and finished/ })
+    t.same(await rowsOf('marked'), saved)
+
+    await interrupt()
+    t.match(await run('backup', 'abandon', location, '--keyspace', 'marked'), { code: 0 })
+    t.same(await rowsOf('marked'), [])
+    t.match(await restore(), { code: 0, out: /keyspace marked, number/ })
+    t.same(await rowsOf('marked'), saved)
+  },
+)

@@ -16,7 +16,7 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { err } from '../../src/common/result.js'
 import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
 import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
-import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'
+import { PdUnavailableError } from '../../src/pd/api.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { keyspaceMax } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
@@ -24,7 +24,7 @@ import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { noResponse, onFaultyLink } from './faulty-link.js'
+import { noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
 import type { Fault, Sent } from './faulty-link.js'
 import { checksumOf, onCluster } from './kit.js'
 import { markOther, other, putEtcd, remove, rule, startSource, unimplemented, work } from './late-kit.js'
@@ -83,7 +83,7 @@ async function useAsClient(cluster: Cluster): Promise<void> {
   })
 }
 
-const withoutStaging: Fault = ({ name }) => (name === 'StageRows' ? unimplemented : undefined)
+const withoutStaging: Fault = ({ name }) => (name === 'StageRows' ? underCollectedDelete : undefined)
 
 interface Case {
   readonly first: Command
@@ -362,23 +362,6 @@ await t.test('abandon does not continue a restore that ended after it had found 
     await onCluster(cluster, link => link.metadata.delete('karst-restore/record'))
   }
   await check(t, onTheWay, { first: abandon, name: 'RawCas', second: restore, around: { first } })
-})
-
-await t.test('without the fence a restore works, and a displaced command marks the cluster again', async t => {
-  const target = await startCluster({ stores: 1 })
-  t.teardown(() => target.close())
-  pdClients.checkRestore = () => Promise.reject(new PdRefusedError('CheckRestore', unimplemented.result.error))
-  const old: Fault = ({ name }) => (name === 'MarkRestore' || name === 'DrainRestores' ? unimplemented : undefined)
-  let isOvertaken = false
-  const overtaken: Fault = async sent => {
-    if (sent.name !== 'StageRows' || isOvertaken) return await old(sent)
-    isOvertaken = true
-    await onFaultyLink(target, old, restore)
-    t.equal(await checksumOf(target), await checksumOf(source))
-    return undefined
-  }
-  await t.rejects(onFaultyLink(target, overtaken, restore), { message: /has taken over or ended this restore/ })
-  t.ok(await onCluster(target, link => new RestoreState(link).read()))
 })
 
 await t.test('a failure of the check after the claim says how to go on, and leaves the mark', async t => {

@@ -4,12 +4,10 @@ import { createBackup } from '../../src/backup/create.js'
 import { Claim } from '../../src/backup/keyspace/claim.js'
 import { restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
 import { toHex } from '../../src/common/encoding/bytes.js'
-import { awareBackupMark } from '../../src/meta/keyspace-restores.js'
 import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
 import { work } from '../../src/sim/disaster/site.js'
 import type { Site } from '../../src/sim/disaster/site.js'
 import { gatedChanges } from '../../src/tenancy/store/keyspace-feeds.js'
-import { hasFeature } from '../../src/wire/features.js'
 import {
   abandon,
   at,
@@ -49,7 +47,12 @@ await t.test(
     await site.catchUp()
     // While a backup runs, the stores refuse range destructions.
     await site.operate('backup', async ({ pd }) =>
-      pd.setGcBarrier({ owner: 'backup-0123456789ab', ts: await pd.tso(1), ttlMs: 3_600_000, reason: awareBackupMark }),
+      pd.setGcBarrier({
+        owner: 'backup-0123456789ab',
+        ts: await pd.tso(1),
+        ttlMs: 3_600_000,
+        reason: 'backup to /backups',
+      }),
     )
     for (const [keyspace, rows] of Object.entries({ low: 'a=low', high: 'b=later', next: 'a=next' })) {
       await restore(site, { keyspace, replaces: true })
@@ -81,34 +84,12 @@ await t.test('a delayed deletion of a displaced command spares the rows of its s
   t.equal(await site.use('copy', rowsOf), atPoint)
 })
 
-await t.test('a keyspace is not opened while an older command takes a backup', async t => {
-  const { site, base } = await openShop()
-  const owner = 'backup-0123456789ab'
-  const notes: string[] = []
-  const options = { ...shop, name: base, replaces: true }
-  const refusal = await site.operate('restore', link => {
-    const callPd = link.callPd.bind(link)
-    link.callPd = async (name, request) => {
-      if ((request as { action?: string }).action === 'finish')
-        await link.pd.setGcBarrier({ owner, ts: await link.pd.tso(1), ttlMs: 10_000, reason: 'backup to /old' })
-      return await callPd(name, request)
-    }
-    return restoreKeyspace(link, site.storage, options).catch(String)
-  })
-  t.match(refusal, `karst ctl gc drop ${owner}`)
-  t.equal(await site.use('shop', rowsOf), atEnd)
-  await restore(site, { ...options, onNote: text => notes.push(text) })
-  t.match(notes.at(-1), /^waiting for up to 10 min: .* is taking a backup to \/old/)
-  t.equal(await site.use('shop', rowsOf), atBase)
-})
-
 await t.test('a finished restore is not repeated unasked, and only versions of one tenant are exchanged', async t => {
   const { site, pointTs } = await openShop()
   t.match(await site.restore(site, shop), { code: 'TargetNotEmpty' })
   t.match(await site.restore(site, { ...shop, as: 'mail' }), { code: 'TargetMismatch' })
   await site.operate('disable', ({ pd }) => pd.changeKeyspace({ action: 'disabled', name: 'mail' }))
   t.match(await exchange(site, 'shop', 2), /"mail" is not an earlier or later version of "shop"/)
-  t.notOk(hasFeature(stateOf(site).features, 'keyspaceRestores'), 'older nodes can still join')
 
   const options = { to: at(pointTs), replaces: true }
   await restore(site, options)

@@ -166,20 +166,6 @@ await t.test('a point outside the interval is refused before anything is written
   t.same([await checksumOf(target), await problems()], [empty, []])
 })
 
-await t.test('a target that has not enabled replays yet is not said to need an upgrade', async t => {
-  const refused = onCluster(target, link => {
-    const call = link.call.bind(link)
-    link.call = (name, ...rest) =>
-      name === 'KvReplay' ? Promise.reject(new UnsupportedError('point-in-time restore')) : call(name, ...rest)
-    return restorePoint(link, storage, { ...work, withMetadata: true, to: at(early.ts) })
-  })
-  await t.rejects(refused, {
-    code: 'TargetMismatch',
-    message: /has reported to PD.*all are up, and run this command again/,
-  })
-  t.same([await checksumOf(target), await problems()], [empty, []])
-})
-
 await t.test('the target refuses reads before the point, and its own GC goes on', async t => {
   // The shared target's safe point only grows.
   const fresh = await startCluster({ stores: 1, dataDir: join(root, 'fresh') })

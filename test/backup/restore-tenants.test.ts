@@ -2,6 +2,7 @@
 import t from 'tap'
 import { forgetRestore } from '../../src/backup/abandon.js'
 import { manifestPath } from '../../src/backup/catalog.js'
+import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { taskStatus } from '../../src/backup/continuous.js'
 import { BackupError } from '../../src/backup/errors.js'
 import { readDocument, writeDocument } from '../../src/backup/format.js'
@@ -353,7 +354,7 @@ await t.test('an allowed grant that is wider in the target than at the point is 
   t.match(await restore(target, site, { name, allowedGrants }), /the target gives shop-app read-write access/)
 })
 
-await t.test('a target with a store that has never reported refuses old tokens too, or the restore', async t => {
+await t.test('a target with a store that has never reported refuses old tokens too', async t => {
   const site = await openSite()
   const token = await site.use('DEFAULT', async client => (await client.lock('job', { ttlMs: 600_000 })).token)
   const name = await site.takeBase()
@@ -366,24 +367,38 @@ await t.test('a target with a store that has never reported refuses old tokens t
     await world.pass(10_000)
     return target
   }
-  const target = await openTarget()
-  const warnings = await restore(target, site, { name })
-  const app = lastingClient(target, 'DEFAULT', 0)
-  t.match(await app(client => client.transact(txn => txn.put('key', ''), { fence: { name: 'job', token } })), {
-    code: 'LockLost',
-  })
-  t.match(warnings, /declared as a rewind/)
-  const fresh = await app(async client => {
-    const fence = await client.lock('other')
-    await client.transact(txn => txn.put('key', ''), { fence })
-  })
-  t.equal(fresh, undefined, 'a new token works at once')
+  const checkTokens = async (target: Site): Promise<void> => {
+    const app = lastingClient(target, 'DEFAULT', 0)
+    t.match(await app(client => client.transact(txn => txn.put('key', ''), { fence: { name: 'job', token } })), {
+      code: 'LockLost',
+    })
+    const fresh = await app(async client => {
+      const fence = await client.lock('other')
+      await client.transact(txn => txn.put('key', ''), { fence })
+    })
+    t.equal(fresh, undefined, 'a new token works at once')
+  }
+  const withNeighbour = async (): Promise<Site> => {
+    const shared = await openTarget()
+    await shared.world.command('a neighbour', (_, env) =>
+      connectFrom(env, shared.world.pdAddresses, { ...clientOptions, keyspace: 7 }).transact(txn => txn.put('key', '')),
+    )
+    return shared
+  }
+  for (const target of [await openTarget(), await withNeighbour()]) {
+    t.notMatch(await restore(target, site, { name }), /rewind/)
+    await checkTokens(target)
+  }
 
-  const shared = await openTarget()
-  await shared.world.command('a neighbour', (_, env) =>
-    connectFrom(env, shared.world.pdAddresses, { ...clientOptions, keyspace: 7 }).transact(txn => txn.put('key', '')),
-  )
-  t.match(await shared.restore(site, { name }), { message: /Upgrade, start or remove that node, .* again$/ })
+  // Without every store's report, a PD leader of 0.8.0 records no history, and responds without `renumbered`.
+  const { callPd } = ClusterLink.prototype
+  t.capture(ClusterLink.prototype, 'callPd', function (this: ClusterLink, method, request) {
+    return method === 'RestoreRegistry' ? Promise.resolve({ warnings: [] }) : callPd.call(this, method, request)
+  } as typeof callPd)
+  const target = await openTarget()
+  t.match(await restore(target, site, { name }), /declared as a rewind/)
+  await checkTokens(target)
+  t.match(await (await withNeighbour()).restore(site, { name }), { message: /Start or remove that node, .* again$/ })
 })
 
 await t.test('a log of 0.5.0 has no time for its base, and is healthy only if the location has one', async t => {

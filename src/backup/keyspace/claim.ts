@@ -79,11 +79,7 @@ export class Claim {
       return await this.#link.callPd('RestoreKeyspace', { action, id, restore: JSON.stringify(this.record), config })
     } catch (cause) {
       if (!(cause instanceof PdRefusedError)) throw cause
-      const reason =
-        cause.error.kind === 'Unimplemented'
-          ? "the target's release cannot keep a keyspace closed while it is restored: upgrade every node"
-          : errorText(cause.error)
-      throw new BackupError('TargetMismatch', reason, { cause })
+      throw new BackupError('TargetMismatch', errorText(cause.error), { cause })
     }
   }
 }

@@ -34,7 +34,7 @@ import { KeyspaceRows } from './rows.js'
 import type { Written } from './rows.js'
 import { openSource } from './source.js'
 import type { Source, SourceOptions } from './source.js'
-import { awaitOldBackup, checkNoFeed, checkNotTidb, closeEmpty, feedsOf, FinalError } from './target.js'
+import { checkNoFeed, checkNotTidb, closeEmpty, feedsOf, FinalError } from './target.js'
 
 export interface KeyspaceOptions extends SourceOptions {
   /** The name of a copy. Without this and `replaces`, the target's keyspace must be absent or empty. */
@@ -191,7 +191,6 @@ class KeyspaceRestore {
         if (options.withMetadata)
           this.#warnings.push(...(await grants.restoreGrantsOf(claim.id, name, options.withWithdrawnGrants === true)))
         await claim.seal()
-        await awaitOldBackup(link, options.onNote)
         await this.#checkHistory()
         await claim.finish()
         return rows
@@ -305,6 +304,14 @@ class KeyspaceRestore {
 }
 
 /**
+ * Whether `restoreBackup` fills the keyspace instead: open, in its own number, and under the cluster's mark. Keyspace 0 cannot be closed.
+ * Any other is filled like that only if a stored mark names it, so that an interrupted restore ends as it began.
+ */
+export async function isFilledInPlace(link: ClusterLink, name: string): Promise<boolean> {
+  return name === defaultKeyspace.name || (await new RestoreState(link).read())?.keyspace === name
+}
+
+/**
  * Restores a keyspace, or finishes its interrupted restore.
  * @throws BackupError, KarstError, PdUnavailableError, PdRefusedError
  */
@@ -321,10 +328,7 @@ export async function restoreKeyspace(
       `keyspace ${name} always has the number 0, so it cannot be replaced or restored to a point alone. Restore a copy with --as NAME`,
     )
   const mark = await new RestoreState(link).read()
-  if (mark !== undefined) {
-    const advice = mark.keyspace === name ? '. Release 0.7.0 has begun it, so only that release can finish it' : ''
-    throw new BackupError('RestoreUnfinished', unfinishedRestoreText(mark) + advice)
-  }
+  if (mark !== undefined) throw new BackupError('RestoreUnfinished', unfinishedRestoreText(mark))
   const target = await fetchRegistry(link)
   const earlier = unfinishedRestores(target).find(one => one.name === name)
   const options = earlier === undefined ? given : resumedOptions(earlier, mode, given)
@@ -344,7 +348,7 @@ export async function restoreToAbandon(
   storage: BackupStorage,
   name: string | undefined,
 ): Promise<UnfinishedRestore | undefined> {
-  // A mark with a keyspace is that of DEFAULT, or of a restore that 0.7.0 has begun.
+  // A mark names a keyspace if that is filled in place.
   const mark = await new RestoreState(link).read()
   if (mark !== undefined && (name === undefined || name === mark.keyspace)) return undefined
   const all = unfinishedRestores(await fetchRegistry(link))

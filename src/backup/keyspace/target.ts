@@ -4,7 +4,7 @@ import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { inKeyspace, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
-import { oldBackupText, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { unfinishedRestores } from '../../meta/keyspace-restores.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { firstKeyIn } from '../contents.js'
 import { BackupError } from '../errors.js'
@@ -14,8 +14,6 @@ import { describeKey, prefixRange } from '../spaces.js'
 
 /** A failure that running the restore again cannot mend. */
 export class FinalError extends BackupError {}
-
-const oldBackupMs = 10 * 60_000
 
 /** The key in which TiDB records that it has initialized its keyspace. */
 const tidbKey = concatBytes(utf8('x\0\0\0m'), encodeBytes(utf8('BootstrapKey')))
@@ -28,16 +26,6 @@ export async function checkNotTidb(link: ClusterLink, id: number, name: string):
     `keyspace "${name}" holds a TiDB database, which cannot get another number or a point in time alone. Restore the whole backup into ` +
       'a new cluster, and copy the tables back with SQL',
   )
-}
-
-/** Waits for a backup beside which PD would refuse to open the keyspace. */
-export async function awaitOldBackup({ pd, router }: ClusterLink, onNote?: (text: string) => void): Promise<void> {
-  for (let waitedMs = 0; waitedMs < oldBackupMs; waitedMs += 1_000) {
-    const text = oldBackupText((await pd.getGcStatus()).barriers)
-    if (text === undefined) return
-    if (waitedMs % 60_000 === 0) onNote?.(`waiting for up to ${(oldBackupMs - waitedMs) / 60_000} min: ${text}`)
-    await router.sleep(1_000, undefined)
-  }
 }
 
 export async function feedsOf(link: ClusterLink, id: number): Promise<string[]> {

@@ -27,7 +27,7 @@ export interface BaseCheck {
 /** @returns undefined for a location without files @throws BackupError */
 export type OpenLocation = (location: StorageLocation) => Promise<BackupStorage | undefined>
 
-/** 0.5.0 recorded no bases. Until the next one, `baseTs` is only the checkpoint at which the list begins. */
+/** True if PD's stored progress had no list of bases. Until the next base, `baseTs` is only the checkpoint at which the list begins. */
 export const isBaseUnknown = ({ baseTs, bases }: LogTask): boolean => baseTs !== tsZero && String(baseTs) === bases?.[0]
 
 /** A larger base has only its pieces checked, because looking for every file would take minutes. */
@@ -87,7 +87,7 @@ async function checkLatest(storage: BackupStorage): Promise<BaseCheck> {
 
 async function checkChain(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck> {
   const chain = await chainOf(storage, nameOf(baseTs))
-  // A PD of 0.6.0 also listed the backups that the log did not reach in time.
+  // If PD's stored progress had no `baseTs`, this is the last listed backup, which the log may not have reached in time.
   if (chain.at(-1)!.manifest.isAheadOfLog === true) return damaged(`the log had not reached backup ${nameOf(baseTs)}`)
   const files = totalOf(
     chain.flatMap(backup => piecesOf(backup)),

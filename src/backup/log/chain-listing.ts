@@ -3,7 +3,7 @@
  *
  * The names in a store's chain carry a checkpoint that only grows, so a binary search over its groups finds the end of the interval, and
  * the groups before that are listed until one reaches the base. This needs no index, which could be lost or fall behind. The result
- * is only a guess, which the chain's hashes then confirm. If they do not, a file is missing or is where release 0.5.0 writes it, and
+ * is only a guess, which the chain's hashes then confirm. If they do not, a file is missing or ungrouped, and
  * the whole folder is listed.
  */
 import type { Ts } from '../../common/ids.js'
@@ -67,7 +67,7 @@ async function listGroups(head: MetaFile, { list, baseTs, toTs }: ChainQuery): P
     return files
   }
   let last = groupOf(head.sequence)
-  // An empty group counts as too early: it was pruned, or is from before an upgrade.
+  // An empty group counts as too early: it was pruned, or its files are ungrouped.
   for (let low = head.checkpointTs < toTs ? last : 0; low < last; ) {
     const middle = Math.floor((low + last) / 2)
     const [sample] = await filesOf(middle, 1)

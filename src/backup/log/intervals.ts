@@ -60,7 +60,7 @@ export async function readLogs(storage: BackupStorage, backups: readonly Summary
       const ts = BigInt(text!) as Ts
       return ts >= checkpoint.fromTs && ts <= checkpoint.checkpointTs ? { name, ts, log } : []
     })
-    // A backup that was not taken beside this log may be of a copy of the cluster. Manifests of release 0.5.0 do not say.
+    // A backup that was not taken beside this log may be of a copy of the cluster. A manifest without the field `log` does not say.
     const bases = inInterval.flatMap(({ log, ...base }) =>
       log === undefined || (log === folder.name && mayBeBase(checkpoint?.bases, base.ts)) ? base : [],
     )

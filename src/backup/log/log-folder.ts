@@ -68,7 +68,7 @@ export class LogFolder {
     return this.missing(metaPathsOf({ ...placeOf(name)!, name })[this.#lastPlace])
   }
 
-  /** The names of a folder's subfolders, in order. @param onFile  gets the files beside them, which only release 0.5.0 writes */
+  /** The names of a folder's subfolders, in order. @param onFile  gets the ungrouped files beside them */
   async groups(folder: keyof typeof logFolders, onFile?: (name: string) => void): Promise<string[]> {
     const groups = new Set<string>()
     for await (const name of this.storage.files(`${this.name}/${logFolders[folder]}`, true)) {
@@ -76,6 +76,12 @@ export class LogFolder {
       else onFile?.(name)
     }
     return [...groups].sort()
+  }
+
+  /** The names of a folder's ungrouped files (logbackup/format/continuous.ts). */
+  async *ungrouped(folder: 'meta' | 'data'): AsyncGenerator<string, void> {
+    for await (const name of this.storage.files(`${this.name}/${logFolders[folder]}`, true))
+      if (!name.includes('/')) yield name
   }
 
   /** The newest checkpoint, and the problems of the documents that cannot be used and may be newer. */

@@ -90,17 +90,11 @@ class LogPruner {
           await this.deleter.emptied(`${log.name}/${logFolders[folder]}/${group}`)
       }
     })
-    for (const folder of withUngrouped) await this.#deleteAmong(folder, this.#ungrouped(folder))
+    for (const folder of withUngrouped) await this.#deleteAmong(folder, log.ungrouped(folder))
   }
 
   async *#filesIn(folder: ChainFolder, groups: readonly string[]): AsyncGenerator<string, void> {
     for (const group of groups) for await (const name of this.log.files(folder, group)) yield `${group}/${name}`
-  }
-
-  /** The files of release 0.5.0. */
-  async *#ungrouped(folder: ChainFolder): AsyncGenerator<string, void> {
-    for await (const name of this.log.storage.files(`${this.log.name}/${logFolders[folder]}`, true))
-      if (!name.includes('/')) yield name
   }
 
   /** @returns whether all prunable files are gone */

@@ -72,7 +72,7 @@ export async function restorableOf({ folder, checkpoint, bases }: BasedLog): Pro
 class DataFiles {
   /** By store. */
   readonly #lastGroups = new Map<number, { readonly group: number; readonly sequences: ReadonlySet<number> }>()
-  /** The sequence numbers of each store's files from release 0.5.0, which are in no group. */
+  /** The sequence numbers of each store's ungrouped files. */
   #ungrouped: Promise<ReadonlyMap<number, ReadonlySet<number>>> | undefined
 
   constructor(readonly folder: LogFolder) {}
@@ -99,11 +99,11 @@ class DataFiles {
 
   async #listUngrouped(): Promise<Map<number, Set<number>>> {
     const byStore = new Map<number, Set<number>>()
-    await this.folder.groups('data', name => {
+    for await (const name of this.folder.ungrouped('data')) {
       const place = placeOf(name)
       if (place !== undefined)
         byStore.set(place.storeId, (byStore.get(place.storeId) ?? new Set<number>()).add(place.sequence))
-    })
+    }
     return byStore
   }
 }

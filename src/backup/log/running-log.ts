@@ -15,7 +15,6 @@ import type { TaskDefinition } from '../../logbackup/task-info.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { BackupError } from '../errors.js'
-import { logBackupStatus } from '../history-check.js'
 import type { BackupStorage, SharedLocation } from '../storage/api.js'
 import { LogFolder } from './log-folder.js'
 
@@ -45,8 +44,8 @@ export function definitionOf({ name, info }: LogTask): TaskDefinition | undefine
 }
 
 export async function continuousTask({ pd }: Pick<ClusterLink, 'pd'>): Promise<LogTask | undefined> {
-  const response = await logBackupStatus(pd)
-  return response?.task?.name === continuousTaskName ? response.task : undefined
+  const { task } = await pd.controlLogBackup({})
+  return task?.name === continuousTaskName ? task : undefined
 }
 
 /**

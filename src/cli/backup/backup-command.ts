@@ -8,7 +8,7 @@ import { createContinuous } from '../../backup/continuous.js'
 import { createBackup } from '../../backup/create.js'
 import type { Created } from '../../backup/create.js'
 import { BackupError } from '../../backup/errors.js'
-import { abandonKeyspace, restoreKeyspace, restoreToAbandon } from '../../backup/keyspace/restore.js'
+import { abandonKeyspace, isFilledInPlace, restoreKeyspace, restoreToAbandon } from '../../backup/keyspace/restore.js'
 import type { RestoredKeyspace } from '../../backup/keyspace/restore.js'
 import { readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { LogSummary } from '../../backup/log/intervals.js'
@@ -22,7 +22,6 @@ import { openStorage } from '../../backup/storage/open.js'
 import type { Progress, WorkOptions } from '../../backup/tasks.js'
 import { verifyLocation } from '../../backup/verify.js'
 import { parseBytes } from '../../config/units.js'
-import { defaultKeyspace } from '../../meta/keyspaces.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { karstVersion } from '../../runtime/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
@@ -404,10 +403,11 @@ const restore: Action = async (storage, options, name) => {
     printLine(
       `${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restoredName}: ${rows} rows, ${sizeText(bytes)}`,
     )
-  // Keyspace 0 cannot be closed, so it is filled like an empty cluster.
-  if (keyspace !== undefined && (keyspace !== defaultKeyspace.name || (to ?? as ?? replace) !== undefined)) {
-    const restored = await restoring((link, settings, onProgress) =>
-      restoreKeyspace(link, storage, {
+  if (keyspace !== undefined || to === undefined) {
+    const restored = await restoring<Restored | RestoredKeyspace>(async (link, settings, onProgress) => {
+      if (keyspace === undefined || ((to ?? as ?? replace) === undefined && (await isFilledInPlace(link, keyspace))))
+        return await restoreBackup(link, storage, settings)
+      return await restoreKeyspace(link, storage, {
         ...settings,
         keyspace,
         as,
@@ -418,16 +418,11 @@ const restore: Action = async (storage, options, name) => {
         to: to?.wanted,
         onNote: printNote,
         onLogProgress: (progress, step) => onProgress(progress, `log files ${step}`),
-      }),
-    )
+      })
+    })
     if (options.json) return printJson(restored)
     printBackup(restored)
-    return printKeyspace(restored)
-  }
-  if (to === undefined) {
-    const restored = await restoring((link, settings) => restoreBackup(link, storage, settings))
-    if (options.json) return printJson(restored)
-    printBackup(restored)
+    if ('keyspace' in restored) return printKeyspace(restored)
     printLine(`verified ${restored.keys} keys and their values in the target`)
     for (const warning of restored.warnings) printLine(`! ${warning}`)
     return

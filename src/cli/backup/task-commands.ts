@@ -103,7 +103,7 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
         : '`br log stop`, `br log start` with a new storage, and `br backup full`'
     printLine(`this log cannot be continued. To start a new one, run ${commands}`)
     // PD may have declared the rewind by itself, but it does not check that every store has learnt of that in time.
-    // Release 0.6.0 records no cause.
+    // A stored end without a cause may be that of a copy too.
     if (endCause === 'copy' || endCause === undefined)
       printLine('if this cluster was started from a copy of its folders, also run `karst ctl declare-rewind --yes`')
   } else if (state === 'failed' || state === 'paused')

@@ -74,7 +74,6 @@ async function otherRefusal({ node, open }: GrantPorts, request: Requests['Check
       const channel = expecting(ref, open(address))
       const called = await channel.call('CheckGrants', request, { ...attemptOf(checkMs), limitMs: 2 * checkMs })
       channel.close()
-      // A node of an older release does not know the request. The registry then refuses the change, and names that node.
       const error = called.answered && !called.result.ok ? called.result.error : undefined
       return error?.kind === 'InvalidArgument' ? `on ${who}, ${error.reason}` : undefined
     }),

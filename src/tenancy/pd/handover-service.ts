@@ -9,7 +9,6 @@ import { restoreRecordKey } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
 import {
   isReplacedName,
-  oldBackupText,
   originOf,
   parseKeyspaceRestore,
   pointOf,
@@ -198,8 +197,7 @@ export class HandoverService {
       check: (registry, holder) => {
         const stored = restoresOf(registry).get(id)
         if (stored?.run !== run) return displaced
-        const barriers = this.#node.leadership?.gc.status().barriers ?? []
-        const obstacle = stored.job && (holderObstacle(stored, holder) ?? oldBackupText(barriers))
+        const obstacle = stored.job && holderObstacle(stored, holder)
         return obstacle === undefined ? ok(stored.job !== undefined) : invalid(obstacle)
       },
       onClose: (registry, closedId) => [restoreChange(id, { ...restoresOf(registry).get(id)!, closedId })],

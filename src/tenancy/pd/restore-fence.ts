@@ -106,6 +106,7 @@ export class PdRestoreFence {
     return ok({
       isStored: succeeded,
       revision: BigInt(node.state.etcd.history.get(restoreRecordKey)?.modRevision ?? 0),
+      // Commands of 0.8.0 read this.
       isFenced: true,
     })
   }

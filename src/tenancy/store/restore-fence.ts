@@ -24,12 +24,10 @@ export interface RestoreFencePorts {
   readonly pd: Pick<PdClient, 'checkRestore'>
 }
 
-function refusalOf(error: unknown): ServerError | undefined {
-  if (!(error instanceof PdRefusedError))
-    return { kind: 'ServerIsBusy', reason: 'PD has not confirmed the restore', backoffMs: 100 }
-  // A leader of 0.7.0 or earlier cannot tell, and the restore must work there too.
-  return error.error.kind === 'Unimplemented' ? undefined : error.error
-}
+const refusalOf = (error: unknown): ServerError =>
+  error instanceof PdRefusedError
+    ? error.error
+    : { kind: 'ServerIsBusy', reason: 'PD has not confirmed the restore', backoffMs: 100 }
 
 export class StoreRestoreFence implements RegionObserver {
   readonly #ports: RestoreFencePorts
