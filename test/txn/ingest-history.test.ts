@@ -122,8 +122,8 @@ t.test('a record keeps which ranges are stamped, and a release that sorts or dro
         flagsOf(decodeIngestHistory(bytes)),
         history.ranges.map(one => [one.oldestTs, one.oldestTs >= 200]),
       )
-      // The record as release 0.5.0 reads it, and writes it again.
-      const reader = new ByteReader(bytes.subarray(9), 'ranges', 'wide')
+      // The ranges as release 0.5.0 read them, and may have stored them again.
+      const reader = new ByteReader(bytes.subarray(17), 'ranges', 'wide')
       const plain = Array.from({ length: reader.uint() }, () => ({
         start: reader.bytes(),
         end: reader.bytes(),
@@ -148,32 +148,28 @@ t.test('a record keeps which ranges are stamped, and a release that sorts or dro
   t.end()
 })
 
-t.test(
-  'raised floors follow splits and merges, never fall, and leave the record of 0.7.0 once they are dropped',
-  async t => {
-    const floorsOf = (pairs: [number, number][]) =>
-      new Map(pairs.map(([start, floor]) => [ts(BigInt(start)), ts(BigInt(floor))]))
-    const raise = (history: typeof noIngests, ...pairs: [number, number][]) =>
-      withNote(history, decodeIngestNote(encodeIngestNote({ kind: 'floors', floors: floorsOf(pairs) })))
-    const paused = withNote(noIngests, { kind: 'pause', pauseTs: ts(7n), oldestTs: ts(1n) })
-    const left = raise(raise(paused, [1, 50], [2, 60]), [1, 40])
-    t.strictSame(decodeIngestHistory(encodeIngestHistory(left)), {
-      ...paused,
-      floors: floorsOf([
-        [1, 50],
-        [2, 60],
-      ]),
-    })
-    const part = historyWithin(left, { startKey: utf8('a'), endKey: utf8('b') })
-    t.strictSame(
-      joinedHistory(part, raise(noIngests, [2, 55], [1, 70], [3, 9])).floors,
-      floorsOf([
-        [1, 70],
-        [2, 60],
-        [3, 9],
-      ]),
-    )
-    t.strictSame(encodeIngestHistory(raise(left, [1, 0], [2, 0])), encodeIngestHistory(paused))
-    t.same([encodeIngestHistory(paused)[0], encodeIngestHistory(left)[0]], [1, 2])
-  },
-)
+t.test('raised floors follow splits and merges, never fall, and leave no trace once they are dropped', async t => {
+  const floorsOf = (pairs: [number, number][]) =>
+    new Map(pairs.map(([start, floor]) => [ts(BigInt(start)), ts(BigInt(floor))]))
+  const raise = (history: typeof noIngests, ...pairs: [number, number][]) =>
+    withNote(history, decodeIngestNote(encodeIngestNote({ kind: 'floors', floors: floorsOf(pairs) })))
+  const paused = withNote(noIngests, { kind: 'pause', pauseTs: ts(7n), oldestTs: ts(1n) })
+  const left = raise(raise(paused, [1, 50], [2, 60]), [1, 40])
+  t.strictSame(decodeIngestHistory(encodeIngestHistory(left)), {
+    ...paused,
+    floors: floorsOf([
+      [1, 50],
+      [2, 60],
+    ]),
+  })
+  const part = historyWithin(left, { startKey: utf8('a'), endKey: utf8('b') })
+  t.strictSame(
+    joinedHistory(part, raise(noIngests, [2, 55], [1, 70], [3, 9])).floors,
+    floorsOf([
+      [1, 70],
+      [2, 60],
+      [3, 9],
+    ]),
+  )
+  t.strictSame(encodeIngestHistory(raise(left, [1, 0], [2, 0])), encodeIngestHistory(paused))
+})

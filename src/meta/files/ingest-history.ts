@@ -50,18 +50,21 @@ export const ingestedKeyBytesMax = 64 << 10
 /**
  * The newest destructions are never coalesced, up to these limits, and do not count as ranges above. A log backup needs the exact range
  * and time of each one that it has not logged, and so lets a region have only about half as many of those (`mayAddDestruction`).
- * The log backup of 0.7.0 reads a history of at most 256 ranges.
  */
 export const exactDestructions = { countMax: 192, keyBytesMax: 32 << 10 } as const
 
 // --- queries ---------------------------------------------------------------------------------------------------------
+
+/** A region with such a history stores no record of it. */
+export const isEmptyHistory = ({ ranges, floorTs, gcPauseTs, deletes, floors }: IngestHistory): boolean =>
+  ranges.length === 0 && floorTs === tsZero && (gcPauseTs ?? deletes ?? floors) === undefined
 
 export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs === tsMax
 
 /** A range destruction is recorded as an ingest without versions, which no watch can miss. */
 export const isDestruction = ({ oldestTs }: IngestedRange): boolean => oldestTs === tsMax
 
-/** The `oldestTs` that marks an unsafe recovery. Release 0.5.0 reads it as an ingest, which also stops the streams behind it. */
+/** The `oldestTs` that marks an unsafe recovery. */
 export const recoveryTs = ts(1n)
 
 /** An unsafe recovery may have removed versions of any age from the range, so no stream can continue from before `ingestedTs`. */
@@ -109,7 +112,7 @@ export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, 
  * A change that a leader proposes. `open` names the ranges of running watches, which coalescing avoids. `close` ends
  * all open ranges, and drops those that were ingested up to `safePoint`. `pause` comes in one entry with replayed
  * versions, of which none is older than `oldestTs`. `resume` ends a pause, unless the region has a later one by then.
- * `floors` is for `changedFloors`, and needs the feature `raisedFloors`.
+ * `floors` is for `changedFloors`.
  */
 export type IngestNote =
   | (KeyRange & {
@@ -305,15 +308,14 @@ const coalesced = ([left, right]: Pair): IngestedRange => ({
 
 // --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
 
-const recordVersion = 1
-/** Only a history with floors has this version, so that 0.7.0 reads all others. */
-const floorsVersion = 2
+/** A record of version 1 has no floors. */
+const recordVersion = 2
 const noteKinds = ['open', 'close', 'pause', 'resume', 'floors'] as const
 
 /*
- * Release 0.5.0 has no field for `isStamped`. It must read these bytes, and must lose the flag whenever it could make it untrue, which is
- * when it coalesces ranges. It sorts them by key first, so a record has the flag in its order: the stamped ranges come last, and the first
- * step back in key order shows where they begin. A copy of the first one, with a slightly later start, ensures that step.
+ * A record has no field for `isStamped`, but has the flag in its order: the stamped ranges come last, and the first step back in key order
+ * shows where they begin. A copy of the first one, with a slightly later start, ensures that step. Release 0.5.0 wrote all ranges in key
+ * order, so none of those is stamped.
  */
 function inStoredOrder(ranges: readonly IngestedRange[]): IngestedRange[] {
   const stamped = ranges.filter(one => one.isStamped)
@@ -337,15 +339,14 @@ function fromStoredOrder(stored: readonly IngestedRange[]): IngestedRange[] {
     .sort(byStart)
 }
 
-/** A note has the flag as a watched range without keys, which release 0.5.0 ignores. */
+/** A note has the flag as a watched range without keys. */
 const stampedMark: KeyRange = { start: concatBytes(Uint8Array.of(0xff), utf8('stamped')), end: Uint8Array.of(0) }
 const isStampedMark = ({ start, end }: KeyRange): boolean =>
   equalBytes(start, stampedMark.start) && equalBytes(end, stampedMark.end)
 
 export function encodeIngestHistory(history: IngestHistory): Uint8Array {
   const [{ floorTs, gcPauseTs, deletes, floors }, ranges] = [history, inStoredOrder(history.ranges)]
-  const writer = new ByteWriter('wide').u8(floors === undefined ? recordVersion : floorsVersion)
-  if (floors !== undefined) writeFloors(writer, floors)
+  const writer = writeFloors(new ByteWriter('wide').u8(recordVersion), floors ?? new Map())
   writer.u64(floorTs).uint(ranges.length)
   for (const { start, end, oldestTs, ingestedTs } of ranges)
     writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
@@ -358,7 +359,7 @@ export function encodeIngestHistory(history: IngestHistory): Uint8Array {
 export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistory {
   if (bytes === undefined) return noIngests
   const reader = new ByteReader(bytes, 'ingest history', 'wide')
-  const floors = reader.version(floorsVersion) === floorsVersion ? readFloors(reader) : undefined
+  const floors = reader.version(recordVersion) === recordVersion ? readFloors(reader) : undefined
   const floorTs = ts(reader.u64())
   const ranges: IngestedRange[] = []
   for (let left = reader.uint(); left > 0; left--)

@@ -9,6 +9,7 @@ import {
   encodeIngestHistory,
   historyWithin,
   ingestedRanges,
+  isEmptyHistory,
   joinedHistory,
   noIngests,
   withNote,
@@ -412,7 +413,9 @@ export class Applier {
   #setIngests(state: ReplicaState, ingests: IngestHistory): void {
     if (ingests === state.ingests) return
     state.ingests = ingests
-    this.#writer.put(Cf.Raft, ingestKey(state.region.regionId), encodeIngestHistory(ingests))
+    const key = ingestKey(state.region.regionId)
+    if (isEmptyHistory(ingests)) this.#writer.del(Cf.Raft, key)
+    else this.#writer.put(Cf.Raft, key, encodeIngestHistory(ingests))
   }
 
   #split(state: ReplicaState, parts: readonly SplitPart[]): Applied {
@@ -496,7 +499,7 @@ export function writeNewRegion(writer: BatchWriter, region: Region, merge = noMe
 export function writeRecords(writer: BatchWriter, region: Region, merge: MergeFacts, ingests: IngestHistory): void {
   writer.put(Cf.Raft, regionKey(region.regionId), encodeRegion(region))
   if (merge !== noMerges) writer.put(Cf.Raft, mergeKey(region.regionId), encodeMergeFacts(merge))
-  if (ingests !== noIngests) writer.put(Cf.Raft, ingestKey(region.regionId), encodeIngestHistory(ingests))
+  if (!isEmptyHistory(ingests)) writer.put(Cf.Raft, ingestKey(region.regionId), encodeIngestHistory(ingests))
 }
 
 export const initialApplied = { index: logIndex(initialLog.index), term: term(initialLog.term) }

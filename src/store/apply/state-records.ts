@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { StorageError } from '../../common/errors.js'
 import { logIndex, peerId, regionId, term, ts } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId, Term, Ts } from '../../common/ids.js'
-import { decodeIngestHistory, encodeIngestHistory, noIngests } from '../../meta/files/ingest-history.js'
+import { decodeIngestHistory, encodeIngestHistory } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { readRegion, writeRegion } from '../../common/cluster/region-codec.js'
 import type { Region } from '../../common/cluster/region.js'
@@ -73,12 +73,8 @@ export interface SnapshotData {
 }
 
 const recordVersion = 1
-/** Snapshot data that includes a safe point. Requires the feature `gc`. */
-const gcSnapshotVersion = 2
-/** Snapshot data that includes the merge history. Requires the feature `merge`, as do the states `merged` and `swallowing`. */
-const mergeSnapshotVersion = 3
-/** Snapshot data that includes the ingest history. Requires the feature `ingestHistory`. */
-const snapshotVersion = 4
+/** Each version of a snapshot's data adds one part. Stores write the last, but a Raft log may hold a snapshot of any. */
+const snapshotVersions = { safePoint: 2, merge: 3, ingests: 4 } as const
 const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merged', 'swallowing', 'ending'] as const
 
 const applyKind = 1
@@ -205,33 +201,21 @@ function readAbsorbed(reader: ByteReader): AbsorbedPeer[] {
   return all
 }
 
-/** The oldest version that can hold the data, so that stores without the newer features can read it. */
-function snapshotVersionOf({ safePoint, merge, ingests }: SnapshotData): number {
-  if (ingests !== noIngests) return snapshotVersion
-  if (merge !== noMerges) return mergeSnapshotVersion
-  return safePoint !== tsZero ? gcSnapshotVersion : recordVersion
-}
-
-export function encodeSnapshotData(data: SnapshotData): Uint8Array {
-  const { snapshotId, region, safePoint, merge, ingests } = data
-  const version = snapshotVersionOf(data)
-  const writer = writeRegion(new ByteWriter('wide').u8(version).text(snapshotId), region)
-  if (version >= gcSnapshotVersion) writer.u64(safePoint)
-  if (version >= mergeSnapshotVersion) writeMergeFacts(writer, merge)
-  if (version >= snapshotVersion) writer.bytes(encodeIngestHistory(ingests))
-  return writer.finish()
+export function encodeSnapshotData({ snapshotId, region, safePoint, merge, ingests }: SnapshotData): Uint8Array {
+  const writer = writeRegion(new ByteWriter('wide').u8(snapshotVersions.ingests).text(snapshotId), region)
+  return writeMergeFacts(writer.u64(safePoint), merge).bytes(encodeIngestHistory(ingests)).finish()
 }
 
 /** Decodes snapshot data from another store. @returns undefined if it is malformed */
 export function decodeSnapshotData(bytes: Uint8Array): SnapshotData | undefined {
   try {
     const reader = new ByteReader(bytes, 'snapshot data', 'wide')
-    const version = reader.version(snapshotVersion)
+    const version = reader.version(snapshotVersions.ingests)
     const snapshotId = reader.text()
     const region = readRegion(reader)
-    const safePoint = version < gcSnapshotVersion ? tsZero : ts(reader.u64())
-    const merge = version < mergeSnapshotVersion ? noMerges : readMergeFacts(reader)
-    const ingests = decodeIngestHistory(version < snapshotVersion ? undefined : reader.bytes())
+    const safePoint = version < snapshotVersions.safePoint ? tsZero : ts(reader.u64())
+    const merge = version < snapshotVersions.merge ? noMerges : readMergeFacts(reader)
+    const ingests = decodeIngestHistory(version < snapshotVersions.ingests ? undefined : reader.bytes())
     reader.end()
     return { snapshotId, region, safePoint, merge, ingests }
   } catch (error) {

@@ -73,7 +73,7 @@ export function readMergeFacts(reader: ByteReader): MergeFacts {
   for (let left = reader.uint(); left > 0; left--) {
     taken.push({ regionId: regionId(reader.uint()), by: regionId(reader.uint()), version: reader.uint() })
   }
-  return { merging, taken, takenSince }
+  return merging === undefined && taken.length === 0 && takenSince === 0 ? noMerges : { merging, taken, takenSince }
 }
 
 export const encodeMergeFacts = (facts: MergeFacts): Uint8Array =>
