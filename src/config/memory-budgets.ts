@@ -41,6 +41,8 @@ const writeBuffersPerLimit = 4
 const modestMemtableBytes = 128 * mib
 /** The most workers that a store starts by default. */
 export const workersMax = 8
+/** A push-down worker keeps its rows in reused buffers, and needs only a small young generation. */
+export const workerSemiSpaceBytes = 2 * mib
 
 export interface StoreLimits {
   /** A store's value of a key, before it is fitted. */
@@ -80,12 +82,13 @@ function fittedLimits(limits: StoreLimits, memoryBytes: number): Record<string, 
 /** The defaults of V8, malloc and the Raft log's index that a small share lowers. None of them is a limit at which an allocation fails. */
 function processBudgets(limits: StoreLimits, memoryBytes: number): Record<string, number> {
   const workers = limits.get(workersKey)
-  const heaps = 1 + workers + Math.ceil(workers / 4)
+  // The pool has a quarter as many workers again for short tasks.
+  const workersBytes = (workers + Math.ceil(workers / 4)) * workerSemiSpaceBytes
   // The young generations get an eighth of the share. Each has three semi-spaces, whose size V8 rounds up to a power of two.
-  const semiSpaceBytes = 2 ** Math.floor(Math.log2(memoryBytes / 8 / heaps / 3))
+  const semiSpaceBytes = Math.max(workerSemiSpaceBytes, memoryBytes / 8 / 3 - workersBytes)
   const isStated = limits.isGiven(memoryLimitKey)
   const budgets = {
-    [semiSpaceKey]: Math.max(2 * mib, semiSpaceBytes),
+    [semiSpaceKey]: 2 ** Math.floor(Math.log2(semiSpaceBytes)),
     [mallocTrimKey]: Math.max(2, Math.floor(memoryBytes / 128 / mib)) * mib,
     'raft-engine.memory-limit': Math.max(1, Math.floor(memoryBytes / 16 / mib)) * mib,
     // A host's memory is divided only nominally, and a store may borrow from the others. A stated limit has to hold for garbage too.

@@ -8,7 +8,7 @@ import { raftConfig } from '../../src/config/raft-settings.js'
 import { storeSchema } from '../../src/config/store-schema.js'
 import { memoryOptionsOf } from '../../src/config/tuning-fields.js'
 import { automaticCount, dividedValues, ownResources } from '../../src/supervisor/resources.js'
-import { missingNodeFlags } from '../../src/server/process/nodejs-flags.js'
+import { missingNodeFlags, workerNodeFlags } from '../../src/server/process/nodejs-flags.js'
 
 const [mib, gib] = [2 ** 20, 2 ** 30]
 const [limit, cache, semiSpace] = ['memory-usage-limit', 'storage.block-cache.capacity', 'server.semi-space-size']
@@ -31,7 +31,7 @@ void t.test("a store's limits, heaps and allocator follow from one setting", asy
   t.ok(limits.length >= 12)
   t.ok(limits.reduce((sum, bytes) => sum + bytes) + values.number(cache) <= 768 * mib)
   t.has(values.all(), {
-    [semiSpace]: '8MiB',
+    [semiSpace]: '16MiB',
     'server.malloc-trim-threshold': '8MiB',
     'server.heap-growth-percent': 204,
     'server.heap-growth-limit': '64MiB',
@@ -39,7 +39,24 @@ void t.test("a store's limits, heaps and allocator follow from one setting", asy
   })
   t.equal(values.number(cache), Math.round(gib / 10))
   t.equal(store({ [limit]: '16GiB', [cache]: 0 }).number(cache), 6 * gib)
-  t.equal(store({ [limit]: '16GiB' }, { machine: { ...machine, memoryLimitBytes: gib } }).number(semiSpace), 8 * mib)
+  t.equal(
+    store({ [limit]: '16GiB' }, { machine: { ...machine, memoryLimitBytes: gib / 2 } }).number(semiSpace),
+    8 * mib,
+  )
+})
+
+void t.test("the event loop's young generation gets what the workers' leave of an eighth of the memory", async t => {
+  const sizeOf = (memoryMib: number, workers: number): number =>
+    store({ 'coprocessor.workers': workers }, { machine: { ...machine, memoryLimitBytes: memoryMib * mib } }).number(
+      semiSpace,
+    ) / mib
+  t.same(workerNodeFlags(16 * mib, { version: 'v24.0.0', execArgv: [], env: {} }), ['--max-semi-space-size=2'])
+  // Eight workers and two for short tasks take 10 × 3 × 2 MiB.
+  t.same(
+    [2_048, 864, 863, 640, 256].map(memory => sizeOf(memory, 8)),
+    [16, 16, 8, 4, 2],
+  )
+  t.same([sizeOf(1_024, 2), sizeOf(512, 2)], [16, 8])
 })
 
 void t.test('without the setting only a small machine changes a default, and never for an embedded store', async t => {

@@ -85,7 +85,7 @@ void t.test('real processes', async t => {
   })
 
   await t.test("a node's stores get the flag from their share of memory-usage-limit", async t => {
-    writeFileSync(cluster.path('node.toml'), 'memory-usage-limit = "640MiB"\ncoprocessor.workers = 2\n')
+    writeFileSync(cluster.path('node.toml'), 'memory-usage-limit = "640MiB"\ncoprocessor.workers = 8\n')
     const node = await cluster.node(['--config', 'node.toml', '--addr', '127.0.0.1:0', '--data-dir', 'node'])
     t.equal(node.stores.length, 1)
     t.equal(commandOf(node.stores[0]!.pid)[1], '--max-semi-space-size=4')

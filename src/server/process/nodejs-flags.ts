@@ -1,7 +1,6 @@
 /** The flags that Node needs on its command line to run a store. */
+import { workerSemiSpaceBytes } from '../../config/memory-budgets.js'
 import { defaultMemoryOptions } from '../../config/tuning-fields.js'
-
-const workerSemiSpaceBytes = 2 << 20
 
 type Runtime = Pick<NodeJS.Process, 'execArgv' | 'env' | 'version'>
 
@@ -23,7 +22,7 @@ const flagOf = (semiSpaceBytes: number): string => `--max-semi-space-size=${Math
 
 /**
  * The flags to set in a running store. V8 reads them when it creates a heap, so they hold only for the push-down workers, whose own
- * `resourceLimits` the command line would override. A worker keeps its rows in reused buffers, and needs only a small young generation.
+ * `resourceLimits` the command line would override.
  */
 export function workerNodeFlags(semiSpaceBytes: number, { execArgv, env, version }: Runtime = process): string[] {
   const operators = execArgv.filter(flag => flag !== flagOf(semiSpaceBytes))
