@@ -584,8 +584,7 @@ export interface StoreApi extends RegionStore {
   bootstrapRegion(region: Region): void
   onRaft(envelope: RaftEnvelope): void
   onLinkDown(storeId: StoreId): void
-  /** @param features  those that the other store supports; by default, all of this version */
-  onLinkUp(storeId: StoreId, features?: bigint): void
+  onLinkUp(storeId: StoreId): void
   /** PD's list of stores whose disks are full or nearly full. */
   onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void
   /** PD has a new leader or a new store. The store reports the regions that it leads again, gradually if PD already knows them. */

@@ -108,7 +108,7 @@ export class RaftRouter {
     }
   }
 
-  onLinkUp(storeId: StoreId, _features?: bigint): void {
+  onLinkUp(storeId: StoreId): void {
     this.#ports.shared.neighbours.onLinkUp(storeId)
   }
 }

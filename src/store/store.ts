@@ -8,7 +8,6 @@ import type { PeerRef, Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { knobValue } from '../common/knobs.js'
-import { ownFeatures } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { PdTime, ReadTimes, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
@@ -234,8 +233,8 @@ class Store implements StoreApi {
   onLinkDown(storeId: StoreId): void {
     this.#parts.router.onLinkDown(storeId)
   }
-  onLinkUp(storeId: StoreId, features = ownFeatures): void {
-    this.#parts.router.onLinkUp(storeId, features)
+  onLinkUp(storeId: StoreId): void {
+    this.#parts.router.onLinkUp(storeId)
   }
 
   // --- PD and settings ----------------------------------------------------------------------------------------------

@@ -36,7 +36,6 @@ import type {
   Requests,
   SplitIds,
 } from '../../src/wire/messages.js'
-import { ownFeatures } from '../../src/wire/features.js'
 import { TestDisk, TestEnv, World } from '../pd/kit.js'
 
 /** A row as the raw API stores it. */
@@ -119,8 +118,6 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   /** For the stores that start from now on. */
   topology: Topology | undefined
   nextId = 1_000
-  /** What is on in the cluster. */
-  features = ownFeatures
   snapshots = 0
   /** The stores that PD counts as down. */
   readonly downStores = new Set<number>()
@@ -209,7 +206,6 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     machine.store = store
     if (first !== undefined) store.bootstrapRegion(first)
     store.start()
-    store.onFeatures(this.features)
     return store
   }
 

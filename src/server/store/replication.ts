@@ -159,8 +159,8 @@ function openRaftLinks(
     onSuperseded: () => {
       onSuperseded(storeId)
     },
-    onUp: (to, theirs) => {
-      running()?.store.onLinkUp(to, theirs.features ?? 0n)
+    onUp: to => {
+      running()?.store.onLinkUp(to)
     },
     onDown: to => {
       running()?.store.onLinkDown(to)

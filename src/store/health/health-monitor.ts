@@ -28,7 +28,6 @@ type Shared = Pick<
   | 'later'
   | 'neighbours'
   | 'peers'
-  | 'supports'
   | 'syncLatency'
   | 'timetable'
 >
