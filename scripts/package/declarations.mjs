@@ -25,6 +25,7 @@ async function emitDeclarations(folder) {
     extends: join(packageRoot, 'tsconfig.json'), include: [], files: entries.map(name => join(packageRoot, `${entryPoints[name]}.ts`)),
     compilerOptions: {
       noEmit: false, noCheck: true, incremental: false, tsBuildInfoFile: null, declaration: true, emitDeclarationOnly: true,
+      stripInternal: true,
       typeRoots: [join(packageRoot, 'node_modules/@types')], rootDir: packageRoot, outDir: folder,
     },
   }))

@@ -1,5 +1,6 @@
 import { ignore } from '../common/assert.js'
 import type { Env } from '../common/env.js'
+import type { Ts } from '../common/ids.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import type { Labels } from '../meta/labels.js'
 import type { PdClient } from '../pd/api.js'
@@ -90,14 +91,27 @@ export interface ClientParts {
   readonly tracing?: Tracing | undefined
 }
 
+/** What a program may request from PD directly. */
+export interface ClientPd {
+  /**
+   * Allocates `count` consecutive timestamps, from 1 to 10,000, and returns the first. Concurrent calls are batched. Rejects with
+   * PdUnavailableError if PD does not respond in time, or if the client is closed.
+   */
+  tso(count: number): Promise<Ts>
+}
+
+/** @internal karst's own code sees the whole PD client. The published declarations leave this part of the interface out. */
+// eslint-disable-next-line @typescript-eslint/no-empty-object-type
+export interface ClientPd extends PdClient {}
+
 export const defaultTimeoutMs = 10_000
 
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 export class KarstClient {
   /** The key-value API without transactions. */
   readonly raw: RawClient
-  /** Direct access to PD: timestamps, region routes and administration. */
-  readonly pd: PdClient
+  /** Direct access to PD, for timestamps. */
+  readonly pd: ClientPd
   readonly #pd: PdClient
   readonly #pool: StorePool
   readonly #txn: TxnClient
@@ -110,6 +124,7 @@ export class KarstClient {
   #isClosed = false
   #closing: Promise<void> | undefined
 
+  /** @internal */
   constructor(parts: ClientParts, options: ClientOptions = {}) {
     const { env, pd, openChannel, openTunnel, prefersStoreTimestamps, tracing } = parts
     const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom, isolation } = options
@@ -126,7 +141,7 @@ export class KarstClient {
     this.#pd = pd
     this.#keyspace = keyspace
     const warnings = (this.#warnings = new Warnings(parts.onWarning))
-    this.pd = pdUntil(pd, isClosed, warnings)
+    this.pd = pdUntil(pd, isClosed)
     this.#onClose = parts.onClose
     const aborts = parts.aborts ?? new AbortWatch()
     const { pool, router: direct } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels, tracing })

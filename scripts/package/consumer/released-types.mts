@@ -1,4 +1,4 @@
-// Code that compiled against 0.5.0, and that a new overload can break. It is only compiled.
+// Code that compiled against the previous release, and that a new overload can break. It is only compiled.
 import { integer, rawKeys, txnKeys } from 'karst'
 import type { KarstClient, KeyRangeInput, LargeTransaction, RawClient, Snapshot, Transaction, TxnKeyInput, TxnScanOptions } from 'karst'
 

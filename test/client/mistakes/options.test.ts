@@ -42,7 +42,6 @@ await t.test('every call reports an unknown field once and still runs, but none 
     options => client.snapshot(undefined, options),
     options => client.watch(options),
     async options => await client.fateOf({ startTs: await client.pd.tso(1), primary: Buffer.from('k') }, options),
-    options => client.pd.controlLogBackup({ action: 'status', ...(options as object) }),
     ...[txn, large, snapshot].flatMap((source): ((options: never) => unknown)[] => [
       options => source.get('k', options),
       options => source.batchGet(['k'], options),
