@@ -24,7 +24,7 @@ export interface Field {
   readonly key: string
   readonly kind: FieldKind
   readonly default: Value
-  /** An earlier release accepted any value, so an invalid one is only a warning for a server that has data. */
+  /** An invalid value is only a warning for a server that has data, which may always have run with it. */
   readonly wasIgnored?: true
   /** A choice may be written in upper case too. */
   readonly ignoresCase?: true
@@ -63,7 +63,7 @@ export interface Rule {
   readonly keys: readonly string[]
   /** @returns the error message, or undefined */
   readonly check: (values: Values) => string | undefined
-  /** An earlier release did not enforce this constraint, so a node that already has data only gets a warning. */
+  /** A node that already has data may always have broken this constraint, so it only gets a warning. */
   readonly isForNewData?: true
 }
 

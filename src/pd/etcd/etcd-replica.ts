@@ -160,7 +160,7 @@ export class EtcdReplica {
     if (sequence !== undefined) this.#applied(sequence, result)
   }
 
-  /** Called when a non-etcd command of this member is applied, because it may be the no-op that replaced a barrier. */
+  /** Called when a non-etcd command of this member is applied. */
   onOwnCommand(sequence: number): void {
     this.#applied(sequence, ok({ revision: this.state.history.revision }))
   }
