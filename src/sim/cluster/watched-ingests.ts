@@ -239,7 +239,7 @@ export class WatchedIngests {
     )
     if (lost !== undefined) throw missed(run, lost.key, lost.commitTs)
     this.#isOver = true
-    this.#client.close()
+    void this.#client.close()
   }
 }
 

@@ -173,7 +173,7 @@ export class Watcher {
       }
       await pass()
     }
-    this.#client.close()
+    void this.#client.close()
   }
 
   /**

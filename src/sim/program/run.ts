@@ -186,7 +186,7 @@ export class ProgramRun<S> {
     // The parent's timer resolves it, so that a parent which is paused or killed does not continue.
     const done = new Promise<void>(resolve => (onDone = () => parent.after(0, resolve)))
     this.#start(seat, act, state, () => {
-      seat.client.close()
+      void seat.client.close()
       onDone()
     })
     const kill = (): void => {

@@ -41,7 +41,7 @@ export function openTxnClient(
   return {
     client,
     close: () => {
-      client.close()
+      void client.close()
       pd.close()
       // Pending requests need an event-loop turn to learn that their channel is closed.
       setImmediate(() => setImmediate(node.close))
