@@ -240,7 +240,6 @@ class Store implements StoreApi {
   // --- PD and settings ----------------------------------------------------------------------------------------------
 
   onConfigChanged(): void {
-    this.#parts.leases.onConfigChanged()
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#parts.splitChecker.note(peer)
   }
   onPdForgot(): void {

@@ -169,8 +169,6 @@ export class StoreLeases {
   onLinkDown(storeId: StoreId): void {
     this.#given.get(storeId)?.onLinkDown()
   }
-
-  onConfigChanged(): void {}
 }
 
 function promisesOf(leader: Peer): LeaderPromises {

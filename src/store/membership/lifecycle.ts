@@ -212,7 +212,7 @@ export class Lifecycle {
 
   /** A replica that has missed its removal keeps new ones out of its range, so PD is asked long before `peerStaleMs` has passed. */
   #checkObstacle(peer: Peer | undefined): void {
-    if (peer === undefined || peer.isLeader || peer.isAsleep) return
+    if (peer === undefined || peer.isLeader) return
     const {
       timetable: { ticks },
       timing,

@@ -371,7 +371,6 @@ export class Peer extends PeerStatus implements Locality {
     this.node.endPromise(contactTick)
     this.#leaderContactTick = Math.max(this.#leaderContactTick, contactTick)
   }
-  readonly isAsleep: boolean = false
   /** Whether promises have stopped Raft's timers. */
   get isDormant(): boolean {
     return this.isPromised || this.promises?.isQuiet === true

@@ -120,8 +120,8 @@ export class UnsafeRecovery {
     }
   }
 
-  #hasLeader({ isLeader, isAsleep, leaderlessTicks }: Peer): boolean {
-    return isLeader || isAsleep || leaderlessTicks < this.#shared.timing.electionTicks
+  #hasLeader({ isLeader, leaderlessTicks }: Peer): boolean {
+    return isLeader || leaderlessTicks < this.#shared.timing.electionTicks
   }
 
   readonly carryOut: RpcHandler<'Salvage'> = (step, respond) => {
