@@ -287,7 +287,7 @@ groups:
 
       - alert: KarstProblemPersists
         # The problems that have no alert of their own. Most are normal during an upgrade, a restore or a rebalancing.
-        expr: max by (kind) (karst_pd_problems{kind=~"store-loop-slow|store-low-space|store-clock|store-offline|region-pending-replicas|region-extra-replicas|region-placement|restore-unfinished|groups-unenforced|versions|gc-paused|backup-without-base|backup-base-old|tidb-ddl-owner-shared|tidb-rules-unprefixed"}) > 0
+        expr: max by (kind) (karst_pd_problems{kind=~"store-loop-slow|store-low-space|store-clock|store-offline|region-pending-replicas|region-extra-replicas|region-placement|restore-unfinished|versions|gc-paused|backup-without-base|backup-base-old|tidb-ddl-owner-shared|tidb-rules-unprefixed"}) > 0
         for: 6h
         labels: {severity: warning}
         annotations:

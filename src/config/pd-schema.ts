@@ -145,7 +145,7 @@ const stateFields: readonly Field[] = [
     doc:
       'How the leader confirms that it still leads before it serves timestamps and linearizable reads. quorum costs a round trip to a ' +
       "majority of the members. lease does not, but can lose updates if the leader's machine is paused and its clock stands still. " +
-      'auto is quorum in a new or rebuilt cluster, and lease in one that was created by 0.7.0 or earlier.',
+      'auto is quorum.',
   },
   {
     key: 'tso-save-interval',
@@ -178,9 +178,7 @@ const stateFields: readonly Field[] = [
     kind: 'choice',
     choices: ['auto', 'on', 'off'],
     default: initial.resourceControl,
-    doc:
-      "Whether the rate limits, priorities and background tasks of TiDB's resource groups take effect. auto is on in a cluster that " +
-      'was created by 0.6.0 or later, and off in an upgraded one.',
+    doc: "Whether the rate limits, priorities and background tasks of TiDB's resource groups take effect. auto is on.",
   },
   {
     key: 'schedule.max-store-down-time',
@@ -300,9 +298,7 @@ const stateFields: readonly Field[] = [
     kind: 'choice',
     choices: ['auto', 'on', 'off'],
     default: initial.copysets,
-    doc:
-      "Whether PD keeps each region's voters within a small group of stores, if nodes have several. auto is on in a cluster that was " +
-      'created by 0.6.0 or later, and off in an upgraded one.',
+    doc: "Whether PD keeps each region's voters within a small group of stores, if nodes have several. auto is on.",
   },
   {
     key: 'replication.copyset-width',

@@ -336,14 +336,6 @@ const rows = {
     remedy: "leaves the rule's voters where they are, and replaces lost ones where the other rules allow",
     advice: 'label a store, or change the rule; `karst ctl placement show` lists the rules',
   },
-  /** Of the whole cluster (pd/resource-groups.ts). */
-  'groups-unenforced': {
-    text: 'does not enforce the limits of its resource groups',
-    problem: 'groups-unenforced',
-    remedy: 'nothing: an upgrade does not start to throttle queries',
-    advice:
-      'check the limits, and run `karst ctl config set pd resource-control.enforce=on`; `off` keeps them unenforced',
-  },
   unheard: {
     group: 'liveness',
     text: "has not reported since PD's election",

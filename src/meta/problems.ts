@@ -137,8 +137,6 @@ const rows = {
     impact: 'lasting', alert: 'KarstProblemPersists' },
   'rule-unmatched': { meaning: 'no store matches a placement rule',
     impact: 'lasting', alert: 'KarstRuleUnmatched' },
-  'groups-unenforced': { meaning: 'the limits of resource groups are not enforced',
-    impact: 'lasting', alert: 'KarstProblemPersists' },
   versions: { meaning: 'stores run different versions',
     impact: 'lasting', alert: 'KarstProblemPersists' },
   'gc-paused': { meaning: 'a restore has paused GC',

@@ -7,7 +7,6 @@ import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import type { KnownProblem } from '../meta/problems.js'
-import { hasFeature } from '../wire/features.js'
 import type { GcBarrier, GcStatus, Requests } from '../wire/messages.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
@@ -40,10 +39,9 @@ const isUnlimited = (ttlMs: number): boolean => ttlMs > unlimitedMs / 2
 const unmovedMsMax = 24 * 3_600_000
 /** The least forward jump of the TSO clock that is reported as delaying GC. A smaller one is normal after a restart. */
 const jumpMsMin = 60_000
-/** The name of the requested age among PD's run-time settings, which earlier releases replicate and ignore. */
+/** The name of the requested age among PD's run-time settings. */
 const requestedAge = 'gcRequestedAgeMs'
 const ahead: ServerError = { kind: 'InvalidArgument', reason: 'the timestamp is ahead of PD' }
-const off: ServerError = { kind: 'Unimplemented', what: 'GC safe points, until every node is upgraded' }
 
 const setRequestedAge = (ms: number): PdCommand => ({
   kind: 'changeScheduling',
@@ -87,9 +85,6 @@ export class GcKeeper {
   #isAhead(ts: Ts): boolean {
     return ts > composeTs(Math.ceil(this.#ports.tsoMs()) + 1, 0)
   }
-  get #isOn(): boolean {
-    return hasFeature(this.#ports.state().features, 'gc')
-  }
 
   /** How old the safe point was that an external collector requested last; 0: none is recorded. */
   get #requestedAgeMs(): number {
@@ -123,7 +118,7 @@ export class GcKeeper {
       state,
     } = this.#ports
     const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs, state()]
-    if (gcLifeTimeMs === 0 || expiredMs <= 0 || !this.#isOn || gc.isForeign(nowMs)) return undefined
+    if (gcLifeTimeMs === 0 || expiredMs <= 0 || !state().isBootstrapped || gc.isForeign(nowMs)) return undefined
     const [expired, tidbTs] = [composeTs(expiredMs, 0), oldestTidbTs(state().etcd.history)]
     const byAge = tidbTs !== undefined && tidbTs < expired ? tidbTs : expired
     const [lowest] = gc.barriers(nowMs)
@@ -176,7 +171,7 @@ export class GcKeeper {
 
   /** Why `ts` cannot be a safe point or a barrier. */
   refusal(ts: Ts): ServerError | undefined {
-    return this.#isAhead(ts) ? ahead : this.#isOn ? undefined : off
+    return this.#isAhead(ts) ? ahead : undefined
   }
 
   /**
@@ -187,7 +182,7 @@ export class GcKeeper {
     const isInCharge = this.#barriers().some(
       ({ owner, unmovedMs }) => owner === foreignCollector && unmovedMs !== undefined,
     )
-    if (physicalOf(safePoint) === 0 || isInCharge || !hasFeature(this.#ports.state().features, 'tuning')) return
+    if (physicalOf(safePoint) === 0 || isInCharge) return
     this.#ports.propose(setRequestedAge(Math.max(0, Math.floor(this.#ports.tsoMs()) - physicalOf(safePoint))), () => {})
   }
 
@@ -275,7 +270,6 @@ export class GcKeeper {
       config: { gcLifeTimeMs },
       tsoMs,
     } = this.#ports
-    if (!this.#isOn) return 'not every node supports GC safe points yet'
     if (barriers.some(({ owner }) => owner === foreignCollector)) {
       return `${foreignCollector}: an external collector sets the safe point${this.obstacle && `; ${this.obstacle}`}`
     }

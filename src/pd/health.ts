@@ -35,8 +35,6 @@ export interface HealthPort {
   readonly isSettled: (region: RegionRecord) => boolean
   /** Describes the placement rules that no store matches, if any. */
   readonly unmatchedRules: () => string | undefined
-  /** Names the limits of resource groups that are not enforced, if any. */
-  readonly unenforcedLimits: () => string | undefined
   readonly verdicts: () => ReadonlyMap<StoreId, StoreVerdict>
   readonly memberFindings: (() => readonly Finding[]) | undefined
   readonly gcProblems: () => readonly KnownProblem[]
@@ -262,11 +260,8 @@ export class Health {
     const ofStores = [...verdicts()]
       .filter(([storeId]) => state().stores.get(storeId)?.state !== 'tombstone')
       .flatMap(([storeId, { conditions }]) => findingsOf({ storeId }, conditions))
-    const [rules, limits] = [this.#port.unmatchedRules(), this.#port.unenforcedLimits()]
-    const ofCluster = findingsOf({}, [
-      ...(rules === undefined ? [] : [{ kind: 'rule-unmatched', detail: rules } as const]),
-      ...(limits === undefined ? [] : [{ kind: 'groups-unenforced', detail: limits } as const]),
-    ])
+    const rules = this.#port.unmatchedRules()
+    const ofCluster = findingsOf({}, rules === undefined ? [] : [{ kind: 'rule-unmatched', detail: rules }])
     return withEncryptionCompared([...ofStores, ...(memberFindings?.() ?? []), ...ofCluster])
   }
 

@@ -8,8 +8,7 @@ import type { StoreId, Term } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import { describeFeatures, features as featureBits, hasFeature } from '../wire/features.js'
-import type { Feature } from '../wire/features.js'
+import { describeFeatures } from '../wire/features.js'
 import type { LedRegions, Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import { BoundaryRepair } from './scheduling/boundary-repair.js'
@@ -20,7 +19,6 @@ import type { Finding } from './core/findings.js'
 import { Flows } from './core/flows.js'
 import type { HeatHistory } from './core/heat/heat-history.js'
 import { HeatRecorder } from './core/heat/heat-recorder.js'
-import { isNewCluster, markQuorumDefault, resolveConfirmBy } from './core/leader-proof.js'
 import { Lockout } from './core/lockout.js'
 import type { Nodes } from './core/stores/nodes.js'
 import type { Operators } from './core/operators/operators.js'
@@ -36,7 +34,7 @@ import { OperatorDispatch } from './scheduling/operator-dispatch.js'
 import { PlacementKeeper } from './scheduling/placement-keeper.js'
 import { RegionMerger } from './scheduling/region-merger.js'
 import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
-import { markNewCluster, ResourceGroups } from './resource-groups.js'
+import { ResourceGroups } from './resource-groups.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
 import { RegionPatrol } from './regions/region-patrol.js'
@@ -71,7 +69,7 @@ export interface LeadershipPort {
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 
-/** The PD leader's in-memory state. Created when a term's leader is ready, and dropped when it steps down. */
+/** The PD leader's in-memory state. Created when a term's leader is ready and the state has the floor, and dropped when it steps down. */
 export class Leadership {
   /** The regions that stores have confirmed to this leader. Clients are served from `routes`, which may hold more. */
   readonly tree = new RegionTree()
@@ -133,7 +131,6 @@ export class Leadership {
       idBound: () => state().idBound,
       takeId: () => this.ids.take(),
       nodes: () => state().nodes,
-      hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
       settings: () => state().scheduling,
       leadsNot: store => this.coordinator.leaderBar(store),
       isBarred: store => this.coordinator.cluster.conditions.of(store).replicaBar !== undefined,
@@ -210,7 +207,6 @@ export class Leadership {
       nowMs: () => this.#nowMs,
       isSettled: region => this.scheduler.settled.has(region),
       unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
-      unenforcedLimits: () => this.groups.unenforced(),
       verdicts: () => this.coordinator.cluster.conditions.refresh(),
       memberFindings,
       gcProblems: () => this.gc.problems(),
@@ -238,7 +234,6 @@ export class Leadership {
         isOutsideCopysets: this.scheduler.outsideCopysets(),
         isGranted: keyspace => grantsOf(state().registry).accessTo(keyspace) !== undefined,
       }),
-      isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })
   }
 
@@ -254,7 +249,7 @@ export class Leadership {
   }
   /** The value of `leadership.confirm-by` that is in effect. */
   get confirmBy(): 'quorum' | 'lease' {
-    return resolveConfirmBy(this.config.confirmBy, this.#port.state())
+    return this.config.confirmBy === 'lease' ? 'lease' : 'quorum'
   }
   get tso(): TsoOracle {
     return this.timestamps.oracle
@@ -301,43 +296,13 @@ export class Leadership {
     this.#tombstoneEmptyStores()
   }
 
-  /** Why a feature that is not enabled cannot be enabled now. */
-  obstacleTo(feature: Feature): RequestError | undefined {
-    const state = this.#port.state()
-    if (hasFeature(state.features, feature)) return undefined
-    const lacking = this.features.lacking(featureBits[feature], state, this.#port.memberFeatures())
-    if (lacking.length === 0) return state.isBootstrapped ? undefined : invalid('the cluster has no store yet')
-    return invalid(
-      `this needs the feature \`${feature}\` on every node, and these are older or have not reported to PD's leader: ` +
-        `${lacking.join(', ')}. Upgrade or start them first`,
-    )
-  }
-
-  /** Enables one of `onDemandFeatures`, unless it is enabled. */
-  demand(feature: Feature, done: (refusal: ServerError | undefined) => void): void {
-    const isEnabled = (): boolean => hasFeature(this.#port.state().features, feature)
-    const obstacle = this.obstacleTo(feature)
-    if (obstacle !== undefined || isEnabled()) return done(obstacle)
-    this.#enableFeatures(featureBits[feature], () => {
-      done(isEnabled() ? undefined : { kind: 'ServerIsBusy', reason: 'PD is enabling a feature', backoffMs: 100 })
-    })
-  }
-
-  #enableFeatures(demanded = 0n, done?: () => void): void {
+  #enableFeatures(): void {
     const { env, state, memberFeatures, propose } = this.#port
-    const features = this.features.next(state(), memberFeatures(), demanded)
-    if (features === 0n) return done?.()
+    const features = this.features.next(state(), memberFeatures())
+    if (features === 0n) return
     env.log('info', 'pd.features-on', { features: describeFeatures(features) })
-    // A cluster that already has features was started by an earlier release, which did not record its ingests. A rebuilt one may have been.
-    const isNew = isNewCluster(state())
-    const isLate = hasFeature(features, 'ingestHistory') && !isNew
-    // The marks precede the features in the log. If one is lost, they are too, and the next leader proposes them all.
-    if (isNew && hasFeature(features, 'tuning'))
-      for (const mark of [markNewCluster, markQuorumDefault]) propose(mark, () => {})
-    const since = isLate && { historySinceMs: Math.floor(this.timestamps.clockMs) }
-    propose({ kind: 'enableFeatures', features, ...since }, result => {
+    propose({ kind: 'enableFeatures', features }, result => {
       if (result?.ok !== true) this.features.failed(features)
-      done?.()
     })
   }
 

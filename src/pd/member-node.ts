@@ -54,8 +54,6 @@ export interface MemberNode {
   readonly preference: LeaderPreference
   readonly directory: MemberDirectory
   readonly etcd: EtcdMember
-  /** The features that another member has reported, or undefined if it has not. */
-  featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]
   notLeader(): ServerError
   confirmLeadership(done: (result: Result<Leadership, ServerError>) => void, client?: Client, proof?: LeaderProof): void

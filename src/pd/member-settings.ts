@@ -1,7 +1,7 @@
 /**
  * Each PD member has its own configuration file, and the leader's applies. For two settings that would destroy data as
  * soon as a member with a lower value is elected, so each member records its values in the replicated state, and the
- * leader uses the highest. The records are run-time settings with names of their own, which older releases ignore.
+ * leader uses the highest. The records are run-time settings with names of their own.
  */
 import type { PdConfig } from './config.js'
 import type { Setting } from './core/schedule/tuning.js'

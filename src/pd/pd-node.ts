@@ -10,7 +10,7 @@ import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { RaftLog } from '../engine/api.js'
 import type { RaftLinks, RpcChannel } from '../transport/api.js'
-import { describeFeatures, hasFeature, ownFeatures } from '../wire/features.js'
+import { describeFeatures, floor, hasFloor, ownFeatures } from '../wire/features.js'
 import type { Member, RaftEnvelope } from '../wire/messages.js'
 import { memberRefreshMs } from './api.js'
 import { checkPdConfig, defaultPdConfig } from './config.js'
@@ -18,6 +18,7 @@ import type { PdConfig, PdMember } from './config.js'
 import { ClusterState } from './core/cluster-state.js'
 import { decodeProposal, encodeProposal, tooOld } from './core/commands.js'
 import type { EtcdProposal, PdCommand } from './core/commands.js'
+import { floorCommands } from './core/migrations/floor.js'
 import { EtcdReplica } from './etcd/etcd-replica.js'
 import { Confirmations } from './group/confirmations.js'
 import { Greetings } from './group/greetings.js'
@@ -122,6 +123,7 @@ export class PdNode implements MemberNode, RegistrySource {
   /** The features from each member's Hello. */
   readonly #memberFeatures = new Map<number, bigint>()
   readonly #registryListeners = new Set<() => void>()
+  #isEnablingFloor = false
   #isStopped = false
   /** Serves all PD requests. Pass `server.handlers` to a listener. */
   readonly server: PdServer
@@ -153,8 +155,6 @@ export class PdNode implements MemberNode, RegistrySource {
       memberId: deps.memberId,
       group: () => this.#group,
       priorityOf: id => this.#state.leaderPriorityOf(id),
-      // Serving without the lease has no feature of its own. It came in the same release as this one.
-      needsLease: id => !hasFeature(this.featuresOf(id) ?? ownFeatures, 'nodeState'),
     })
     this.#confirmations = new Confirmations({
       env: deps.env,
@@ -250,9 +250,6 @@ export class PdNode implements MemberNode, RegistrySource {
   /** @param features  from the other member's Hello */
   onLinkUp(memberId: number, features: bigint): void {
     this.#memberFeatures.set(memberId, features)
-  }
-  featuresOf(memberId: number): bigint | undefined {
-    return this.#memberFeatures.get(memberId)
   }
   onLinkDown(memberId: number): void {
     this.preference.onLost(memberId)
@@ -432,7 +429,22 @@ export class PdNode implements MemberNode, RegistrySource {
     }
     const isOver = !this.#group.isReadyLeader || this.#leadership?.term !== term
     if (this.#leadership !== undefined && isOver) this.#endLeadership()
-    if (this.#leadership === undefined && this.#group.isReadyLeader && !this.#isStopped) this.#beginLeadership()
+    if (this.#leadership !== undefined || !this.#group.isReadyLeader || this.#isStopped) return
+    if (hasFloor(this.#state.features)) this.#beginLeadership()
+    else this.#enableFloor()
+  }
+
+  /** A leader serves nothing until its state has the floor. If Raft drops a proposal, the next tick tries again. */
+  #enableFloor(): void {
+    if (this.#isEnablingFloor) return
+    const { settings, features } = floorCommands(this.#state, this.config)
+    if (this.#append(settings) === undefined) return
+    this.#env.log('info', 'pd.features-on', { features: describeFeatures(floor & ~this.#state.features) })
+    this.#isEnablingFloor = true
+    this.propose(features, result => {
+      this.#isEnablingFloor = false
+      if (result?.ok === true) this.#onChange()
+    })
   }
 
   #beginLeadership(): void {
@@ -487,6 +499,7 @@ export class PdNode implements MemberNode, RegistrySource {
   }
 
   #onTick(): void {
+    if (this.#group.isReadyLeader && !hasFloor(this.#state.features)) this.#enableFloor()
     this.#leadership?.onTick()
     const { retiredMembers, awaitedMembers } = this.#state
     if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
@@ -509,7 +522,7 @@ export class PdNode implements MemberNode, RegistrySource {
   #recordSettings(): void {
     const nowMs = this.#env.clock.monotonicMs()
     const { leaderId, isReadyLeader: isLeader } = this.#group
-    if (nowMs - this.#recordedAtMs < announceMs || leaderId === 0 || !hasFeature(this.#state.features, 'tuning')) return
+    if (nowMs - this.#recordedAtMs < announceMs || leaderId === 0) return
     this.#recordedAtMs = nowMs
     const member = { memberId: this.memberId, config: this.config, memberIds: this.#group.memberIds, isLeader }
     const settings = recordChanges(member, this.#state.scheduling.tuning.settings)

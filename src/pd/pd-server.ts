@@ -5,7 +5,6 @@ import { err, ok } from '../common/result.js'
 import type { StoreId } from '../common/ids.js'
 import { handlersOf } from '../transport/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../transport/api.js'
-import { hasFeature } from '../wire/features.js'
 import type { RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta } from '../wire/messages.js'
 import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/regions/region-record.js'
@@ -129,8 +128,6 @@ export class PdServer {
     return this.#asLeader<N>((leadership, request, respond, context) => {
       const { guard } = leadership
       const store = context.role === 'store' && context.nodeId !== 0 ? (context.nodeId as StoreId) : undefined
-      // A store of an older version has no position to report.
-      if (!guard.isOpen && store !== undefined && !hasFeature(context.features, 'pdEpochs')) guard.confirm(store)
       if (guard.isOpen) handle(leadership, request, respond, context)
       // NotLeader makes a store look for the leader and send it a heartbeat.
       else respond(err(store === undefined || guard.isConfirmedBy(store) ? unverified : this.#node.notLeader()))

@@ -9,7 +9,6 @@ import type { GroupSettings } from '../kvproto/group-settings.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
-import type { PdCommand } from './core/commands.js'
 import type { KeyValue } from './core/etcd/types.js'
 import { afterAllKeys } from './core/key-text.js'
 import { TokenBucket } from './core/token-bucket.js'
@@ -24,18 +23,8 @@ export interface ResourceGroupPorts {
 const span = { start: groupKeyPrefix, end: groupKeyPrefix + afterAllKeys }
 /** The rate that TiKV's PD gives a group without one. */
 const defaultRate = 10_000
-const namedLimitsMax = 10
 /** Limits on what each heartbeat response carries. TiDB allows background settings only in the default group, and has six job types. */
 const backgroundMax = { groups: 16, jobTypes: 16, jobTypeLength: 64 }
-
-/**
- * Marks a new cluster, in which `auto` enforces the groups and turns copysets on. The mark is kept among the run-time settings, which
- * earlier releases replicate and ignore, so it does not prevent a rollback.
- */
-export const markNewCluster: PdCommand = {
-  kind: 'changeScheduling',
-  change: { kind: 'configure', settings: { createdWithResourceControl: true } },
-}
 
 /** @returns undefined for a group that is burstable or unlimited */
 function limitOf({ fillRate, burstLimit }: GroupSettings): RateLimit | undefined {
@@ -71,8 +60,7 @@ export class ResourceGroups {
   }
 
   get #isEnforced(): boolean {
-    const { config, state } = this.#ports
-    return state().scheduling.tuning.isOn(config.resourceControl)
+    return this.#ports.config.resourceControl !== 'off'
   }
 
   /** The stored groups, which are decoded again when one of them has changed. */
@@ -96,15 +84,6 @@ export class ResourceGroups {
   /** For the response to a store's heartbeat. undefined: groups are not enforced. */
   get forStores(): ResourceControl | undefined {
     return this.#isEnforced ? { isEnforced: true, background: this.#current.background } : undefined
-  }
-
-  /** Names the limits that are not enforced, unless an operator has chosen that. */
-  unenforced(): string | undefined {
-    if (this.#isEnforced || this.#ports.config.resourceControl === 'off') return undefined
-    const limits = [...this.#current.limits]
-    if (limits.length === 0) return undefined
-    const named = limits.slice(0, namedLimitsMax).map(([name, { rate }]) => `${name} (${rate} RU/s)`)
-    return named.join(', ') + (limits.length > named.length ? ` and ${limits.length - named.length} more` : '')
   }
 
   /** A group without a limit gets no grant. */

@@ -1,6 +1,5 @@
 import type { Env } from '../common/env.js'
 import type { StoreId } from '../common/ids.js'
-import { hasFeature } from '../wire/features.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 
@@ -82,12 +81,8 @@ export class RestoreGuard {
     for (const { needsOpen, run } of this.#waiting.splice(0)) this.when(needsOpen, run)
   }
 
-  get #isRecording(): boolean {
-    return hasFeature(this.#ports.state().features, 'pdEpochs')
-  }
-
   #isReady(needsOpen: boolean): boolean {
-    return (this.#isOpen || !needsOpen) && (!this.#isRecording || this.#ports.state().epochs.token === this.#token)
+    return (this.#isOpen || !needsOpen) && this.#ports.state().epochs.token === this.#token
   }
 
   /** The stores that have ever started and are not tombstones. */
@@ -104,8 +99,7 @@ export class RestoreGuard {
 
   #record(): void {
     const { epochs } = this.#ports.state()
-    if (!this.#isRecording || this.#isProposing || (epochs.token === this.#token && epochs.isVerified === this.#isOpen))
-      return
+    if (this.#isProposing || (epochs.token === this.#token && epochs.isVerified === this.#isOpen)) return
     this.#isProposing = true
     this.#ports.propose({ kind: 'recordEpoch', token: this.#token, isVerified: this.#isOpen }, result => {
       this.#isProposing = false

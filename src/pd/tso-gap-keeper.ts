@@ -1,7 +1,6 @@
 import type { TsoGap } from '../meta/tso-gaps.js'
 import { physicalOf } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
-import { hasFeature } from '../wire/features.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { historyBreaksOf, recordBreaks } from './core/history-breaks.js'
@@ -27,8 +26,8 @@ export class TsoGapKeeper {
   /** Create it before the leadership proposes anything else. @param startMs  no timestamp of the leadership is below this */
   constructor(ports: GapPorts, startMs: number) {
     this.#ports = ports
-    const { tsoResumeMs: fromMs, features, incarnations, gc, scheduling } = ports.state()
-    if (startMs <= fromMs || incarnations.size === 0 || !hasFeature(features, 'tuning')) return
+    const { tsoResumeMs: fromMs, incarnations, gc, scheduling } = ports.state()
+    if (startMs <= fromMs || incarnations.size === 0) return
     // No consumer can continue from below the GC safe point.
     const gaps = historyBreaksOf(scheduling.tuning).tsoGaps.filter(({ toMs }) => toMs > physicalOf(gc.safePoint))
     this.#before = { gaps, incarnations: new Map(incarnations) }

@@ -23,7 +23,7 @@ import { loopbackPorts } from '../runtime/network/loopback-ports.js'
 import { PdProcess } from './pd/pd-member.js'
 import type { ClusterSecret } from '../transport/auth/handshake.js'
 import type { TlsOptions } from '../transport/tls/credentials.js'
-import { untilFeatures, untilSettled } from './settled.js'
+import { untilSettled } from './settled.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import { MemoryLogDisk, MemoryStoreDisk, openLogOnDisk, openStoreOnDisk } from '../datadir/storage.js'
 import type { StoreFaults } from './process/store-faults.js'
@@ -226,9 +226,6 @@ class LocalCluster implements Cluster {
       this.#checkOpen()
       if (stores === 0) return
       await this.settled(timeoutMs)
-      await untilFeatures(() =>
-        this.#pd.some(({ node }) => node?.isServing === true && node.node.state.features !== 0n),
-      )
     }
     await Promise.race([run(), late]).finally(() => {
       realTime.clearTimeout(timer!)

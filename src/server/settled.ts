@@ -4,7 +4,6 @@ import { StartupError } from '../runtime/process/startup-error.js'
 import { realTime } from '../common/real-time.js'
 
 const checkMs = 20
-const featureChecksMax = 100
 
 function isSettled({ region, leader }: RegionRoute, replicas: number): boolean {
   const voters = region.peers.filter(peer => peer.role === 'voter').length
@@ -31,15 +30,4 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
       realTime.setTimeout(resolve, checkMs)
     })
   }
-}
-
-/**
- * PD enables a new cluster's features at its next tick, and refuses GC barriers, merges and placement rules until then. The wait is
- * bounded, because an absent store of an older release delays them until it is removed.
- */
-export async function untilFeatures(areEnabled: () => boolean): Promise<void> {
-  for (let checks = 0; checks < featureChecksMax && !areEnabled(); checks++)
-    await new Promise<void>(resolve => {
-      realTime.setTimeout(resolve, checkMs)
-    })
 }

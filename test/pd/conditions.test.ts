@@ -20,7 +20,6 @@ import { useSteadyClock } from '../steady-clock.js'
 import { play } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 import { elections, leaderCounts, leadershipOf, playSpread, slowLinks } from './conditions-kit.js'
-import { forgetThatItIsNew, putGroup } from './resource-groups-kit.js'
 
 const forever = 3_600_000
 
@@ -207,15 +206,6 @@ const cases: Record<ConditionKind, Case> = {
     },
     problem: 'rule-unmatched',
     event: 'rule-unmatched',
-    listed: 'once',
-    leaders: 'stay',
-  },
-  'groups-unenforced': {
-    strike: async c => {
-      await forgetThatItIsNew(c)
-      await putGroup(c, 'batch', 100)
-    },
-    problem: 'groups-unenforced',
     listed: 'once',
     leaders: 'stay',
   },

@@ -162,26 +162,6 @@ t.test('a change names who made it, over either protocol and through a follower'
   )
 })
 
-t.test('while a node lacks the feature, nothing is replicated; afterwards the events of the upgrade are', async t => {
-  const shape = { members: 3, stores: 3, hasEvents: true, storeFeatures: ownFeatures & ~features.events }
-  await play(t, shape, async cluster => {
-    await cluster.pd.reportEvents({ events: [sample(1)], sentAtMs: 1, isBySender: false })
-    shape.storeFeatures = ownFeatures
-    for (const name of ['store-1', 'store-2', 'store-3']) {
-      await cluster.sleep(5_000)
-      t.has(await cluster.pd.getEvents({ ...allEvents, kind: 'sample' }), { count: 1, isDurable: false })
-      for (const { state } of cluster.members.values()) t.ok(state.events.isEmpty && state.encode()[0]! < 14)
-      await cluster.stop(name)
-      await cluster.startStore(name)
-    }
-    await cluster.sleep(10_000)
-    cluster.kill(cluster.leader)
-    await untilEvent(cluster, 'pd-leader', 2)
-    t.has(await cluster.pd.getEvents({ ...allEvents, kind: 'store-restarted' }), { count: 3, isDurable: true })
-    t.equal((await eventsOf(cluster, { kind: 'sample' })).length, 1)
-  })
-})
-
 t.test('a report waits for PD, keeps its time, counts once, and is cut to the limits', async t => {
   await play(t, { members: 1, stores: 1, hasEvents: true }, async cluster => {
     const { pd, env } = cluster

@@ -52,44 +52,6 @@ for (const rttMs of isLong ? [510, 1_000, 2_000] : [2_000])
     await kit.timestamps(1_000)
   })
 
-/** Makes b and c look like members of 0.4.0 to a. They report their lowest round trip of the last 30 s. */
-function reportAsOlderRelease(kit: DegradedPd, majorityRttMs: number): void {
-  for (const zone of 'bc') {
-    kit.host(zone).pd!.preference.report = () => ({ majorityRttMs })
-    kit.host('a').pd!.onLinkUp(kit.zones.memberId(zone), ownFeatures & ~features.nodeState)
-  }
-}
-
-DegradedPd.test(
-  'a member of 0.4.0, which serves only under its lease, takes over only if it is near',
-  async (t, kit) => {
-    const { term, zones } = kit
-    reportAsOlderRelease(kit, nearMs)
-    kit.setDistance('abc', 600)
-    await kit.timestamps(12_000)
-    t.equal(kit.term, term, 'its report predates the delay')
-
-    reportAsOlderRelease(kit, 600)
-    await zones.pd.setLeaderPriority(zones.memberId('b'), 9)
-    await zones.cluster.pause(35_000)
-    await t.rejects(zones.pd.transferPdLeader(zones.memberId('b')), /older release/)
-    t.equal(kit.term, term, 'it is too far for its lease')
-
-    zones.cluster.geography.setPath('b', 'c', { rttMs: nearMs })
-    reportAsOlderRelease(kit, nearMs)
-    await zones.until('another member leads', () => /[bc]/.test(zones.pdLeader()), 20_000)
-  },
-)
-
-if (isLong)
-  DegradedPd.test('a member of 0.4.0 does not take over at a distance that it cannot measure', async (t, kit) => {
-    const { term } = kit
-    reportAsOlderRelease(kit, nearMs)
-    kit.setDistance('abc', 1_200)
-    await kit.zones.cluster.pause(60_000)
-    t.equal(kit.term, term)
-  })
-
 DegradedPd.test('a member that restarts 2 s away from the others connects to them again', async (t, kit) => {
   const { cluster } = kit.zones
   kit.setDistance('abc', 2_000)

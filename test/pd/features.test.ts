@@ -1,14 +1,11 @@
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId, storeId } from '../../src/common/ids.js'
-import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { decodeProposal, encodeProposal } from '../../src/pd/core/commands.js'
-import { features, onDemandFeatures, ownFeatures as supported } from '../../src/wire/features.js'
+import { ownFeatures } from '../../src/wire/features.js'
 import { Group, World, must, mustOk } from './kit.js'
 import { beat, peer, region, stats, store } from './samples.js'
 
-/** The features that PD enables without a request. */
-const ownFeatures = supported & ~onDemandFeatures
 /** A version of karst to come knows this, too. */
 const later = 1n << 40n
 const next = ownFeatures | later
@@ -95,7 +92,7 @@ t.test(
       /store \d+ runs a version of karst that is too old .* number 40 .*start it with the version/,
     )
     const { first: third } = mustOk(group, 'AllocId', { count: 1 })
-    t.match(stores.starts(third, 0n), /too old.* clusterFeatures, .*number 40/)
+    t.match(stores.starts(third, ownFeatures), /too old.* number 40/)
 
     group.kill(group.awaitLeader())
     t.equal(stores.beats(first, next), next, 'the next leader knows')
@@ -104,51 +101,25 @@ t.test(
   },
 )
 
-t.test('PD remembers when an upgraded cluster began to record ingests, and a new one has no such time', async t => {
-  const sinceMs = (group: Group, id: number): number | undefined => {
-    const request = { stats: stats(id), incarnation: 0, tsoBoundMs: 0 }
-    const response = must(group, 'StoreHeartbeat', request, { role: 'store', nodeId: id, features: ownFeatures })
-    return response.ok ? response.value.historySinceMs : undefined
-  }
-  const fresh = begin(1, 1, () => ownFeatures)
-  const only = fresh.stores.bootstrap(ownFeatures)
-  fresh.stores.on({ [only]: ownFeatures })
-  t.equal(sinceMs(fresh.group, only), 0)
-
-  const { group, stores } = begin(1, 3, () => ownFeatures)
-  const older = ownFeatures & ~features.ingestHistory
-  const first = stores.bootstrap(older)
-  stores.on({ [first]: older })
-  const nowMs = (): number => mustOk(group, 'Tso', { count: 1 }).physicalMs
-  const beforeMs = nowMs()
-  stores.on({ [first]: ownFeatures })
-  const since = sinceMs(group, first)!
-  t.ok(beforeMs <= since && since <= nowMs())
-  const leader = group.awaitLeader()
-  t.equal(ClusterState.decode(leader.node!.state.encode()).historySinceMs, since)
-  group.kill(leader)
-  t.equal(sinceMs(group, first), since, 'the next leader knows')
-})
-
 t.test('a silent store blocks a new feature until it is a tombstone', async t => {
   const { group, stores } = begin(2, 1, () => next)
-  const first = stores.bootstrap(0n)
-  const second = stores.joins(0n)
+  const first = stores.bootstrap(ownFeatures)
+  const second = stores.joins(ownFeatures)
   group.kill(group.members[0]!)
   group.start(group.members[0]!)
-  t.equal(stores.on({ [first]: next }), 0n, 'nobody knows what the second store is now')
+  t.equal(stores.on({ [first]: next }), ownFeatures, 'nobody knows what the second store is now')
   mustOk(group, 'PutStore', { store: store(second, { state: 'offline' }), force: false, incarnation: 0, previous: [] })
   mustOk(group, 'PutStore', { store: store(second, { state: 'tombstone' }), force: true, incarnation: 0, previous: [] })
   t.equal(stores.on({ [first]: next }), next)
 })
 
 t.test('members of PD count, too: no command that one of them cannot read is proposed', async t => {
-  const { world, group, stores } = begin(3, 3, at => (at === 2 ? 0n : next))
+  const { world, group, stores } = begin(3, 3, at => (at === 2 ? ownFeatures : next))
   const first = stores.bootstrap(next)
-  t.equal(stores.on({ [first]: next }), 0n)
+  t.equal(stores.on({ [first]: next }), ownFeatures)
   const old = group.members[2]!
   group.kill(old)
-  t.equal(stores.on({ [first]: next }), 0n, 'it may come back as it was')
+  t.equal(stores.on({ [first]: next }), ownFeatures, 'it may come back as it was')
   old.features = next
   group.start(old)
   t.equal(stores.on({ [first]: next }), next)
@@ -207,11 +178,8 @@ t.test('an operator that the leading store does not know is given up at once', a
 })
 
 t.test('a command of a later version says so', async t => {
-  const bytes = encodeProposal(
-    { incarnation: 1, sequence: 1 },
-    { kind: 'enableFeatures', features: features.clusterFeatures },
-  )
-  t.same(decodeProposal(bytes).command, { kind: 'enableFeatures', features: features.clusterFeatures })
+  const bytes = encodeProposal({ incarnation: 1, sequence: 1 }, { kind: 'enableFeatures', features: later })
+  t.same(decodeProposal(bytes).command, { kind: 'enableFeatures', features: later })
   bytes[3] = 200
   t.throws(
     () => decodeProposal(bytes),
@@ -219,15 +187,3 @@ t.test('a command of a later version says so', async t => {
   )
   t.throws(() => decodeProposal(utf8('x')), /version/)
 })
-
-t.test(
-  'a PD that was rebuilt from stores that knew of no features does not take the cluster for a new one',
-  async t => {
-    const { group, stores } = begin(1, 1, () => ownFeatures)
-    const { state } = group.awaitLeader().node!
-    Object.defineProperty(state, 'generation', { value: 1 })
-    const beforeMs = mustOk(group, 'Tso', { count: 1 }).physicalMs
-    t.equal(stores.on({ [stores.bootstrap(ownFeatures)]: ownFeatures }), ownFeatures)
-    t.ok(state.historySinceMs >= beforeMs)
-  },
-)

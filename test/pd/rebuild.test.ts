@@ -4,11 +4,10 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.js'
 import { historyBreaksOf } from '../../src/pd/core/history-breaks.js'
 import type { HistoryBreaks } from '../../src/pd/core/history-breaks.js'
-import { resolveConfirmBy } from '../../src/pd/core/leader-proof.js'
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
 import type { StoreSurvey } from '../../src/wire/messages.js'
-import { features } from '../../src/wire/features.js'
+import { features, floor } from '../../src/wire/features.js'
 import { Model, command } from './model-kit.js'
 import { peer, region, store } from './samples.js'
 
@@ -118,7 +117,7 @@ t.test('its pause can be ended although stores that were started since remember 
   const model = new Model(0)
   model.pd.state = ClusterState.rebuild(rebuild(survey(1, [left, right])).parts, new Map(), [])
   model.pd.changeLeader()
-  t.match(model.ask('ChangeScheduling', command('add', 'shuffle-leader')), { error: { kind: 'Unimplemented' } })
+  t.equal(model.pd.state.features, floor)
   model.steer('resume', 'all')
   t.notOk(model.pd.state.scheduling.isPaused)
 })
@@ -135,12 +134,13 @@ t.test('a rebuilt PD knows from when ingests were recorded, or trusts nothing be
     stateOf(recording, { historySinceMs: 0 }).historySinceMs >= nowMs,
     'a store from before the upgrade does not count',
   )
-  t.equal(stateOf({}, {}).historySinceMs, 0, 'members of an older release can still read the state')
+  t.ok(stateOf({}, {}).historySinceMs >= nowMs, 'no store has heard from PD since its start')
 })
 
-t.test('a rebuilt PD confirms timestamps by quorum', async t => {
-  const { parts } = rebuild(survey(1, [left, right], { features: features.tuning }))
-  t.equal(resolveConfirmBy('auto', ClusterState.decode(ClusterState.rebuild(parts, new Map(), []).encode())), 'quorum')
+t.test('a rebuilt PD has the defaults of a new one, also under a leader of 0.8.0', async t => {
+  const { parts } = rebuild(survey(1, [left, right]))
+  const { settings } = ClusterState.decode(ClusterState.rebuild(parts, new Map(), []).encode()).scheduling.tuning
+  t.has(settings, { createdWithQuorumRounds: true, createdWithResourceControl: true })
 })
 
 t.test('a rebuilt PD keeps the TSO gaps that any store knows, and reports a lost log backup task', async t => {

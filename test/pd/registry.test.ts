@@ -9,7 +9,6 @@ import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { rebuiltRegistry } from '../../src/pd/core/registry-restore.js'
 import { RestoreService } from '../../src/tenancy/pd/restore-service.js'
 import type { RpcHandlerContext } from '../../src/transport/api.js'
-import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
 import type { RpcResult } from '../../src/wire/messages.js'
 import { play } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
@@ -41,13 +40,10 @@ t.test('a rebuilt PD takes the newest copy, without the grants', async t => {
   t.equal(rebuiltRegistry([undefined]).revision, 0)
 })
 
-t.test('the first change enables the feature, and every node has a change when it returns', t =>
+t.test('every node has a change when it returns', t =>
   play(t, { members: 3, stores: 3 }, async c => {
     const state = (): ClusterState => c.members.get(c.leader)!.state
-    await c.until('the other features', () => hasFeature(state().features, 'events'))
-    t.notOk(hasFeature(state().features, 'registry'), 'a rollback is still possible')
     t.same(await change(c, entry('a', '1')), ok({ unconfirmed: [] }))
-    t.ok(hasFeature(state().features, 'registry'))
     for (const store of c.stores.keys()) t.same(copyOf(c, store).entries(), [entry('a', '1')])
     t.same(ClusterState.decode(state().encode()).registry.entries(), [entry('a', '1')])
     t.match(await change(c, entry('large', 'x'.repeat(registryLengthMax))), { error: { kind: 'LimitExceeded' } })
@@ -150,12 +146,5 @@ t.test("a restore's history counts only once the connected stores have it, for a
     t.equal(await begin(3), 'ServerIsBusy')
     await c.sleep(21_000)
     t.same([await begin(3), keptBy(3)], ['ok', ['store-1', 'store-2']])
-  }),
-)
-
-t.test('nothing is accepted while a store runs an older release', t =>
-  play(t, { members: 1, stores: 1, storeFeatures: ownFeatures & ~features.registry }, async c => {
-    t.match(await change(c, entry('a', '1')), { error: { kind: 'InvalidArgument', reason: /older .*: store 1\./ } })
-    t.equal(c.members.get(c.leader)!.state.registry.revision, 0)
   }),
 )

@@ -27,9 +27,3 @@ export const configure = (c: Cluster, settings: Readonly<Record<string, Setting 
   new Promise(resolve => {
     leaderOf(c).leadership!.coordinator.change({ kind: 'configure', settings }, resolve)
   })
-
-/** Leaves the state that a cluster of an earlier release has. */
-export async function forgetThatItIsNew(c: Cluster): Promise<void> {
-  await c.until('features', () => leaderOf(c).state.features !== 0n)
-  await configure(c, { createdWithResourceControl: null })
-}

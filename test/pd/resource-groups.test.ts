@@ -1,20 +1,17 @@
-/** What PD's leader grants, reports and sends to the stores, in new and in upgraded clusters. */
+/** What PD's leader grants, reports and sends to the stores. */
 import t from 'tap'
 import { isBackground, noResourceControl, weightOf } from '../../src/meta/resource-control.js'
 import { settingsIn } from '../../src/kvproto/group-settings.js'
 import { defaultGroup, groupCodec } from '../../src/kvproto/resource-groups.js'
-import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
 import { play } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
-import { configure, forgetThatItIsNew, leaderOf, putGroup } from './resource-groups-kit.js'
+import { configure, leaderOf, putGroup } from './resource-groups-kit.js'
 
 const granted = async (c: Cluster, client = 'tidb'): Promise<Record<string, number>> => {
   const demands = ['batch', 'bursting', 'default', 'missing'].map(group => ({ group, wanted: 1e6, consumed: 0 }))
   const { grants } = await c.pd.acquireTokens({ client, demands })
   return Object.fromEntries(grants.map(({ group, tokens, trickleMs }) => [group, (1_000 * tokens) / trickleMs]))
 }
-const problems = async (c: Cluster): Promise<string[]> =>
-  (await c.pd.getHealth()).problems.filter(({ kind }) => kind === 'groups-unenforced').map(({ text }) => text)
 
 async function putGroups(c: Cluster): Promise<void> {
   await putGroup(c, 'batch', 100)
@@ -26,7 +23,6 @@ t.test('a new cluster enforces limits, also under its next leader', t =>
   play(t, { members: 3, stores: 1 }, async c => {
     await putGroups(c)
     t.same([await granted(c, 'one'), await granted(c, 'other')], [{ batch: 100 }, { batch: 50 }])
-    t.same(await problems(c), [])
     const first = leaderOf(c)
     t.same(first.leadership!.groups.forStores, {
       isEnforced: true,
@@ -40,27 +36,9 @@ t.test('a new cluster enforces limits, also under its next leader', t =>
     await c.sleep(2_000)
     t.same(await granted(c), { batch: 400 })
     await configure(c, { resourceControl: 'off' })
-    t.same([await granted(c), await problems(c), leaderOf(c).leadership!.groups.forStores], [{}, [], undefined])
+    t.same([await granted(c), leaderOf(c).leadership!.groups.forStores], [{}, undefined])
     for (const wanted of [-1, 2 ** 60])
       await t.rejects(c.pd.acquireTokens({ client: '', demands: [{ group: 'batch', wanted, consumed: 0 }] }), /amounts/)
-  }),
-)
-
-t.test('an upgraded cluster names its limits until an operator decides', t =>
-  play(t, { members: 1, stores: 1, storeFeatures: ownFeatures & ~features.events }, async c => {
-    await forgetThatItIsNew(c)
-    // Enabling a later feature must not mark the cluster as new.
-    leaderOf(c).leadership!.features.onReport(c.storeIds.get('store-1')!, ownFeatures)
-    leaderOf(c).leadership!.onTick()
-    await c.until('the feature', () => hasFeature(leaderOf(c).state.features, 'events'))
-    t.same(await problems(c), [])
-    await putGroups(c)
-    t.same(await granted(c), {})
-    t.same(await problems(c), ['the cluster does not enforce the limits of its resource groups: batch (100 RU/s)'])
-    for (let at = 0; at < 11; at++) await putGroup(c, `more-${at}`, 5)
-    t.match(await problems(c), [/batch \(100 RU\/s\), more-0 \(5 RU\/s\), .* and 2 more$/])
-    await configure(c, { resourceControl: 'on' })
-    t.same([await granted(c), await problems(c)], [{ batch: 100 }, []])
   }),
 )
 

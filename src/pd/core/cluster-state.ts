@@ -9,7 +9,7 @@ import type { Region } from '../../common/cluster/region.js'
 import { Registry } from '../../meta/registry.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { hasFeature } from '../../wire/features.js'
+import { floor, hasFeature } from '../../wire/features.js'
 import type { PdPosition, StoreMeta } from '../../wire/messages.js'
 import type { EtcdProposal, PdCommand } from './commands.js'
 import { EpochHistory } from './regions/epoch-history.js'
@@ -17,8 +17,9 @@ import { EtcdState } from './etcd/etcd-state.js'
 import { EventHistory, readEventBatch, writeEventBatch } from './event-history.js'
 import { GcState } from './gc-state.js'
 import { recordBreaks } from './history-breaks.js'
-import { markQuorumDefault } from './leader-proof.js'
 import type { HistoryBreaks } from './history-breaks.js'
+import { autoMarks } from './migrations/floor.js'
+import { currentSections, stateVersion } from './migrations/state-versions.js'
 import { NodeState } from './stores/node-state.js'
 import type { Nodes } from './stores/nodes.js'
 import { priorityMin, readMember, readStore, writeMember, writeStore } from './records.js'
@@ -30,28 +31,6 @@ import { StoreLabels } from './stores/store-labels.js'
 /** For allocIds, the first id. For bootstrap and claimMember, 1 if the caller won and 0 if another was first. */
 export type CommandResult = Result<number, RequestError>
 
-/**
- * The format versions of the encoded state, named after what each added. `incarnations` added replaced members and store
- * incarnations. A state is written in the lowest version that can hold it.
- */
-const stateVersions = {
-  first: 1,
-  incarnations: 2,
-  features: 3,
-  rebuilt: 4,
-  gc: 5,
-  placement: 6,
-  scheduling: 7,
-  tuning: 8,
-  epochs: 9,
-  etcd: 10,
-  priorities: 11,
-  threeNodes: 12,
-  nodeState: 13,
-  historySince: 14,
-  events: 15,
-  registry: 16,
-} as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
 
@@ -153,13 +132,12 @@ export class ClusterState {
     }
     for (const id of retired) state.#retired.add(id)
     // The etcd keys are lost. Revisions continue above all earlier ones, so watchers learn that theirs is compacted.
-    if (hasFeature(parts.features, 'etcd')) state.etcd.history.compact(composeTs(parts.tsoBoundMs, 0))
+    state.etcd.history.compact(composeTs(parts.tsoBoundMs, 0))
     // The placement rules are lost. Pause scheduling, so that the default rule moves no replica before an operator has restored them.
     state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
-    state.#enableFeatures(parts.features)
+    state.#enableFeatures(parts.features | floor)
     state.apply(recordBreaks(parts.breaks))
-    // Whether the cluster used the lease is lost with the other settings, so it gets the safe choice.
-    if (hasFeature(parts.features, 'tuning')) state.apply(markQuorumDefault)
+    state.scheduling.tuning.configure(autoMarks)
     return state
   }
 
@@ -364,14 +342,17 @@ export class ClusterState {
   }
 
   #setStore(store: StoreMeta): void {
-    this.#nodeState.regroup(hasFeature(this.#features, 'nodes'), () => {
-      this.#stores.set(store.storeId, store)
-    })
+    this.#regroup(() => this.#stores.set(store.storeId, store))
+  }
+
+  /** Members replay their logs from different snapshots, so an entry from before the floor must keep the effect that it had then. */
+  #regroup(change: () => void): void {
+    this.#nodeState.regroup(hasFeature(this.#features, 'nodes'), change)
   }
 
   #enableFeatures(features: bigint): void {
     this.#features |= features
-    this.#nodeState.regroup(hasFeature(this.#features, 'nodes'), () => {
+    this.#regroup(() => {
       if (hasFeature(this.#features, 'nodeState')) this.#nodeState.enable()
     })
   }
@@ -476,34 +457,13 @@ export class ClusterState {
     return ok(1)
   }
 
-  /** The lowest format version that can hold this state. */
-  get #version(): number {
-    const isNeeded: Record<keyof typeof stateVersions, boolean> = {
-      first: true,
-      incarnations: this.#retired.size + this.#awaited.size + this.#incarnations.size > 0,
-      features: this.#features !== 0n,
-      rebuilt: this.#generation > 0,
-      gc: !this.gc.isEmpty,
-      placement: !this.#placement.isEmpty || !this.#labels.isEmpty,
-      scheduling: !this.scheduling.isUntouched,
-      tuning: !this.scheduling.tuning.isEmpty,
-      epochs: this.epochs.count > 0,
-      etcd: !this.etcd.isUntouched,
-      priorities: this.#priorities.size > 0,
-      threeNodes: this.#nodeState.legacyHadThree,
-      nodeState: !this.#nodeState.isEmpty,
-      historySince: this.#historySinceMs > 0,
-      events: !this.events.isEmpty,
-      registry: this.#registry.revision > 0,
-    }
-    const names = Object.keys(stateVersions) as (keyof typeof stateVersions)[]
-    return Math.max(...names.filter(name => isNeeded[name]).map(name => stateVersions[name]))
-  }
-
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
-    const version = this.#version
-    const writer = new ByteWriter('varint').u8(version).u64(this.#clusterId).uint(this.#idBound).uint(this.#tsoBoundMs)
+    const writer = new ByteWriter('varint')
+      .u8(stateVersion)
+      .u64(this.#clusterId)
+      .uint(this.#idBound)
+      .uint(this.#tsoBoundMs)
     writer.u8(this.#bootstrap === undefined ? 0 : 1)
     if (this.#bootstrap !== undefined) {
       writer.uint(this.#bootstrap.storeId)
@@ -515,46 +475,39 @@ export class ClusterState {
     const members = [...this.#members.values()].sort((left, right) => left.memberId - right.memberId)
     writer.uint(members.length)
     for (const member of members) writeMember(writer, member)
-    if (version >= stateVersions.incarnations) {
-      const awaited = [...this.#awaited].sort(([left], [right]) => left - right)
-      writer.uint(awaited.length)
-      for (const [id, token] of awaited) writer.uint(id).uint(token)
-      const retired = [...this.#retired].sort((left, right) => left - right)
-      writer.uint(retired.length)
-      for (const id of retired) writer.uint(id)
-      const incarnations = [...this.#incarnations].sort(([left], [right]) => left - right)
-      writer.uint(incarnations.length)
-      for (const [id, incarnation] of incarnations) writer.uint(id).uint(incarnation)
-    }
-    if (version >= stateVersions.features) writer.u64(this.#features)
-    if (version >= stateVersions.rebuilt) writer.uint(this.#generation).uint(this.#rebuiltIdBound)
-    if (version >= stateVersions.gc) this.gc.write(writer)
-    if (version >= stateVersions.placement) {
-      this.#placement.write(writer)
-      this.#labels.write(writer)
-    }
-    if (version >= stateVersions.scheduling) this.scheduling.write(writer)
-    if (version >= stateVersions.tuning) this.scheduling.tuning.write(writer)
-    if (version >= stateVersions.epochs) this.epochs.write(writer)
-    if (version >= stateVersions.etcd) this.etcd.write(writer)
-    if (version >= stateVersions.priorities) {
-      const priorities = [...this.#priorities].sort(([left], [right]) => left - right)
-      writer.uint(priorities.length)
-      for (const [id, priority] of priorities) writer.uint(id).uint(priority - priorityMin)
-    }
-    if (version >= stateVersions.threeNodes) writer.u8(Number(this.#nodeState.legacyHadThree))
-    if (version >= stateVersions.nodeState) this.#nodeState.write(writer)
-    if (version >= stateVersions.historySince) writer.uint(this.#historySinceMs)
-    if (version >= stateVersions.events) writeEventBatch(writer, this.events)
-    if (version >= stateVersions.registry) writer.bytes(this.#registry.encode())
+    const awaited = [...this.#awaited].sort(([left], [right]) => left - right)
+    writer.uint(awaited.length)
+    for (const [id, token] of awaited) writer.uint(id).uint(token)
+    const retired = [...this.#retired].sort((left, right) => left - right)
+    writer.uint(retired.length)
+    for (const id of retired) writer.uint(id)
+    const incarnations = [...this.#incarnations].sort(([left], [right]) => left - right)
+    writer.uint(incarnations.length)
+    for (const [id, incarnation] of incarnations) writer.uint(id).uint(incarnation)
+    writer.u64(this.#features)
+    writer.uint(this.#generation).uint(this.#rebuiltIdBound)
+    this.gc.write(writer)
+    this.#placement.write(writer)
+    this.#labels.write(writer)
+    this.scheduling.write(writer)
+    this.scheduling.tuning.write(writer)
+    this.epochs.write(writer)
+    this.etcd.write(writer)
+    const priorities = [...this.#priorities].sort(([left], [right]) => left - right)
+    writer.uint(priorities.length)
+    for (const [id, priority] of priorities) writer.uint(id).uint(priority - priorityMin)
+    writer.u8(Number(this.#nodeState.legacyHadThree))
+    this.#nodeState.write(writer)
+    writer.uint(this.#historySinceMs)
+    writeEventBatch(writer, this.events)
+    writer.bytes(this.#registry.encode())
     return writer.finish()
   }
 
   /** @throws StorageError('corruption') */
   static decode(bytes: Uint8Array): ClusterState {
-    const reader = new ByteReader(bytes, 'PD state', 'varint')
+    const reader = new ByteReader(currentSections(bytes), 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.registry)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -567,39 +520,33 @@ export class ClusterState {
       const member = readMember(reader)
       state.#members.set(member.memberId, member)
     }
-    if (version >= stateVersions.incarnations) {
-      for (let left = reader.uint(); left > 0; left--) {
-        const id = reader.uint()
-        state.#awaited.set(id, reader.uint())
-      }
-      for (let left = reader.uint(); left > 0; left--) state.#retired.add(reader.uint())
-      for (let left = reader.uint(); left > 0; left--) {
-        const id = storeId(reader.uint())
-        state.#incarnations.set(id, reader.uint())
-      }
+    for (let left = reader.uint(); left > 0; left--) {
+      const id = reader.uint()
+      state.#awaited.set(id, reader.uint())
     }
-    if (version >= stateVersions.features) state.#features = reader.u64()
-    if (version >= stateVersions.rebuilt) {
-      state.#generation = reader.uint()
-      state.#rebuiltIdBound = reader.uint()
+    for (let left = reader.uint(); left > 0; left--) state.#retired.add(reader.uint())
+    for (let left = reader.uint(); left > 0; left--) {
+      const id = storeId(reader.uint())
+      state.#incarnations.set(id, reader.uint())
     }
-    if (version >= stateVersions.gc) state.gc.read(reader)
-    if (version >= stateVersions.placement) {
-      state.#placement = PlacementState.read(reader)
-      state.#labels.read(reader)
-    }
-    if (version >= stateVersions.scheduling) state.scheduling.read(reader)
-    if (version >= stateVersions.tuning) state.scheduling.tuning.read(reader)
-    if (version >= stateVersions.epochs) state.epochs.read(reader)
-    if (version >= stateVersions.etcd) state.etcd.read(reader)
-    for (let left = version >= stateVersions.priorities ? reader.uint() : 0; left > 0; left--) {
+    state.#features = reader.u64()
+    state.#generation = reader.uint()
+    state.#rebuiltIdBound = reader.uint()
+    state.gc.read(reader)
+    state.#placement = PlacementState.read(reader)
+    state.#labels.read(reader)
+    state.scheduling.read(reader)
+    state.scheduling.tuning.read(reader)
+    state.epochs.read(reader)
+    state.etcd.read(reader)
+    for (let left = reader.uint(); left > 0; left--) {
       state.#priorities.set(reader.uint(), reader.uint() + priorityMin)
     }
-    if (version >= stateVersions.threeNodes) state.#nodeState.legacyHadThree = reader.u8() === 1
-    if (version >= stateVersions.nodeState) state.#nodeState.read(reader)
-    if (version >= stateVersions.historySince) state.#historySinceMs = reader.uint()
-    if (version >= stateVersions.events) state.events.apply(readEventBatch(reader))
-    if (version >= stateVersions.registry) state.#registry = Registry.decode(reader.bytes())
+    state.#nodeState.legacyHadThree = reader.u8() === 1
+    state.#nodeState.read(reader)
+    state.#historySinceMs = reader.uint()
+    state.events.apply(readEventBatch(reader))
+    state.#registry = Registry.decode(reader.bytes())
     if (hasFeature(state.#features, 'nodeState')) state.#nodeState.enable()
     reader.end()
     return state

@@ -62,8 +62,8 @@ export type PdCommand =
   /** A process claims a reserved member id. The result is 1 if the id belongs to this token, otherwise 0. */
   | { readonly kind: 'claimMember'; readonly token: number; readonly member: PdMember }
   /**
-   * Enables features (bits) that every node supports. Requires the feature `clusterFeatures`. `historySinceMs` is PD's
-   * time, if the features include `ingestHistory` and an earlier release may have ingested rows without recording them.
+   * Enables features (bits) that every node supports. `historySinceMs` is PD's time, if rows may have been ingested
+   * without being recorded (migrations/floor.ts).
    */
   | { readonly kind: 'enableFeatures'; readonly features: bigint; readonly historySinceMs?: number }
   /** Sets or drops a GC barrier (core/gc-state.ts). `nowMs` is PD's clock at proposal. Requires the feature `gc`. */

@@ -6,7 +6,7 @@ import type { Region } from '../../common/cluster/region.js'
 import { isMajority } from '../../common/quorum.js'
 import { gapsOfBounds } from '../../meta/tso-gaps.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
-import { features, hasFeature } from '../../wire/features.js'
+import { hasFeature } from '../../wire/features.js'
 import type { StoreMeta, StoreSurvey } from '../../wire/messages.js'
 import type { RebuiltParts } from './cluster-state.js'
 import { idsPerCommandMax } from './cluster-state.js'
@@ -61,10 +61,7 @@ export function rebuildPd(
       safePoint: surveys.reduce((highest, survey) => laterTs(highest, survey.safePoint), tsZero),
       bootstrap: region && { storeId: first.store.storeId, region },
       stores: storesOf(surveys, newest.values(), doubts),
-      features: surveys.reduce(
-        (bits, survey) => bits | survey.features,
-        registry.revision > 0 ? features.registry : 0n,
-      ),
+      features: surveys.reduce((bits, survey) => bits | survey.features, 0n),
       registry,
       incarnations: new Map(
         surveys.filter(one => one.incarnation !== 0).map(one => [one.store.storeId, one.incarnation]),
@@ -73,14 +70,11 @@ export function rebuildPd(
   }
 }
 
-/**
- * The time from which ingests were recorded. If no store knows it, change feeds cannot trust anything before the rebuild.
- * @returns 0 if no store reports the feature: the leader then sets the time when it enables that
- */
+/** The time from which ingests were recorded. If no store knows it, change feeds cannot trust anything before the rebuild. */
 function historySinceOf(surveys: readonly StoreSurvey[], tsoBoundMs: number): number {
   const recording = surveys.filter(survey => hasFeature(survey.features, 'ingestHistory'))
   const known = recording.flatMap(survey => survey.historySinceMs ?? [])
-  return recording.length > 0 && known.length === 0 ? tsoBoundMs : Math.max(0, ...known)
+  return known.length === 0 ? tsoBoundMs : Math.max(...known)
 }
 
 /** If every store has restarted, their folders may be copies, and the time since their last contact with PD is a TSO gap too. */

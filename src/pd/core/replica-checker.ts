@@ -44,8 +44,6 @@ export interface CheckContext {
   readonly repairsFrom?: (store: StoreId) => number
   /** The reason to avoid a store for now, if any. */
   readonly avoided: (store: StoreId) => string | undefined
-  /** Whether all nodes support replacing a voter in one joint change. */
-  readonly mayReplace: boolean
   /** The reason why a store should get no leaders now, such as being evicted or slow. */
   readonly leadsNot?: (store: StoreId) => string | undefined
   /** Whether the verdict keeps new replicas off a store, such as a slow one. A repair still uses it if no other is as well placed. */
@@ -62,7 +60,6 @@ export const emptyContext: CheckContext = {
   stuckMs: 0,
   joiningOn: () => 0,
   avoided: () => undefined,
-  mayReplace: false,
 }
 
 /** The next step that one region needs. `reason` is shown by `explain`. */
@@ -239,7 +236,7 @@ function finishLearner(site: Site): ReplicaStep | undefined {
   const {
     voters,
     rules,
-    around: { stuckMs, mayReplace },
+    around: { stuckMs },
   } = site
   const joining = serving(site, true).find(isLearner)
   const learner = joining ?? serving(site, false).find(view => isLearner(view) && view.isPending && view.isHealthy)
@@ -261,7 +258,7 @@ function finishLearner(site: Site): ReplicaStep | undefined {
   const candidates = superfluous(site).filter(view =>
     rivals.length === 0 ? voters.length >= rules.voters : rivals.includes(view),
   )
-  const leaving = mayReplace ? replaceable(learner, candidates, site) : undefined
+  const leaving = replaceable(learner, candidates, site)
   if (leaving !== undefined) {
     const reason = `the learner has caught up and replaces the replica on store ${leaving.peer.storeId}`
     const stays = serving(site, false).includes(leaving)
@@ -314,14 +311,9 @@ function removeSurplus(site: Site): ReplicaStep | undefined {
   })
   if (view === undefined) return none('a removal would leave no healthy majority')
   const { peer } = view
-  const isToLearn = serving(site, false).includes(view)
-  if (isToLearn && around.mayReplace)
+  if (serving(site, false).includes(view))
     return { kind: 'demoteVoter', peer, reason: 'the rules require a learner here, not a voter' }
-  const reason = view.isLost
-    ? 'replaced'
-    : isToLearn
-      ? 'it will be recreated as a learner'
-      : 'more replicas than wanted'
+  const reason = view.isLost ? 'replaced' : 'more replicas than wanted'
   return { kind: 'removePeer', peer, reason }
 }
 

@@ -11,7 +11,7 @@ interface Probe {
  *
  * A follower that is ahead of such a leader proves nothing: when all disks are slow, some follower usually finishes first, and
  * what it synced before the stall says nothing about its disk now. So the leader appends empty entries once it has noticed the
- * stall, and times the acknowledgements. That also works with followers of older releases.
+ * stall, and times the acknowledgements.
  */
 export class FollowerSyncs {
   /** The entry that each follower is being timed with. */

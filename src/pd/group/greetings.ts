@@ -156,7 +156,7 @@ export class Greetings {
       this.#lastSeen.set(id, seenText(value, id, this.#node.memberId))
       if (!response.answered) return directory.failed(id, url)
       if ((value?.memberId ?? channel.remoteId) !== id) channel.redial?.(`the address should lead to member ${id}`)
-      // The member is reachable, but it is still starting or runs an older version.
+      // The member is reachable, but it is still starting.
       if (!response.result.ok) return
       const { memberId, members, isRemoved } = response.result.value
       // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.

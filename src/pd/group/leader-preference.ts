@@ -18,8 +18,6 @@ export interface PreferencePorts {
     'voterIds' | 'leaderId' | 'isLeader' | 'transferee' | 'isStalled' | 'stalledMs' | 'syncs' | 'isInStep'
   >
   readonly priorityOf: (memberId: number) => number
-  /** Whether the member runs a release up to 0.4.0, whose leader serves only under its lease. */
-  readonly needsLease: (memberId: number) => boolean
 }
 
 type Report = Pick<
@@ -51,8 +49,6 @@ const slow = { syncMs: 500, iterationMs: 100 } as const
 const absentMs = 5_000
 /** A degraded leader waits this long, plus a round trip, for the others' reports: the same condition may affect all of them. */
 const reliefMs = 2_500
-/** Releases up to 0.4.0 give up on a greeting after this long, and go on reporting the distance that they measured before. */
-const olderGreetingMsMax = 1_000
 
 /** For a comparison with a recent distance. A member's lowest round trip can be from before a change of all links. */
 const recentDistanceOf = ({ majorityRttMs = 0, recentRttMs = 0 }: Report): number =>
@@ -116,10 +112,6 @@ export class LeaderPreference implements Locality {
     }
     other.respondedAtMs = this.#nowMs
     if (other.rtts.push(rttMs) > samples.rankingMax) other.rtts.shift()
-    if (this.#ports.needsLease(id) && this.#mayLackLease(other.rtts, majorityRttMs)) {
-      isUnfit = true
-      degradation = 'it runs an older release, which may not serve at its distance'
-    }
     // Keep the previous distance while a restarted member has not measured its own again.
     other.report = {
       majorityRttMs: majorityRttMs > 0 ? majorityRttMs : other.report.majorityRttMs,
@@ -133,18 +125,6 @@ export class LeaderPreference implements Locality {
       if (isUnfit === true) one.failed(this.#nowMs)
       else one.responded(this.#nowMs)
     }
-  }
-
-  /**
-   * Older releases report their lowest round trip of `rankingMax` samples. That says nothing about a delay that began later,
-   * or one that they cannot measure. If this member's event loop is slow, the delay is its own.
-   * @param rtts  this member's round-trip times to the other one
-   */
-  #mayLackLease(rtts: readonly number[], reportedMs: number): boolean {
-    const [limitMs, recentMs] = [this.#leaseRttMs, recentMedian(rtts)]
-    if (reportedMs >= limitMs) return true
-    if (recentMs < limitMs || this.#iterations.median >= slow.iterationMs) return false
-    return Math.min(...rtts) < limitMs || recentMs >= olderGreetingMsMax
   }
 
   /** A greeting has failed, or the Raft connection has broken. */
@@ -248,7 +228,7 @@ export class LeaderPreference implements Locality {
 
   /**
    * Whether the member is clearly better at what makes this one degraded. Members that share a slowdown cross the limits at
-   * different times, so being below them is not enough. An older release reports no times, and counts as better if it is fit.
+   * different times, so being below them is not enough.
    *
    * The leader's work moves with the leadership, and would delay the member's iterations, syncs and round trips as it does here. An
    * overloaded leader must stay: each transfer makes all stores report their regions again, which overloads the next leader.

@@ -3,8 +3,6 @@ import type { ServerError } from '../../common/errors.js'
 import { isMajority } from '../../common/quorum.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { hasFeature } from '../../wire/features.js'
-import type { Feature } from '../../wire/features.js'
 import type { Empty, Member, Requests } from '../../wire/messages.js'
 import type { PdCommand } from '../core/commands.js'
 import { priorityMax, priorityMin } from '../core/records.js'
@@ -102,8 +100,6 @@ export class MemberChanges {
       )
     }
     if (!members.some(one => one.memberId === memberId)) return respond(err(this.#unknown(memberId)))
-    if (!this.#isKnownTo(members, 'leaderPriority'))
-      return respond(err(busy('leader priorities wait until every node reports support')))
     node.propose({ kind: 'leaderPriority', memberId, priority }, result => {
       if (result?.ok === true) node.preference.onPriorityChanged()
       respond(result === undefined ? err(node.notLeader()) : result.ok ? ok({}) : result)
@@ -136,8 +132,7 @@ export class MemberChanges {
   #handOver(isWanted: (memberId: number) => boolean): ServerError {
     const node = this.#node
     const { leadership } = node
-    if (leadership !== undefined && this.#isKnownTo(node.members()))
-      node.propose({ kind: 'tsoRelease', fromMs: leadership.tso.release() }, () => {})
+    if (leadership !== undefined) node.propose({ kind: 'tsoRelease', fromMs: leadership.tso.release() }, () => {})
     node.group.handOver(isWanted)
     return node.notLeader()
   }
@@ -160,22 +155,9 @@ export class MemberChanges {
     return busy(`without ${name} no majority of PD would be reachable: start or remove ${namesOf(silent)} first`)
   }
 
-  /** @param readers  the members that must be able to decode the command */
-  #obstacle(readers: readonly Member[]): ServerError | undefined {
-    if (this.#isProposing || readers.some(one => one.role === 'leaving'))
-      return busy('another membership change is under way')
-    return this.#isKnownTo(readers)
-      ? undefined
-      : busy('membership changes wait until every node reports support for them')
-  }
-
-  #isKnownTo(readers: readonly Member[], feature: Feature = 'pdMembers'): boolean {
-    const node = this.#node
-    if (hasFeature(node.state.features, feature)) return true
-    // Features are enabled only after the first store has started, but PD members are often added before that.
-    const knows = (one: Member): boolean =>
-      one.role === 'awaited' || hasFeature(node.featuresOf(one.memberId) ?? 0n, feature)
-    return !node.state.isBootstrapped && readers.every(knows)
+  #obstacle(members: readonly Member[]): ServerError | undefined {
+    const isChanging = this.#isProposing || members.some(one => one.role === 'leaving')
+    return isChanging ? busy('another membership change is under way') : undefined
   }
 
   #propose(command: PdCommand, done: (error: ServerError | undefined) => void): void {

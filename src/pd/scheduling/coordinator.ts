@@ -3,7 +3,6 @@ import type { ServerError } from '../../common/errors.js'
 import { Histogram } from '../../common/metrics/histogram.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
-import { hasFeature } from '../../wire/features.js'
 import type { LedRegions } from '../../wire/messages.js'
 import { scatterName } from '../../wire/schedule-messages.js'
 import type { StoreLoad } from '../../wire/schedule-messages.js'
@@ -66,9 +65,6 @@ const idleMs = 1_000
 const intervalPerRound = { usual: 20, evicting: 4 }
 /** Without a match, a store counts as fully reported this long after its first digest: `least` if PD has as many of its regions. */
 const fullReportMs = { least: 5_000, most: 60_000 }
-
-export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, until every node is upgraded' }
-const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, until every node is upgraded' }
 
 /** Runs the schedulers (core/schedule) on PD's leader, and feeds them the data from heartbeats. */
 export class Coordinator {
@@ -148,10 +144,6 @@ export class Coordinator {
   get hostParents(): readonly string[] {
     return this.#port.state().hostParents
   }
-  get isPossible(): boolean {
-    const { features } = this.#port.state()
-    return hasFeature(features, 'scheduling') && hasFeature(features, 'jointMembers')
-  }
 
   /** The schedulers in the current replicated state. One is recreated when its entry changes. */
   running(): readonly Running[] {
@@ -200,7 +192,6 @@ export class Coordinator {
 
   /** Why a scheduler does not run now. */
   blockedReason(entry: SchedulerEntry): string | undefined {
-    if (!this.isPossible) return 'a node does not support scheduling, or has not reported its version'
     if (this.cluster.settings().isPaused) return 'all scheduling is paused'
     return entry.isPaused ? 'it is paused' : needsAllRegions(entry) ? this.unknown() : undefined
   }
@@ -264,7 +255,7 @@ export class Coordinator {
       conditions: { slow },
       settings,
     } = this.cluster
-    if (this.#isEvaluating || !this.isPossible || !settings().isOn('evict-slow-store')) return
+    if (this.#isEvaluating || !settings().isOn('evict-slow-store')) return
     const change = slow.next(
       settings().slowStore,
       store => liveness.silentMs(store, this.nowMs) >= config.storeDisconnectMs,
@@ -281,10 +272,6 @@ export class Coordinator {
 
   /** @param done  receives undefined on success */
   change(change: SchedulingChange, done: (error: ServerError | undefined) => void): void {
-    // A rebuilt PD starts paused, even while a missing store keeps features off. Any member that can read its state knows this command.
-    const endsPause = change.kind === 'resume' && !this.cluster.settings().isUntouched
-    if (!this.isPossible && !endsPause) return done(schedulingOff)
-    if (isTuning(change) && !hasFeature(this.#port.state().features, 'tuning')) return done(tuningOff)
     this.#port.propose({ kind: 'changeScheduling', change }, result => {
       this.#isBusy = true
       this.#port.onChanged()

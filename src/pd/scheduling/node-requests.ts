@@ -8,7 +8,6 @@ import type { PdVoter } from '../core/member-hosts.js'
 import type { Steps } from '../core/steps.js'
 import { noNodeText } from '../core/stores/nodes.js'
 import type { Leadership } from '../leadership.js'
-import { schedulingOff } from './coordinator.js'
 import { explain } from './schedule-views.js'
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
@@ -25,23 +24,22 @@ const actions = {
 
 export const isNodeAction = (action: string): action is NodeAction => Object.hasOwn(actions, action)
 
-/** @returns the commands to propose, or an InvalidArgument error that lists the obstacles */
-export function* nodeCommands(
+/** @returns the command to propose, or an InvalidArgument error that lists the obstacles */
+export function* nodeCommand(
   leadership: Leadership,
   action: NodeAction,
   { scheduler: name, storeId }: SchedulingRequest,
   voters: () => readonly PdVoter[],
-): Steps<Result<readonly PdCommand[], ServerError>> {
-  const { coordinator } = leadership
+): Steps<Result<PdCommand, ServerError>> {
   const [kind, subject] = actions[action]
-  if (kind !== 'remove' && !coordinator.isPossible) return err(schedulingOff)
   if (subject !== undefined) {
     const explained = yield* explain(leadership, subject, subject === 'store' ? String(storeId) : name, voters)
     if (!explained.ok) return explained
     if (explained.value.obstacles.length > 0) return err(invalid(explained.value.obstacles.join('; ')))
   }
-  if (subject === 'store' && storeId !== 0) return ok([{ kind: 'setStoreState', storeId, state: 'offline' }])
+  if (subject === 'store' && storeId !== 0) return ok({ kind: 'setStoreState', storeId, state: 'offline' })
   const { nodes } = leadership
   const node = nodes.named(name)
-  return node === undefined ? err(invalid(noNodeText(name, nodes))) : ok(coordinator.nodeKeeper.commandsOf(kind, node))
+  if (node === undefined) return err(invalid(noNodeText(name, nodes)))
+  return ok({ kind: 'changeNodes', change: { kind, storeId: node.stores[0]!.storeId } })
 }

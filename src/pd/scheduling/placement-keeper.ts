@@ -6,7 +6,6 @@ import type { RequestError, ServerError } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { hasFeature } from '../../wire/features.js'
 import type { Requests } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'
@@ -35,7 +34,6 @@ export interface PlacementPorts {
 type Done = (result: Result<Record<string, never>, ServerError>) => void
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
-const off: ServerError = { kind: 'Unimplemented', what: 'placement rules, until every node is upgraded' }
 /** The limit on a request. JSON is larger than the stored form of the rules. */
 const textLengthMax = 8 << 20
 
@@ -217,7 +215,6 @@ export class PlacementKeeper {
   }
 
   #propose(command: PdCommand, done: Done): void {
-    if (!hasFeature(this.#ports.state().features, 'placement')) return done(err(off))
     this.#pending++
     this.#ports.propose(command, result => {
       this.#pending--

@@ -39,8 +39,6 @@ export interface MergerPort {
   /** Why the store's replicas would not catch up in time for a merge, if it is slow, full or stopping. */
   readonly troubleOf: (store: StoreId) => string | undefined
   readonly nodeOf: NodeOf
-  /** True if every node supports merges and joint membership changes. */
-  readonly isPossible: () => boolean
 }
 
 /** The delay before a failed merge is retried, because each attempt briefly blocks writes. */
@@ -88,8 +86,6 @@ export class RegionMerger {
   /** Why a manual merge is refused. */
   refusal(source: RegionRecord, { target }: MergeOperator): ServerError | undefined {
     if (!this.#port.config.enableRegionMerge) return invalid(offText)
-    if (!this.#port.isPossible())
-      return { kind: 'Unimplemented', what: 'merging regions, until every node is upgraded' }
     const record = this.#port.tree.byId(target)
     const reason = this.#mistake(source, record)
     if (reason === undefined) return undefined
@@ -145,7 +141,6 @@ export class RegionMerger {
     const nowMs = this.#port.env.clock.monotonicMs()
     if (!config.enableRegionMerge) return offText
     if (config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0) return 'automatic merging is disabled'
-    if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
     const denial = this.#port.labels.mergeRefusal(source)
     if (denial !== undefined) return denial
     if (!isSmall(source, config, this.#port.bounds())) return 'it is too large to merge, or has not reported yet'
@@ -161,7 +156,6 @@ export class RegionMerger {
 
   /** Starts a merge that PD needs, whatever the merge settings and region labels say. @returns why it cannot start now */
   force(source: RegionRecord, target: RegionRecord | undefined, reason: string, nowMs: number): string | undefined {
-    if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
     const mistake = this.#mistake(source, target)
     if (mistake !== undefined || target === undefined) return mistake
     const unmeasured = [source, target].find(region => !region.isMeasured)
@@ -194,7 +188,7 @@ export class RegionMerger {
     for (const [id, atMs] of this.#triedAtMs) if (nowMs - atMs >= tryAgainMs) this.#triedAtMs.delete(id)
     for (const [id, atMs] of this.#givenUpAtMs) if (nowMs - atMs >= notBegun.rememberedMs) this.#givenUpAtMs.delete(id)
     const isByHand = config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0
-    const isOff = !config.enableRegionMerge || isByHand || !this.#port.isPossible()
+    const isOff = !config.enableRegionMerge || isByHand
     if (isOff || isPaused || nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return
     this.#findMerges(config.mergeScheduleLimit - merging.size / 2, merging, nowMs)
   }

@@ -51,8 +51,6 @@ export interface SchedulerPort {
   readonly idBound: () => number
   /** Takes an id for a new peer. Returns undefined while more ids are being allocated. */
   readonly takeId: () => number | undefined
-  /** True if the cluster supports joint membership changes. */
-  readonly hasJointMembers: () => boolean
   readonly settings: () => SchedulingState
   /** Why a store should not receive leaders now. */
   readonly leadsNot: (store: StoreId) => string | undefined
@@ -126,7 +124,7 @@ export class ReplicaScheduler {
   readonly copysetsIn = (views: ReadonlyMap<StoreId, StoreView>): CopysetMap | undefined => {
     const { config, settings } = this.#port
     const { tuning } = settings()
-    if (!tuning.isOn(config.copysets)) return undefined
+    if (config.copysets === 'off') return undefined
     if (this.#copysets?.views !== views)
       this.#copysets = { views, map: new CopysetMap(views.values(), config, store => tuning.weightsOf(store).region) }
     return this.#copysets.map.isDivided ? this.#copysets.map : undefined
@@ -164,7 +162,6 @@ export class ReplicaScheduler {
       joiningOn: store => this.learners.on(store),
       avoided: store => this.#badStores.reason(store, nowMs),
       repairsFrom: store => this.learners.from(store),
-      mayReplace: this.#port.hasJointMembers(),
       leadsNot: this.#port.leadsNot,
       isBarred: this.#port.isBarred,
       copysetsIn: this.copysetsIn,
@@ -522,10 +519,8 @@ export class ReplicaScheduler {
   /** Why a manual operator is refused. The caller has found the region and checked its epoch. */
   refusal(operator: Operator, record: RegionRecord, isForced: boolean): ServerError | undefined {
     const refusal =
-      operator.kind === 'changePeers' && !this.#port.hasJointMembers()
-        ? ({ kind: 'Unimplemented', what: 'joint membership changes, until every node is upgraded' } as const)
-        : (operatorRefusal(operator, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced) ??
-          this.#nodeRefusal(operator, record))
+      operatorRefusal(operator, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced) ??
+      this.#nodeRefusal(operator, record)
     if (refusal !== undefined) this.operators.count(operator.kind, 'refused')
     return refusal
   }

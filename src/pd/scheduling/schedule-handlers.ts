@@ -7,12 +7,11 @@ import { handlersOf } from '../../transport/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import type { Rejection } from '../../wire/schedule-messages.js'
-import { schedulingOff } from './coordinator.js'
 import type { PdVoter } from '../core/member-hosts.js'
 import { scatterQueueMax } from '../core/schedule/scatterer.js'
 import { changeOf } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
-import { isNodeAction, nodeCommands } from './node-requests.js'
+import { isNodeAction, nodeCommand } from './node-requests.js'
 import { explain, hotRegions, operatorRecords, schedulingStatus } from './schedule-views.js'
 
 type AsLeader = <N extends RpcName>(
@@ -52,8 +51,8 @@ export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVo
         respond(error === undefined ? ok({}) : err(error))
       }
       if (isNodeAction(action)) {
-        const commands = nodeCommands(leadership, action, request, voters)
-        return coordinator.nodeKeeper.propose(checked => leadership.inSlices(commands, checked), done)
+        const command = nodeCommand(leadership, action, request, voters)
+        return coordinator.nodeKeeper.propose(checked => leadership.inSlices(command, checked), done)
       }
       const change = changeOf(request, coordinator.cluster.settings())
       if (change.ok) coordinator.change(change.value, done)
@@ -80,7 +79,7 @@ function scatter(leadership: Leadership, request: Requests['ScatterRegions']): R
   const [{ regionIds, group, holder }, { scatterer }] = [request, coordinator]
   const refusal =
     beyond('regionIdsMax', regionIds.length, scatterQueueMax) ?? beyond('groupLengthMax', group.length, groupLengthMax)
-  if (refusal !== undefined || !coordinator.isPossible) return err(refusal ?? schedulingOff)
+  if (refusal !== undefined) return err(refusal)
   const delay = scatterDelay(leadership, regionIds)
   if (delay !== undefined) return err({ kind: 'ServerIsBusy', reason: delay, backoffMs: 100 })
   const sizeMax = holder === undefined ? Infinity : scatterer.size + scatterer.quotaLeft(holder)

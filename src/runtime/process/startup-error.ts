@@ -7,6 +7,7 @@ export type StartupCode =
   | 'dataDirDamaged'
   | 'dataDirFull'
   | 'clusterMismatch'
+  | 'clusterTooOld'
   | 'storeTombstone'
   | 'storeRefused'
   | 'memberRefused'

@@ -119,13 +119,19 @@ export class MemberBootstrap {
   async #requestJoin(channels: readonly RpcChannel[]): Promise<readonly (JoinResponse | undefined)[]> {
     const { name, peerUrls, clientUrls, isJoining } = this.#options
     const request = { name, token: this.#token, peerUrls, clientUrls: clientUrls(), isJoining }
-    return await Promise.all(
-      channels.map(async channel => {
-        const response = await channel.call('JoinMember', request, attemptOf(responseMsMax))
-        if (!response.answered && response.failure.refusal === 'WrongSecret') this.#isSecretWrong = true
-        return response.answered && response.result.ok ? response.result.value : undefined
-      }),
+    const responses = await Promise.all(
+      channels.map(channel => channel.call('JoinMember', request, attemptOf(responseMsMax))),
     )
+    // A founder needs every other member. A joining member needs only one, whatever runs at the other addresses.
+    const mayGoOn = isJoining && responses.some(response => response.answered)
+    return responses.map((response, at) => {
+      if (response.answered) return response.result.ok ? response.result.value : undefined
+      const { refusal, reason } = response.failure
+      if (refusal === 'TooOld' && !mayGoOn)
+        throw new StartupError('clusterTooOld', `at ${channels[at]!.address}, ${reason}`)
+      if (refusal === 'WrongSecret') this.#isSecretWrong = true
+      return undefined
+    })
   }
 
   #decide(fresh: PdIdentity, responses: readonly (JoinResponse | undefined)[]): PdIdentity | undefined {

@@ -6,6 +6,7 @@ import type { PdMember } from '../../pd/config.js'
 import { raisedValues } from '../../pd/member-settings.js'
 import { OutdatedPdError, RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
+import { loadStoredState } from '../../pd/stored-state.js'
 import type { HandlersOf, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
@@ -41,6 +42,7 @@ import { machineNames } from './machine-names.js'
 import { PdAssembly } from './pd-assembly.js'
 import type { PageRequest } from './pd-assembly.js'
 import { MemberBootstrap } from './member-bootstrap.js'
+import { refuseOldNodes } from './old-nodes.js'
 import { configureHandler } from './pd-config.js'
 import { PdIdentityKeeper } from '../../datadir/pd-identity.js'
 import type { PdIdentity } from '../../datadir/pd-identity.js'
@@ -324,9 +326,11 @@ export class PdProcess implements PdPageSource {
     const identity = known === undefined || known.memberId === 0 ? await bootstrap.run(known) : known
     this.#assembly.memberId = identity.memberId
     this.#goOn()
+    const members = this.#membersFor(identity, configured)
+    const { secret } = this.#options
+    await refuseOldNodes({ env, secret, memberId: this.memberId, members, state: loadStoredState(storage.raftLog) })
     await this.#beginIncarnation(identity, keeper)
     this.#goOn()
-    const members = this.#membersFor(identity, configured)
     // With `join`, the configuration names no members, and a founder must not take itself for the only voter.
     const founderIds = identity.founderIds ?? (isJoining ? identity.members.map(memberIdOf) : [])
     const node = this.#assembly.create({

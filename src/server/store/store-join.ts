@@ -3,7 +3,6 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
-import { codeOf } from '../../common/old-messages.js'
 import type { RaftLog } from '../../engine/api.js'
 import { apiLabel } from '../../gateway/store-labels.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
@@ -194,7 +193,7 @@ class Join {
       if (!(error instanceof PdRefusedError)) throw error
       const stores = await this.#request(() => pd.getStores())
       const own = stores.find(store => store.storeId === identity.storeId)
-      if (own?.state !== 'tombstone' && codeOf(error.error) === 'OutdatedCopy')
+      if (own?.state !== 'tombstone' && error.error.kind === 'InvalidArgument' && error.error.code === 'OutdatedCopy')
         throw new OutdatedCopyError(identity.storeId, error)
       throw own?.state === 'tombstone'
         ? tombstoneError(identity.storeId, error)
@@ -212,6 +211,7 @@ class Join {
       } catch (error) {
         if (signal.aborted) throw new StartupError('stopped', 'stopped while waiting for PD', { cause: error })
         if (!(error instanceof PdUnavailableError)) throw error
+        if (error.refusal === 'TooOld') throw new StartupError('clusterTooOld', error.message, { cause: error })
         const nowMs = env.clock.monotonicMs()
         if (nowMs - loggedAtMs < logAgainMs) continue
         loggedAtMs = nowMs

@@ -3,7 +3,6 @@ import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RateBorrower } from '../../common/flow/shared-rate.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { codeOf } from '../../common/old-messages.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { ExternalStorages } from '../../kvproto/backup/storage.js'
 import type { StoreApi } from '../../store/api.js'
@@ -368,7 +367,8 @@ export class StoreNode implements StorePageSource {
         onFatal(supersededError(storeId))
       },
       onRefused: (storeId, error) => {
-        if (codeOf(error.error) === 'StoreTombstone') onFatal(tombstoneError(storeId, error))
+        if (error.error.kind === 'InvalidArgument' && error.error.code === 'StoreTombstone')
+          onFatal(tombstoneError(storeId, error))
         else
           onFatal(
             new StartupError('storeRefused', `PD no longer accepts store ${storeId}: ${error.message}`, {

@@ -315,7 +315,7 @@ export class StorePdAdapter implements StorePd {
     return { ...response, stores: this.#listed.stores }
   }
 
-  /** Hibernating regions send no heartbeats for PD to answer with an operator, so the store polls while PD has operators. */
+  /** Idle regions send no heartbeats for PD to answer with an operator, so the store polls while PD has operators. */
   #poll(afterMs: number): void {
     if (afterMs === 0 || this.#isPolling) return
     this.#isPolling = true

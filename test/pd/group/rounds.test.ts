@@ -1,7 +1,6 @@
 // What quorum rounds cost, and which clusters use them.
 import t from 'tap'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
-import { resolveConfirmBy } from '../../../src/pd/core/leader-proof.js'
 import { roundGapMs } from '../../../src/pd/group/round-pacer.js'
 import type { PdNode } from '../../../src/pd/pd-node.js'
 import { MessageType } from '../../../src/raft/types.js'
@@ -97,36 +96,21 @@ void t.test('between distant members a request waits for one round trip, and not
   t.ok(waitMs > 60 && waitMs <= 61.5 + roundGapMs, `${waitMs} ms`)
 })
 
-void t.test(
-  'a new cluster confirms by quorum, an upgraded one by its lease, and the setting overrides both',
-  async t => {
-    const { world, group, leader } = start()
-    const node = leader.node!
-    const configure = (settings: Record<string, string | null>): void => {
-      node.propose({ kind: 'changeScheduling', change: { kind: 'configure', settings } }, () => {})
-      world.runFor(200)
-    }
-    t.notOk(isImmediate(node), 'before it has stores')
-    const id = mustOk(group, 'AllocId', { count: 3 }).first
-    mustOk(group, 'Bootstrap', { store: store(id), region: region({ id: id + 1, peers: [peer(id + 2, id)] }) })
-    ask(
-      node.server.handlers,
-      'StoreHeartbeat',
-      { stats: stats(id), incarnation: 0, tsoBoundMs: 0 },
-      { role: 'store', features: ownFeatures },
-    )
-    t.ok(world.until(() => node.state.features !== 0n))
-    t.notOk(isImmediate(node), 'with its features')
-    t.equal(resolveConfirmBy('auto', ClusterState.decode(node.state.encode())), 'quorum', 'after a restart')
-    configure({ confirmBy: 'lease' })
+void t.test('a leader confirms by quorum, unless the setting says lease', async t => {
+  const { world, leader } = start()
+  const node = leader.node!
+  const configure = (confirmBy: string | null): void => {
+    node.propose({ kind: 'changeScheduling', change: { kind: 'configure', settings: { confirmBy } } }, () => {})
+    world.runFor(200)
+  }
+  t.notOk(isImmediate(node))
+  for (const confirmBy of ['quorum', 'auto', null]) {
+    configure('lease')
     t.ok(isImmediate(node))
-    // The state of a cluster that 0.7.0 has created.
-    configure({ confirmBy: null, createdWithQuorumRounds: null })
-    t.ok(isImmediate(node))
-    configure({ confirmBy: 'quorum' })
+    configure(confirmBy)
     t.notOk(isImmediate(node))
-  },
-)
+  }
+})
 
 t.test('a request whose round waits for a removed member is served by the one that is left', async t => {
   const world = new World(1)

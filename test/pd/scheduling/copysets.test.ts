@@ -1,7 +1,6 @@
 import t from 'tap'
 import { nodeLabel } from '../../../src/meta/nodes.js'
 import type { PdConfig } from '../../../src/pd/config.js'
-import { markNewCluster } from '../../../src/pd/resource-groups.js'
 import { ModelLoad } from '../../../src/sim/pd-model/model-load.js'
 import { keysEnd } from '../../../src/sim/pd-model/model-region.js'
 import { addNode, fillNodes, peersPerStore, regionsOutsideCopysets } from '../../../src/sim/pd-model/model-nodes.js'
@@ -57,7 +56,6 @@ t.test('an upgraded cluster moves nothing until copysets are turned on, and then
 
 t.test('auto is on in a new cluster, and the width sets the number of peers', async t => {
   const model = modelWith({ copysets: 'auto', copysetWidth: 2 })
-  model.pd.must(markNewCluster)
   fillNodes(model, [4, 4, 4], 64)
   rest(model)
   t.equal(peersPerStore(model), 4)

@@ -59,7 +59,6 @@ class Model {
     operators: this.operators,
     takeId: () => this.#id++,
     bounds: () => anySize,
-    isPossible: () => true,
     isOverdue: () => false,
     troubleOf: store => this.troubles.get(store),
     nodeOf: () => undefined,

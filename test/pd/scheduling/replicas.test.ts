@@ -30,7 +30,7 @@ function view(
 function step(
   peers: string,
   stores: [ReturnType<typeof storeId>, StoreView][],
-  more: { pending?: number; down?: [number, number]; mayReplace?: boolean } = {},
+  more: { pending?: number; down?: [number, number] } = {},
 ): string {
   const refs: PeerRef[] = peers
     .split(' ')
@@ -44,10 +44,7 @@ function step(
       down: more.down === undefined ? [] : [{ peer: by(more.down[0]), downSeconds: more.down[1] }],
     }),
   )
-  const found = checkReplicas(record, new Map(stores), config, {
-    ...emptyContext,
-    mayReplace: more.mayReplace ?? false,
-  })
+  const found = checkReplicas(record, new Map(stores), config, emptyContext)
   if (found.kind === 'none') return `none: ${found.reason}`
   if (found.kind === 'splitRegion') return found.kind
   return `${found.kind} ${found.kind === 'addLearner' ? found.storeId : found.peer.storeId}`
@@ -73,7 +70,7 @@ t.test('a silent store keeps its replicas for max-store-down-time; then they are
   t.equal(step('1 2 3', [view(1), view(2), view(3, 'disconnected'), view(4)]), 'none: all replicas are in place')
   const dead = [view(1), view(2), view(3, 'down'), view(4)]
   t.equal(step('1 2 3', dead), 'addLearner 4')
-  t.equal(step('1 2 3 4l', dead), 'promoteLearner 4')
+  t.equal(step('1 2 3 4l', dead), 'replacePeer 3')
   t.equal(step('1 2 3 4', dead), 'removePeer 3')
   t.equal(step('1 2 3', dead.slice(0, 3)), 'none: no healthy store is without a replica')
   t.equal(step('1 2 3', [view(1), view(2), view(3), view(4)], { down: [3, 1_799] }), 'none: all replicas are in place')
@@ -112,17 +109,16 @@ t.test('nothing is done that leaves no healthy majority', async t => {
   t.equal(step('1 2 3 4l', worse), 'none: a promotion would leave no healthy majority')
 })
 
-t.test('where several members may change in one, a learner takes the place of a lost voter', async t => {
-  const mayReplace = true
+t.test('a learner takes the place of a lost voter', async t => {
   const dead = [view(1), view(2), view(3, 'down'), view(4)]
-  t.equal(step('1 2 3', dead, { mayReplace }), 'addLearner 4')
-  t.equal(step('1 2 3 4l', dead, { mayReplace, pending: 4 }), 'none: the learner is catching up')
-  t.equal(step('1 2 3 4l', dead, { mayReplace }), 'replacePeer 3')
-  t.equal(step('1 2l', dead, { mayReplace }), 'promoteLearner 2', 'where there are too few, nobody goes')
+  t.equal(step('1 2 3', dead), 'addLearner 4')
+  t.equal(step('1 2 3 4l', dead, { pending: 4 }), 'none: the learner is catching up')
+  t.equal(step('1 2 3 4l', dead), 'replacePeer 3')
+  t.equal(step('1 2l', dead), 'promoteLearner 2', 'where there are too few, nobody goes')
   const leaving = [view(1, 'up', { state: 'offline' }), view(2), view(3), view(4)]
-  t.equal(step('1 2 3 4l', leaving, { mayReplace }), 'replacePeer 1', 'a leader hands over by itself')
+  t.equal(step('1 2 3 4l', leaving), 'replacePeer 1', 'a leader hands over by itself')
   const both = [view(1, 'up', { state: 'offline' }), view(2), view(3, 'down'), view(4)]
-  t.equal(step('1 2 3 4l', both, { mayReplace }), 'replacePeer 3', 'who is silent goes first')
+  t.equal(step('1 2 3 4l', both), 'replacePeer 3', 'who is silent goes first')
 })
 
 t.test('replicas prefer stores that differ in their labels', async t => {
@@ -137,7 +133,6 @@ t.test('replicas prefer stores that differ in their labels', async t => {
 /** Carries operators out on a model and watches that there is a healthy majority all the way. */
 t.test('from any start the checker reaches three good replicas and never breaks a majority', async t => {
   for (let seed = 1; seed <= 1_000; seed++) {
-    const around = { ...emptyContext, mayReplace: seed > 500 }
     const random = seededRandom(seed)
     const below = (bound: number): number => Math.floor(random() * bound)
     const count = 4 + below(4)
@@ -152,7 +147,7 @@ t.test('from any start the checker reaches three good replicas and never breaks 
     let steps = 0
     for (; steps < 40; steps++) {
       const record: RegionRecord = RegionRecord.fromHeartbeat(beat({ peers: voters, leader }))
-      const next = checkReplicas(record, new Map(stores), config, around)
+      const next = checkReplicas(record, new Map(stores), config, emptyContext)
       if (next.kind === 'none' || next.kind === 'splitRegion') break
       if (next.kind === 'addLearner') voters = [...voters, peer(next.storeId + 10, next.storeId, 'learner')]
       else if (next.kind === 'removePeer') voters = voters.filter(one => one.peerId !== next.peer.peerId)

@@ -112,12 +112,11 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
   const region = new RegionModel(peers, isAlive)
   if (region.alive * 2 <= region.voters.length) return 'refused'
   const rules = layout.value.at('')
-  const around = { ...emptyContext, mayReplace: draw.below(3) > 0 }
   const aliveMin = Math.min(region.alive, rules.voters)
   const history: string[] = []
   for (let steps = 0; ; steps++) {
     const failure = (text: string): Error => new Error(`seed ${seed}: ${text}; ${history.join(' → ')}`)
-    const next = checkReplicas(region.record(), views, { ...defaultPdConfig, rules: layout.value }, around)
+    const next = checkReplicas(region.record(), views, { ...defaultPdConfig, rules: layout.value }, emptyContext)
     history.push(`${region.describe()}: ${next.kind} ${next.reason}`)
     if (next.kind === 'none') break
     if (steps > 60) throw failure('no end')

@@ -123,15 +123,10 @@ t.test('neighbours with other rules are not merged: they would be cut again', as
 })
 
 /** What the checker does, to the end. */
-function play(region: RegionModel, stores: readonly StoreView[], rules: Layout, mayReplace = true): string[] {
+function play(region: RegionModel, stores: readonly StoreView[], rules: Layout): string[] {
   const steps: string[] = []
   for (let i = 0; i < 40; i++) {
-    const next = checkReplicas(
-      region.record(),
-      storesOf(stores),
-      { ...defaultPdConfig, rules },
-      { ...emptyContext, mayReplace },
-    )
+    const next = checkReplicas(region.record(), storesOf(stores), { ...defaultPdConfig, rules }, emptyContext)
     if (next.kind === 'none') return [...steps, `none: ${next.reason}`]
     const before = region.alive
     region.do(next)
@@ -176,11 +171,9 @@ t.test('all of a region moves to another zone without ever having fewer than thr
     stateOf({ group_id: 'pd', id: 'default', action: 'del' }, rule('all', { count: 3, ...inDc('z2') })),
   )
   const stores = [1, 2, 3].map(id => at(id, 'z1')).concat([4, 5, 6].map(id => at(id, 'z2')))
-  for (const mayReplace of [true, false]) {
-    const region = new RegionModel(peersOf('1 2 3'), () => true)
-    t.equal(play(region, stores, rules, mayReplace).at(-1), 'none: all replicas are in place')
-    t.match(region.describe(), /^4!? 5!? 6!?$/)
-  }
+  const region = new RegionModel(peersOf('1 2 3'), () => true)
+  t.equal(play(region, stores, rules).at(-1), 'none: all replicas are in place')
+  t.match(region.describe(), /^4!? 5!? 6!?$/)
 })
 
 t.test('permanent learners beside voters; a voter that should be a learner is demoted', async t => {
@@ -356,7 +349,7 @@ t.test(
       const config = { ...defaultPdConfig, rules: layoutOf(stateOf(...rules)) }
       const model = new RegionModel(peersOf(peers), one => stores.get(one.storeId)!.standing.isResponsive)
       for (let steps = 0; steps < 20; steps++) {
-        const step = checkReplicas(model.record(), stores, config, { ...emptyContext, mayReplace: true })
+        const step = checkReplicas(model.record(), stores, config, emptyContext)
         if (step.kind === 'none') return model.describe()
         model.do(step)
       }

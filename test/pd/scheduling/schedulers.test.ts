@@ -210,10 +210,3 @@ t.test('each invalid scheduler request is refused with the allowed values, and c
   })
   t.match(model.ask('ScatterRegions', { regionIds: [], group: 'g'.repeat(300) }), { error: { kind: 'LimitExceeded' } })
 })
-
-t.test('nothing about schedulers is proposed before all nodes know them', async t => {
-  const group = new Group(new World(1), 1)
-  group.startAll()
-  t.match(must(group, 'ChangeScheduling', command('pause', 'all')), { error: { kind: 'Unimplemented' } })
-  t.ok(group.awaitLeader().node!.state.scheduling.isUntouched)
-})

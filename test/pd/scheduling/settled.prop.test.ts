@@ -56,7 +56,7 @@ function runOne(seed: number): { isSettled: boolean; zones: number; found: reado
     nodes: () => nodes,
     isResponsive: id => views.get(id)!.standing.isResponsive,
   }).has(region)
-  const step = checkReplicas(region, views, config, { ...emptyContext, mayReplace: true })
+  const step = checkReplicas(region, views, config, emptyContext)
   const found = [
     ...(step.kind === 'none' ? [] : [step.reason]),
     ...regionViolations(region, views, config, layout.value),

@@ -43,11 +43,7 @@ export class SchedulingState {
   readonly tuning = new Tuning()
   #isPaused = false
   #slowStore: StoreId | undefined
-  #isUntouched = true
 
-  get isUntouched(): boolean {
-    return this.#isUntouched
-  }
   get isPaused(): boolean {
     return this.#isPaused
   }
@@ -83,7 +79,6 @@ export class SchedulingState {
           ? validateStore(change.storeId, stores)
           : undefined
     if (reason !== undefined) return err({ kind: 'InvalidArgument', reason })
-    this.#isUntouched = false
     if ('name' in change) this.tuning.pausedUntilMs.delete(change.name)
     switch (change.kind) {
       case 'configure':
@@ -166,7 +161,6 @@ export class SchedulingState {
 
   /** @throws StorageError('corruption') */
   read(reader: ByteReader): void {
-    this.#isUntouched = false
     this.#isPaused = reader.u8() === 1
     const slow = reader.uint()
     this.#slowStore = slow === 0 ? undefined : storeId(slow)

@@ -10,7 +10,7 @@ export interface StoreWeights {
   readonly region: number
 }
 
-/** Changes that require the `tuning` feature. All are idempotent. Times are wall-clock milliseconds. */
+/** All changes are idempotent. Times are wall-clock milliseconds. */
 export type TuningChange =
   /** Keyed by PdConfig field name, so those names are part of the storage format. null restores the member's configured value. */
   | { readonly kind: 'configure'; readonly settings: Readonly<Record<string, Setting | null>> }
@@ -35,14 +35,7 @@ export class Tuning {
   get settings(): Readonly<Record<string, Setting>> {
     return this.#settings
   }
-  get isEmpty(): boolean {
-    return Object.keys(this.#settings).length + this.weights.size + this.pausedUntilMs.size === 0
-  }
 
-  /** Resolves a setting whose `auto` is on in a cluster that was created by 0.6.0 or later, which `markNewCluster` records. */
-  isOn(choice: 'auto' | 'on' | 'off'): boolean {
-    return choice === 'auto' ? this.#settings['createdWithResourceControl'] === true : choice === 'on'
-  }
   weightsOf(store: StoreId): StoreWeights {
     return this.weights.get(store) ?? even
   }

@@ -11,7 +11,7 @@ import { evictionOf } from '../schedule/scheduler-names.js'
 import { validateStore } from '../schedule/scheduling-state.js'
 import type { SchedulingChange, SchedulingState } from '../schedule/scheduling-state.js'
 
-/** Changes that require the feature `nodeState`. All are idempotent. A node is identified by any of its stores. */
+/** All changes are idempotent. A node is identified by any of its stores. */
 export type NodeChange =
   /** The leader derives the labels from its settings. They are replicated so that all members group the stores alike. */
   | { readonly kind: 'hostParents'; readonly labels: readonly string[] }
@@ -41,7 +41,7 @@ export class NodeState {
   /** The stores that are offline because their whole node is being removed. */
   readonly #removing = new Set<StoreId>()
   #nodes: Nodes | undefined
-  /** Without the feature `nodeState`: whether the cluster ever seemed to have three nodes, as release 0.4.0 records it. */
+  /** Whether the cluster ever seemed to have three nodes, according to the log entries from before the feature `nodeState`. */
   legacyHadThree = false
 
   constructor(stores: Map<StoreId, StoreMeta>, scheduling: SchedulingState) {
@@ -51,9 +51,6 @@ export class NodeState {
 
   get #sets(): readonly Set<StoreId>[] {
     return [this.#witnesses, this.#maintained, this.#evicted, this.#removing]
-  }
-  get isEmpty(): boolean {
-    return this.#hostParents.join() === defaultHostParents.join() && this.#sets.every(set => set.size === 0)
   }
   /** The labels above `host`; none until the feature is enabled. */
   get hostParents(): readonly string[] {
@@ -122,7 +119,7 @@ export class NodeState {
     this.#nodes = undefined
   }
 
-  /** Older versions of `karst ctl` begin maintenance by evicting every store. That is recorded when the node gains a store. */
+  /** A node whose stores are all evicted counts as in maintenance. That is recorded when the node gains a store. */
   #recordEvictedNode(node: NodeView, before: Nodes): void {
     for (const old of new Set(idsOf(node).flatMap(id => before.of(id) ?? []))) {
       const hasGrown = idsOf(node).some(id => before.of(id) !== old)
@@ -198,7 +195,7 @@ export class NodeState {
     this.#evicted.delete(id)
   }
 
-  /** An eviction that an administrator adds is theirs. Removing a node's last one ends its maintenance, as older tools expect. */
+  /** An eviction that an administrator adds is theirs. Removing a node's last one ends its maintenance. */
   onSchedulingChange(change: SchedulingChange): void {
     if (change.kind !== 'add' && change.kind !== 'remove') return
     const id = [...this.#maintained].find(one => evictionOf(one) === change.name)

@@ -68,10 +68,6 @@ export class StoreLabels {
   /** The labels that each store last registered with. Kept only if a run-time change differs from them. */
   readonly #own = new Map<StoreId, Labels>()
 
-  get isEmpty(): boolean {
-    return this.#own.size === 0
-  }
-
   /** @returns the store with the changes applied */
   changed(store: StoreMeta, changes: Labels): StoreMeta {
     const own = this.#own.get(store.storeId) ?? store.labels

@@ -3,7 +3,6 @@
  * orders, by the rows of meta/conditions.ts. Schedulers and reports read only this, so they cannot disagree.
  */
 import type { StoreId } from '../../../common/ids.js'
-import { isDiskStall } from '../../../common/old-messages.js'
 import {
   byRank,
   conditionTable,
@@ -25,7 +24,7 @@ export interface StoreFacts {
   readonly meta: Pick<StoreMeta, 'storeId' | 'state'>
   readonly liveness: Liveness
   readonly silentMs: number
-  /** Its last heartbeat. A store of release 0.5.0 or older reports no `conditions`. */
+  /** Its last heartbeat. */
   readonly stats: StoreStats | undefined
   readonly isLowSpace: boolean
   readonly clockAheadMs: number
@@ -99,7 +98,7 @@ export interface StoreVerdict {
 export function unexplainedStalls({ stalledReplicas = [], conditions }: StoreStats): readonly StalledReplica[] {
   const listed = stalledReplicas.slice(0, stalledReplicasMax)
   const hasBadDisk = knownConditions(conditions).some(({ kind }) => groupOf(kind).startsWith('disk-'))
-  return hasBadDisk ? listed.filter(stall => !isDiskStall(stall)) : listed
+  return hasBadDisk ? listed.filter(stall => stall.source !== 'disk') : listed
 }
 
 /** Scripts may parse the problems about space, which have had this unit in every release. */
