@@ -189,13 +189,15 @@ export class Leveller implements Scheduler {
   /** Whether the store can be relieved within the copysets, now or after a delay. That copies one replica instead of all. */
   #hasSingleMove(round: Round, measure: Measure, regions: readonly RegionRecord[], from: StoreSums): boolean {
     const lower = measure.stores.filter(to => this.#isUneven(round, measure, from, to))
+    // The region is checked first: one that an operator is moving to the store has no replica there yet.
     return regions.some(
       region =>
+        this.#regionRefusal(round, measure, region, from) === undefined &&
         this.#possible(region, lower.filter(this.#movesAlone(round, region, from))).some(
           to =>
             !this.#isNodeTaken(round, region, from, to) &&
             this.#refusal(round, measure, region, from, to) === undefined,
-        ) && this.#regionRefusal(round, measure, region, from) === undefined,
+        ),
     )
   }
 
