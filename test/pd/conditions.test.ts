@@ -255,8 +255,8 @@ async function onOneStore(t: Test, c: Cluster, kind: ConditionKind): Promise<voi
   const ledByOthers = (): number => leaderCounts(c)[0]! + leaderCounts(c)[2]!
   if (leaders === 'leave') {
     await c.until('the others lead everything', () => ledByOthers() === 6, 20_000)
-    // The other two balance their leaders.
     await c.sleep(8_000)
+    await c.until('the other two have balanced their leaders', () => leaderCounts(c)[0] === 3, 20_000)
   }
   await mustBeCalm(t, c)
   t.equal(ledByOthers(), leaders === 'leave' ? 6 : 4)

@@ -70,12 +70,12 @@ t.test("PD's collector pauses while an external collector is active", async t =>
   t.equal(gc.safePoint, at(9_000), 'it was not heard of for long')
 })
 
-t.test("GC state is part of PD's state, whose encoding is unchanged without it", async t => {
+t.test("GC state is part of PD's state", async t => {
   const state = new ClusterState()
   const before = state.encode()
   state.apply({ kind: 'gcBarrier', nowMs: 1_000, barrier: barrier('backup', 500) })
   state.apply({ kind: 'gcSafePoint', nowMs: 1_000, safePoint: at(900), foreignMs: 0 })
-  t.not(before[0], state.encode()[0])
+  t.notSame(before, state.encode())
   const again = ClusterState.decode(state.encode())
   t.same(again.encode(), state.encode())
   t.equal(again.gc.safePoint, at(500))

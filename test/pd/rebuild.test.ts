@@ -13,6 +13,8 @@ import { peer, region, store } from './samples.js'
 
 const nowMs = 1_800_000_000_000
 
+/** A feature of a later release. */
+const later = 1n << 60n
 const survey = (id: number, regions: readonly Region[], more: Partial<StoreSurvey> = {}): StoreSurvey => ({
   clusterId: 9n,
   store: store(id),
@@ -40,7 +42,7 @@ t.test(
     const { parts, doubts, regionCount } = rebuild(
       survey(1, [left, right]),
       survey(2, [left, right], { idMax: 77 }),
-      survey(3, [right, left], { timestampMs: nowMs + 3_600_000, features: 6n }),
+      survey(3, [right, left], { timestampMs: nowMs + 3_600_000, features: later }),
     )
     t.same(doubts, [])
     t.equal(regionCount, 2)
@@ -55,7 +57,7 @@ t.test(
       idBound: parts.idBound,
       tsoBoundMs: parts.tsoBoundMs,
       isBootstrapped: true,
-      features: 6n,
+      features: floor | later,
     })
     t.ok(state.scheduling.isPaused, 'the rules are lost: nothing moves before people say so')
     t.same(

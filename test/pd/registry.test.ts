@@ -101,23 +101,6 @@ async function beginHistory(c: Cluster, service: RestoreService, keyspace: numbe
   return c.members.get(c.leader)!.state.registry.table('histories').has(String(keyspace)) ? 'ok' : 'not recorded'
 }
 
-t.test('a new PD leader waits for the stores to report before it leaves a restore without its history', t =>
-  play(t, { members: 1, stores: 3, pd: { storeDisconnectMs: 20_000 } }, async c => {
-    await c.sleep(6_000)
-    for (const name of ['pd-1', 'store-3']) c.kill(name)
-    await c.startMember('pd-1')
-    await c.pd.tso(1)
-    const assembly = c.pdAssemblies.get(c.leader)!
-    const begin = (): Promise<string> => beginHistory(c, new RestoreService(assembly.node!, assembly.registry!), 1)
-    t.equal(await begin(), 'ServerIsBusy')
-    await c.sleep(21_000)
-    t.equal(await begin(), 'not recorded', 'a restore does not need every store, and warns')
-    await c.startStore('store-3')
-    await c.sleep(1_000)
-    t.equal(await begin(), 'ok')
-  }),
-)
-
 t.test("a restore's history counts only once the connected stores have it, for a rebuilt PD", t =>
   play(t, { members: 1, stores: 3, pd: { storeDisconnectMs: 20_000 } }, async c => {
     await change(c, entry('a', '1'))

@@ -109,19 +109,19 @@ t.test('the replicas beyond the listed ones are counted, and the report of a sil
     }
     const [store, id] = [c.stores.get('store-1')!, c.storeIds.get('store-1')!]
     const stats = store.stats.bind(store)
-    const reporting = async (reason: string, conditions: StoreStats['conditions'] = []): Promise<HealthProblem[]> => {
-      const stalledReplicas = [{ ...replica, reason }]
+    const reporting = async (source: string, conditions: StoreStats['conditions'] = []): Promise<HealthProblem[]> => {
+      const stalledReplicas = [{ ...replica, reason: 'a reason', source }]
       store.stats = () => ({ ...stats(), conditions, stalledReplicas, stalledReplicaCount: 21 })
       await c.sleep(11_000)
       return await stalls(c)
     }
-    t.match(await reporting('a reason'), [
+    t.match(await reporting('replica'), [
       { subject: 4, text: `entry 8 of 9 on store ${id}` },
       { kind: 'store-cannot-apply', subject: id, text: /20 more/ },
     ])
     const full = [{ kind: 'disk-full', detail: '' }]
-    t.same(await reporting('the disk is full', full), [], 'the cause is a problem of its own')
-    t.equal((await reporting('a file to ingest is lost here', full)).length, 2)
+    t.same(await reporting('disk', full), [], 'the cause is a problem of its own')
+    t.equal((await reporting('replica', full)).length, 2)
     c.kill('store-1')
     await c.sleep(21_000)
     t.same(await stalls(c), [])

@@ -61,7 +61,8 @@ for (const [place, delayMs, graceMsMin, graceMsMax] of [
     async t => {
       const world = new World(3)
       const group = new Group(world, 3)
-      group.delayMs = delayMs
+      // The kit's own delay is random, and would make some round trips as short as those of a nearby leader.
+      for (const { memberId } of group.members) group.extraDelaysMs.set(memberId, delayMs)
       group.startAll()
       world.runFor(10_000)
       const node = group.awaitLeader().node!

@@ -25,8 +25,8 @@ function grouped(regions: number, { used = 4, bytes = regionBytes, config = {} }
   return model
 }
 
-t.test('an upgraded cluster moves nothing until copysets are turned on, and then obeys the store limit', async t => {
-  const model = modelWith({ copysets: 'auto', storeLimit: 6 })
+t.test('PD moves nothing until copysets are turned on, and then obeys the store limit', async t => {
+  const model = modelWith({ copysets: 'off', storeLimit: 6 })
   fillNodes(model, [4, 4, 4], 48)
   rest(model)
   t.same(model.movesOf('replica'), [])
@@ -54,7 +54,7 @@ t.test('an upgraded cluster moves nothing until copysets are turned on, and then
   )
 })
 
-t.test('auto is on in a new cluster, and the width sets the number of peers', async t => {
+t.test('auto is on, and the width sets the number of peers', async t => {
   const model = modelWith({ copysets: 'auto', copysetWidth: 2 })
   fillNodes(model, [4, 4, 4], 64)
   rest(model)

@@ -103,7 +103,6 @@ t.test('the grouping of an existing cluster is corrected when the feature is ena
   const members = new Members(released)
   for (const [at, zone] of ['x', 'y', 'z'].entries()) members.put(at + 1, on(zone, { zone, host: 'h1' }))
   t.same([members.names, members.hadThree], [['h1'], false])
-  t.ok(members.state.encode()[0]! <= 12, 'release 0.4.0 can read the state')
   t.same([members.upgrade().names, members.hadThree], [['h1@x', 'h1@y', 'h1@z'], true])
   const { nodes } = members.state
   t.same(

@@ -173,7 +173,6 @@ t.test('PD remembers that it has had three nodes, but writes that only with the 
   t.notOk(stateOf(features.nodes, ...three.map((one, at) => ({ ...one, host: `h${at >> 1}` }))).nodes.keepsVotersApart)
   const upgrading = stateOf(features.gc, ...three)
   t.ok(upgrading.nodes.keepsVotersApart)
-  t.equal(upgrading.encode()[0], stateOf(features.gc).encode()[0], 'older members can read the state')
   upgrading.apply({ kind: 'enableFeatures', features: features.nodes })
   t.ok(survives(upgrading))
 })

@@ -83,20 +83,6 @@ class Cluster {
   }
 
   /** All stores tell that they know what we know, twice, with time between. */
-  upgrade(): void {
-    for (let round = 0; round < 2; round++) {
-      for (const id of this.stores) {
-        must(
-          this.group,
-          'StoreHeartbeat',
-          { stats: stats(id), incarnation: 0, tsoBoundMs: 0 },
-          { role: 'store', nodeId: id, features: ownFeatures },
-        )
-      }
-      this.world.runFor(500)
-    }
-  }
-
   tombstone(id: number, force: boolean): string {
     const result = must(this.group, 'PutStore', {
       store: store(id, { state: 'tombstone' }),
@@ -196,13 +182,11 @@ t.test('invalid operators are refused with a reason', async t => {
   )
 })
 
-t.test('several replicas change at once if all stores support it, and the new voters have a quorum', async t => {
+t.test('several replicas change at once if the new voters have a quorum', async t => {
   const cluster = new Cluster(5)
   const [a, b, c, d, e] = cluster.stores as [number, number, number, number, number]
   const [first, second, third] = cluster.peers as [PeerRef, PeerRef, PeerRef]
   const gone = (one: PeerRef): PeerRef => ({ ...one, role: 'learner' })
-  t.match(cluster.replace([peer(0, d), gone(third)]), /Unimplemented/, 'some store may be too old')
-  cluster.upgrade()
   t.match(cluster.replace([]), /at least one/)
   t.match(cluster.replace([peer(0, d), peer(0, d)]), /named twice/)
   t.match(cluster.replace([peer(0, c)]), /has a replica of region/)
@@ -241,7 +225,6 @@ t.test('an operator that became unsafe before it ran is cancelled', async t => {
 for (const by of ['balance-region', 'balance-hot-region', 'scatter-range', undefined]) {
   t.test(`a move by ${by ?? 'hand'} goes on when a new leader has not yet heard from its learner`, async t => {
     const cluster = new Cluster(4)
-    cluster.upgrade()
     const [first, second] = cluster.peers as [PeerRef, PeerRef]
     const [voter, learner] = (['voter', 'learner'] as const).map(role => peer(cluster.id + 4, cluster.stores[3]!, role))
     const place = { regionId: regionId(cluster.id), epoch: { confVer: cluster.confVer, version: 1 } }

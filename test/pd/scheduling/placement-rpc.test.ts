@@ -30,17 +30,11 @@ class Cluster {
       store: this.#meta(0),
       region: region({ id: this.#region, peers: [this.peers[0]!] }),
     })
-    for (let tries = 0; this.#isOff; tries++) {
-      if (tries > 20) throw new Error('the feature is not on')
-      this.hear()
-    }
+    this.hear()
   }
 
   #meta(at: number): ReturnType<typeof store> {
     return store(this.stores[at]!, { labels: { zone: dcs[at]! } })
-  }
-  get #isOff(): boolean {
-    return (this.group.awaitLeader().node!.state.features & (1n << 7n)) === 0n
   }
 
   hear(): void {

@@ -106,7 +106,8 @@ t.test('nothing is done that leaves no healthy majority', async t => {
   t.equal(step('1 2 3 4l', bad), 'removePeer 4')
   t.equal(step('1 2 3 4', bad), 'removePeer 3')
   const worse = [view(1), view(2, 'down'), view(3, 'down'), view(4)]
-  t.equal(step('1 2 3 4l', worse), 'none: a promotion would leave no healthy majority')
+  t.equal(step('1 2 3 4l', worse), 'replacePeer 3', 'two of the three new voters are healthy')
+  t.equal(step('1 2 3 5 4l', [...worse, view(5, 'down')]), 'none: a promotion would leave no healthy majority')
 })
 
 t.test('a learner takes the place of a lost voter', async t => {
