@@ -83,6 +83,20 @@ class Cluster {
   }
 
   /** All stores tell that they know what we know, twice, with time between. */
+  hearStores(): void {
+    for (let round = 0; round < 2; round++) {
+      for (const id of this.stores) {
+        must(
+          this.group,
+          'StoreHeartbeat',
+          { stats: stats(id), incarnation: 0, tsoBoundMs: 0 },
+          { role: 'store', nodeId: id, features: ownFeatures },
+        )
+      }
+      this.world.runFor(500)
+    }
+  }
+
   tombstone(id: number, force: boolean): string {
     const result = must(this.group, 'PutStore', {
       store: store(id, { state: 'tombstone' }),
@@ -225,6 +239,7 @@ t.test('an operator that became unsafe before it ran is cancelled', async t => {
 for (const by of ['balance-region', 'balance-hot-region', 'scatter-range', undefined]) {
   t.test(`a move by ${by ?? 'hand'} goes on when a new leader has not yet heard from its learner`, async t => {
     const cluster = new Cluster(4)
+    cluster.hearStores()
     const [first, second] = cluster.peers as [PeerRef, PeerRef]
     const [voter, learner] = (['voter', 'learner'] as const).map(role => peer(cluster.id + 4, cluster.stores[3]!, role))
     const place = { regionId: regionId(cluster.id), epoch: { confVer: cluster.confVer, version: 1 } }
