@@ -3,7 +3,7 @@
 //
 // `karst cluster` copies this file to each PD host, where a timer runs it every ten minutes. Only the host of PD's leader acts, so the
 // backups go on while PD has a quorum. Whether a base is due follows from the location, so a day that was missed is caught up. The file
-// uses only the `karst` command, which lets it work on hosts that still run an older release.
+// uses only the `karst` command, which lets it work with the previous release too.
 //
 // The timer never starts a log. After `karst backup stop`, an unsafe recovery or the start of a clone, that is the operator's decision.
 // `karst cluster deploy` requests it with the file `start` in the state directory.
@@ -58,7 +58,7 @@ const isRecent = (/** @type {string} */ path, /** @type {number} */ ms) => Math.
 
 const statusWords = ['backup', 'status', ...job.connection, '--timeout', '10s']
 
-/** It gives the location's key only if the command asks for it, because those before 0.7.0 do not have the flag. */
+/** It gives the location's key only if the command asks for it: the log may be in another location, or have no key. */
 function logTask() {
   const { task } = karst(...statusWords)
   const at = target.flags.indexOf('--key-file')
@@ -67,12 +67,7 @@ function logTask() {
 
 /** The task, with a check of its files if one is due. */
 function timerTask() {
-  try {
-    if (isRecent(checkedPath, checkMs)) return karst(...statusWords, '--quick').task
-  } catch (failure) {
-    // Releases up to 0.7.0 do not have the flag, and do not list the log.
-    if (!String(failure).includes('--quick')) throw failure
-  }
+  if (isRecent(checkedPath, checkMs)) return karst(...statusWords, '--quick').task
   const task = logTask()
   if (task?.baseTs === null) rmSync(checkedPath, { force: true })
   else writeFileSync(checkedPath, '')
@@ -101,12 +96,12 @@ function checkMayResume() {
 }
 
 /**
- * A mistyped location may have another cluster's bases, and must not be pruned. The command of 0.5.0 does not report `log`.
- * @param {string} ownId @param {number} sinceMs @returns {{ log?: string } | undefined}
+ * A mistyped location may have another cluster's bases, and must not be pruned.
+ * @param {string} ownId @param {number} sinceMs @returns {object | undefined}
  */
 const newestBase = (ownId, sinceMs) =>
   inLocation('list').backups.findLast(
-    (/** @type {{ status: string, clusterId: string, ts: string, log?: string | null, isAheadOfLog?: true }} */ one) =>
+    (/** @type {{ status: string, clusterId: string, ts: string, log: string | null, isAheadOfLog?: true }} */ one) =>
       one.status === 'complete' &&
       one.clusterId === ownId &&
       one.log !== null &&
@@ -157,9 +152,7 @@ function tick() {
   }
   if (base === undefined) throw new Error('the last backup is not a base of the log: see `karst backup status`')
   if (ownTurn() === undefined) return
-  // The prune of 0.5.0 deletes too much after a clock jump, or beside the files of a later release.
-  if (base.log === undefined) console.log('warning: nothing is pruned until the cluster is upgraded from karst 0.5.0')
-  else console.log(`pruned ${inLocation('prune', '--keep', job.keep, '--yes').files} files that the last ${job.keep} do not need`)
+  console.log(`pruned ${inLocation('prune', '--keep', job.keep, '--yes').files} files that the last ${job.keep} do not need`)
   writeFileSync(donePath, mark)
 }
 

@@ -11,9 +11,10 @@ import { withdrawalOf } from '../security/access-list.js'
 import { CertificateAuthority } from '../security/certificate-authority.js'
 import { commonNameOf, expiryMsOf } from '../transport/tls/credentials.js'
 import { clockOffsetMsMax, sha256Of } from './checks.js'
+import { decoded, isOwnName, migrated, unmigrated } from './migrations/shared-name.js'
 import type { Credentials } from './render.js'
 import type { Topology } from './topology.js'
-import { accessText, forever, hasReached, initialTrust, listedAddons, sharedName, wantedCertificates } from './trust.js'
+import { accessText, addonNamesOf, hasReached, initialTrust, wantedCertificates } from './trust.js'
 import type { Trust, WantedCertificate } from './trust.js'
 
 /** The folder of a new CA, until it has replaced the old one. */
@@ -51,8 +52,6 @@ export interface IssueOptions {
   /** Issue every certificate anew. */
   readonly renew?: boolean
   readonly days?: number
-  /** For a new cluster: whether its hosts may run a release without an access list. */
-  readonly sharesName?: boolean
 }
 
 export class Certificates {
@@ -70,13 +69,13 @@ export class Certificates {
   /** @throws CommandError */
   get trust(): Trust {
     const path = this.#path('trust.json')
-    const parsed = parseJson(readFileIfThere(path) ?? JSON.stringify(initialTrust))
+    const parsed = parseJson(readFileIfThere(path) ?? JSON.stringify({ ...initialTrust, ...unmigrated }))
     const trust = parsed.ok ? parsed.value : undefined
     if (
       isObject(trust) &&
       Object.entries(initialTrust).every(([key, one]) => one === null || typeof trust[key] === typeof one)
     )
-      return trust as unknown as Trust
+      return decoded(trust as unknown as Trust, role => addonNamesOf(this.#topology, role))
     throw new CommandError('config', `${path} is damaged: restore it from your copy of the folder`, exitCodes.usage)
   }
 
@@ -86,8 +85,7 @@ export class Certificates {
 
   get credentials(): Omit<Credentials, 'secret'> {
     const { trust, pem } = this
-    const access = existsSync(this.#path('trust.json')) && { access: accessText(trust) }
-    return { pem, ...access, earlierCas: trust.earlierCas, listed: listedAddons(this.#topology, trust) }
+    return { pem, access: accessText(trust), earlierCas: trust.earlierCas, listed: trust.listed }
   }
 
   get wanted(): WantedCertificate[] {
@@ -112,7 +110,10 @@ export class Certificates {
           .filter(one => !one.ca)
           .map(one => ({ name, commonName: commonNameOf(one) })),
       )
-      .filter(({ commonName }) => commonName !== '' && !wanted.some(one => one.commonName === commonName))
+      .filter(
+        ({ commonName }) =>
+          commonName !== '' && isOwnName(commonName) && !wanted.some(one => one.commonName === commonName),
+      )
   }
 
   /** Whether the CA at the top of ca.pem can sign. During a change that is the old one. */
@@ -126,18 +127,16 @@ export class Certificates {
   }
 
   /** @param isDeployed  hosts may have the CA, so it must not be created */
-  issue(isDeployed: boolean, { renew = false, days = 365, sharesName = false }: IssueOptions = {}): void {
+  issue(isDeployed: boolean, { renew = false, days = 365 }: IssueOptions = {}): void {
     const authority = new CertificateAuthority(this.#folder)
     const { caPath } = authority.filesOf('ca')
     if (!isDeployed && !existsSync(caPath)) {
-      this.update({ sharesName, withdrawn: sharesName ? {} : { [sharedName]: forever } })
+      this.update(migrated)
       authority.create()
     }
     need(caPath)
     const { trust } = this
     const withdrawn = new Map(Object.entries({ ...trust.withdrawn, ...trust.pending }))
-    // The shared name is given up through `sharesName`.
-    withdrawn.delete(sharedName)
     if (renew && trust.caPhase !== null && !this.hasCaKey && !hasReached(trust, 'switching'))
       throw new CommandError(
         'Refused',

@@ -147,7 +147,7 @@ function checkAddress(found: Findings, { host: { address }, facts }: Surveyed): 
   )
 }
 
-function checkNewDisks(found: Findings, one: Surveyed): void {
+export function checkNewDisks(found: Findings, one: Surveyed): void {
   const { host, facts } = one
   for (const disk of newDisksOf(one)) {
     const { content, freeBytes, mountPoint } = facts.disks.get(disk)!

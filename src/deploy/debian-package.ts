@@ -31,7 +31,7 @@ export function readPackage(given: string): DebianPackage {
   const [name, version = '', architecture = ''] = fieldsOf(path)
   if (name !== 'karst' || !/^\d[\w.+~-]*$/.test(version) || architecture === '')
     throw usageError(
-      `${given} is not a Debian package of karst. \`npm run pack:deb\` builds one, such as karst_0.6.0-1_amd64.deb`,
+      `${given} is not a Debian package of karst. \`npm run pack:deb\` builds one, such as karst_0.9.0-1_amd64.deb`,
     )
   return { path, version, architecture, sha256 }
 }

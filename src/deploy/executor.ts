@@ -154,11 +154,11 @@ export class Executor {
         })
       case 'install':
       case 'stage': {
-        const { kind, host, release } = step
+        const { host, release } = step
         await remote.upload(host, uploadCommand(release), release.path)
         return await this.#script(
           host,
-          kind === 'install' ? installScript(release) : stageScript(release, address, host.services),
+          step.kind === 'install' ? installScript(release) : stageScript(release, address, step.checked),
         )
       }
       case 'configure': {

@@ -3,6 +3,7 @@ import { encryptionExtension } from './encryption-checks.js'
 import type { Extension } from './extension.js'
 import { copyExtension } from './host-copy.js'
 import { grantsExtension } from './grants.js'
+import { sharedNameExtension } from './migrations/shared-name-steps.js'
 import { backupExtension } from './services/backup.js'
 import { daemonsExtension } from './services/daemons.js'
 import { trustExtension } from './trust-steps.js'
@@ -13,6 +14,7 @@ export const extensions: readonly Extension[] = [
   daemonsExtension,
   backupExtension,
   trustExtension,
+  sharedNameExtension,
   grantsExtension,
   copyExtension,
 ]

@@ -14,7 +14,6 @@ import type { StepContext } from './executor.js'
 import type { Extension, ExtensionInput, ExtensionPlan, ServiceStatus, StatusInput } from './extension.js'
 import { configPathOf } from './layout.js'
 import type { LiveGrant } from './live-cluster.js'
-import { isOlder } from './plan-rolling.js'
 import type { Survey } from './steps.js'
 import { tenantsOf } from './topology-grants.js'
 import type { WantedGrant } from './topology-grants.js'
@@ -74,15 +73,9 @@ function namesWithRoles({ hosts }: Survey): Set<unknown> {
 }
 
 /** A name that moves from `[certificates]` gets its grants before any service loses its role, so that every node admits it throughout. */
-function earlyGrants({ survey, found }: ExtensionInput, added: readonly WantedGrant[]): readonly WantedGrant[] {
+function earlyGrants({ survey }: ExtensionInput, added: readonly WantedGrant[]): readonly WantedGrant[] {
   const withRoles = namesWithRoles(survey)
-  const moving = survey.live === undefined ? [] : added.filter(({ name }) => withRoles.has(name))
-  if (moving.length === 0 || !survey.hosts.some(({ facts }) => facts.version !== '' && isOlder(facts.version, '0.7')))
-    return moving
-  found.warnings.push(
-    `${tenantsOf(moving).join(', ')} will be refused until all services have restarted. An upgrade to karst 0.7.0 avoids that`,
-  )
-  return []
+  return survey.live === undefined ? [] : added.filter(({ name }) => withRoles.has(name))
 }
 
 async function plan(input: ExtensionInput): Promise<ExtensionPlan> {

@@ -3,6 +3,7 @@ import { checkOwner, Findings } from './checks.js'
 import { forAll } from './executor.js'
 import type { World } from './executor.js'
 import { extensions } from './extensions.js'
+import { floorProblems, isBelowFloor, packageProblems, versionsOf } from './floor.js'
 import { writeFiles } from './folder.js'
 import type { ClusterFolder } from './folder.js'
 import { instanceOf, slugOf } from './layout.js'
@@ -10,16 +11,15 @@ import type { Health } from './live-cluster.js'
 import { configureStep, planDeployment, stateFor, tlsProblem } from './plan-deploy.js'
 import { planReload, planStart, planStop } from './plan-lifecycle.js'
 import { planRenewal, planRestart } from './plan-rolling.js'
-import { pdLeaseNotes } from './pd-lease-note.js'
+import { needsStoppedUpgrade, planStoppedUpgrade, runningProblems } from './plan-stopped-upgrade.js'
 import { planUpgrade } from './plan-upgrade.js'
 import { stateOf } from './probe.js'
 import { hostFiles } from './render.js'
 import type { DebianPackage } from './scripts.js'
 import { carryOut, checkSkipped, liveView, messageOf, probe, refused, rollingInput, survey } from './session.js'
 import type { Session } from './session.js'
-import { addressesOf, mustState } from './state.js'
+import { mustState } from './state.js'
 import { serviceNames } from './steps.js'
-import { hasAccessList } from './trust.js'
 
 export interface HostStatus {
   readonly address: string
@@ -51,7 +51,7 @@ export async function deploy(
   const { topology, state } = folder
   checkSkipped(folder, skipped)
   if (state?.isFounded && tlsProblem(topology, state).length > 0) throw refused(tlsProblem(topology, state))
-  folder.issue({ sharesName: !hasAccessList(release?.version ?? '') })
+  folder.issue()
   const found = await survey(
     session,
     topology.hosts.filter(host => !skipped.includes(host.address)),
@@ -83,15 +83,22 @@ export async function upgrade(
   release: DebianPackage,
   skipped: readonly string[] = [],
 ): Promise<boolean> {
-  checkSkipped(session.folder, skipped)
+  const { folder } = session
+  const unsupported = packageProblems(release.version)
+  if (unsupported.length > 0) throw refused(unsupported)
+  checkSkipped(folder, skipped)
   const input = await rollingInput(session, skipped)
-  const isApplied = await carryOut(session, planUpgrade(input, release), input.survey, {
-    request: { command: 'upgrade', release },
-    awaitsHealth: skipped.length === 0,
+  const course = { request: { command: 'upgrade', release }, awaitsHealth: skipped.length === 0 } as const
+  if (!needsStoppedUpgrade(input.survey))
+    return await carryOut(session, planUpgrade(input, release), input.survey, course)
+  const problems = [...runningProblems(input.survey, release), ...tlsProblem(folder.topology, input.state)]
+  if (problems.length > 0) throw refused(problems)
+  folder.issue()
+  return await carryOut(session, planStoppedUpgrade(input, folder.topology, release), input.survey, {
+    ...course,
+    prepare: () => folder.issue(),
+    allowsOldHosts: true,
   })
-  const members = addressesOf(input.state, 'pd').filter(address => !skipped.includes(address))
-  if (isApplied) for (const note of await pdLeaseNotes(session.world.cluster, members)) session.onNote?.(note)
-  return isApplied
 }
 
 /** The deployed hosts that a command leaves alone. @param addresses  empty: all but the skipped ones */
@@ -116,6 +123,8 @@ export async function stop(
   return await carryOut(session, planStop(input, isWhole), input.survey, {
     request: { command: 'stop' },
     awaitsHealth: false,
+    // Only PD can tell whether some hosts are safe to stop.
+    allowsOldHosts: isWhole || input.force || input.survey.live !== undefined,
   })
 }
 
@@ -125,9 +134,15 @@ export async function start(
   skipped: readonly string[],
 ): Promise<boolean> {
   const input = await rollingInput(session, othersThan(session, addresses, skipped))
-  return await carryOut(session, planStart(input), input.survey, {
+  const { hosts } = input.survey
+  // Until an upgrade has reached its first host, the old release can start again. Its health is not known.
+  const versions = hosts.flatMap(({ host, facts }) => (host.services.length > 0 ? versionsOf(facts) : []))
+  const tooOld = versions.every(isBelowFloor) ? floorProblems(hosts) : []
+  const onDone: Session['onDone'] = problems => session.onDone?.([...tooOld, ...problems])
+  return await carryOut({ ...session, onDone }, planStart(input), input.survey, {
     request: { command: 'start' },
-    awaitsHealth: input.skipped.length === 0,
+    awaitsHealth: input.skipped.length === 0 && tooOld.length === 0,
+    allowsOldHosts: tooOld.length > 0,
   })
 }
 
@@ -202,14 +217,18 @@ export async function status(folder: ClusterFolder, world: World): Promise<Statu
   const { topology, credentials, expiresAtMs } = folder
   const state = folder.state ?? mustState(folder.path)
   const found = new Findings()
-  const [probes, health] = await Promise.all([
+  const [probes, reported] = await Promise.all([
     forAll(topology.hosts, host => probe(world, host, { state, topology }).catch(messageOf)),
-    world.cluster
-      .health()
-      .catch((error: unknown): Health => ({ problems: [messageOf(error)], details: [], members: [] })),
+    world.cluster.health().catch(messageOf),
   ])
-  const nodes = (await liveView(world, health).catch(() => undefined))?.nodes ?? []
   const reached = probes.filter(one => typeof one !== 'string')
+  const tooOld = floorProblems(reached)
+  // The client's own refusal of an old PD would only repeat the remedy.
+  const health: Health =
+    typeof reported === 'string'
+      ? { problems: tooOld.length > 0 ? [] : [reported], details: [], members: [] }
+      : reported
+  const nodes = (await liveView(world, health).catch(() => undefined))?.nodes ?? []
   const others = await forAll(
     extensions,
     async one => (await one.status?.({ folder, world, state, hosts: reached, found })) ?? [],
@@ -255,7 +274,8 @@ export async function status(folder: ClusterFolder, world: World): Promise<Statu
   return {
     hosts,
     certificatesExpireAt: expiresAtMs === undefined ? null : new Date(expiresAtMs).toISOString(),
-    problems: [...found.problems, ...health.problems],
-    notes: found.warnings,
+    problems: [...tooOld, ...found.problems, ...health.problems],
+    // The notes advise commands that must wait for the upgrade.
+    notes: tooOld.length > 0 ? [] : found.warnings,
   }
 }

@@ -14,9 +14,10 @@ import {
   sha256Of,
 } from './checks.js'
 import { checkFeasible } from './feasibility.js'
+import { isOlder, packageProblems } from './floor.js'
 import { configPathOf, dataPathOf, instanceOf, services as allServices } from './layout.js'
 import type { Service } from './layout.js'
-import { finishPlan, isOlder, rollingOrder, runningOf, startStages, stopOf } from './plan-rolling.js'
+import { finishPlan, rollingOrder, runningOf, startStages, stopOf } from './plan-rolling.js'
 import { dataDirsOf, hostFiles } from './render.js'
 import type { Credentials, RenderedFile } from './render.js'
 import type { DebianPackage } from './scripts.js'
@@ -108,6 +109,7 @@ function installSteps(found: Findings, { survey, release }: DeployInput): Step[]
   const inUse = survey.hosts.filter(({ facts }) => facts.version !== '' && facts.dataFolders.length > 0)
   const versions = [...new Set(inUse.flatMap(({ facts }) => [facts.version, facts.stagedPdVersion || []].flat()))]
   const version = release?.version ?? versions[0] ?? survey.hosts[0]?.facts.version
+  found.problems.push(...packageProblems(version ?? ''))
   const unfinished = `an upgrade is unfinished, and the hosts have karst ${versions.join(' and ')}: run \`karst cluster upgrade PACKAGE\``
   // An upgrade that has halted may need another setting or a replacement for a host, so it does not block a deployment.
   if (inUse.some(({ facts }) => !facts.isPackageWhole)) found.problems.push(unfinished)

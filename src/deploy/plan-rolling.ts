@@ -199,8 +199,3 @@ export function planRenewal(input: RollingInput): Plan {
   ]
   return { problems: found.problems, warnings: found.warnings, state: input.state, stages }
 }
-
-/** A package's version without Debian's revision. */
-export const releaseOf = (version: string): string => version.replace(/-[^-]*$/, '')
-export const isOlder = (left: string, right: string): boolean =>
-  releaseOf(left).localeCompare(releaseOf(right), 'en', { numeric: true }) < 0

@@ -1,5 +1,5 @@
 /**
- * Plans an upgrade or a rollback.
+ * Plans a rolling upgrade or a rollback.
  *
  * All PD members get the new release before any store. The package's postinst restarts both services of a host, and a node must not keep
  * running on replaced files. So PD first runs from an unpacked copy, and the package is installed when the node's turn comes.
@@ -9,6 +9,7 @@
  */
 import { checkSystem } from './checks.js'
 import type { Findings } from './checks.js'
+import { isOlder, releaseOf } from './floor.js'
 import { instanceOf } from './layout.js'
 import type { Service } from './layout.js'
 import { storesOn } from './live-cluster.js'
@@ -17,9 +18,7 @@ import {
   checkDeployed,
   checkStarts,
   finishPlan,
-  isOlder,
   redundantMin,
-  releaseOf,
   rollingOrder,
   runningOf,
   startStages,
@@ -32,6 +31,11 @@ import { addressesOf } from './state.js'
 import type { Plan, Step, Surveyed } from './steps.js'
 
 const has = ({ host }: Surveyed, service: Service): boolean => host.services.includes(service)
+
+const hasPackage = ({ facts }: Surveyed, { version }: DebianPackage): boolean =>
+  facts.version === version && facts.isPackageWhole
+export const isOutdated = (one: Surveyed, release: DebianPackage): boolean =>
+  !hasPackage(one, release) || one.facts.stagedPdVersion !== ''
 
 /** Whether the cluster serves nothing, so that no stop can make it worse. systemd decides: this machine may only be unable to reach PD. */
 function isDown({ state, survey, skipped }: RollingInput): boolean {
@@ -46,7 +50,7 @@ function isDown({ state, survey, skipped }: RollingInput): boolean {
   )
 }
 
-function checkRelease(
+export function checkRelease(
   found: Findings,
   { survey: { hosts, live }, skipped }: RollingInput,
   release: DebianPackage,
@@ -75,8 +79,8 @@ export function planUpgrade(input: RollingInput, release: DebianPackage): Plan {
   checkRelease(found, input, release)
   checkStarts(found, input, () => true)
   const [order, isCold] = [rollingOrder(input), isDown(input)]
-  const isInstalled = ({ facts }: Surveyed): boolean => facts.version === release.version && facts.isPackageWhole
-  const outdated = order.filter(one => !isInstalled(one) || one.facts.stagedPdVersion !== '')
+  const isInstalled = (one: Surveyed): boolean => hasPackage(one, release)
+  const outdated = order.filter(one => isOutdated(one, release))
   const serving = (one: Surveyed): Service[] => (isCold ? [] : runningOf(one))
   const upgrade = (one: Surveyed, services: readonly Service[], running: readonly Service[]): Step => ({
     kind: 'upgrade',
@@ -108,7 +112,9 @@ export function planUpgrade(input: RollingInput, release: DebianPackage): Plan {
   const rankOf = (one: Surveyed): number => (serving(one).includes('node') ? 2 : Number(!has(one, 'pd')))
   const ordered = nodes.toSorted((left, right) => rankOf(left) - rankOf(right))
 
-  const staging = outdated.filter(one => !isInstalled(one)).map(({ host }): Step => ({ kind: 'stage', host, release }))
+  const staging = outdated
+    .filter(one => !isInstalled(one))
+    .map(({ host }): Step => ({ kind: 'stage', host, release, checked: host.services }))
   const checks = outdated.flatMap(one =>
     // The check copies the units, which an interrupted installation may have removed.
     one.facts.isPackageWhole

@@ -25,6 +25,7 @@ import { hostsMax, isHostAddress, parseTopology } from './topology.js'
 import type { Host } from './topology.js'
 
 export interface ReadHost extends DeployedHost {
+  readonly version: string
   readonly serial: number
   readonly hasPdData: boolean
   /** Its secret, TLS files, copy of the topology and `serviceMarks`, by path. */
@@ -83,6 +84,7 @@ async function readHost(remote: Remote, host: Host): Promise<ReadHost> {
   return {
     address,
     configs: Object.fromEntries(configs),
+    version: facts.version,
     serial: facts.serial,
     hasPdData: facts.hasPdData,
     files: new Map(files),

@@ -11,10 +11,13 @@ import { readText } from '../runtime/files/text-file.js'
 import { parseAccessList } from '../security/access-list.js'
 import type { AccessList } from '../security/access-list.js'
 import { commonNameOf } from '../transport/tls/credentials.js'
+import { floorRelease } from '../wire/features.js'
 import { certificatesIn, writing } from './certificates.js'
 import { sha256Of } from './checks.js'
+import { isBelowFloor } from './floor.js'
 import { topologyPath, writeFiles } from './folder.js'
 import { addonCertificatePaths, addonCertificates, dataPathOf, hostPaths } from './layout.js'
+import { recovered } from './migrations/shared-name.js'
 import { discover, serviceMarks } from './recover-survey.js'
 import type { Discovery, ReadHost } from './recover-survey.js'
 import { foundersOf, hostSection, namesOf, recordOf, settingLines, topologyOf, usesTls } from './recovered-topology.js'
@@ -27,7 +30,7 @@ import type { HostRecord, State } from './state.js'
 import { parseTopology } from './topology.js'
 import type { Topology } from './topology.js'
 import { tenantsOf } from './topology-grants.js'
-import { forever, initialTrust, sharedName } from './trust.js'
+import { initialTrust } from './trust.js'
 import type { Trust } from './trust.js'
 
 export interface RecoveryInput {
@@ -101,15 +104,13 @@ function trustOf(hosts: readonly ReadHost[]): Trust {
   const names = textsOf(hosts, hostPaths.cert)
     .flatMap(text => certificatesIn(text).slice(0, 1))
     .map(commonNameOf)
-  const sharesName = names.every(name => name === sharedName)
   const addons = (role: 'admin' | 'read-only'): string[] => namesOf(hosts, role).filter(name => name.includes('@'))
   return {
     ...initialTrust,
-    sharesName,
+    ...recovered(names),
     listed: { admin: addons('admin'), 'read-only': addons('read-only') },
     withdrawn,
     withdrawnIssuers: [...new Set(lists.flatMap(list => list.withdrawnIssuers))],
-    pending: sharesName || Object.hasOwn(withdrawn, sharedName) ? {} : { [sharedName]: forever },
     earlierCas: textsOf(hosts, hostPaths.ca).map(sha256Of),
   }
 }
@@ -205,6 +206,13 @@ export async function planRecovery(input: RecoveryInput): Promise<Recovery> {
   // If only the state was lost, the CA need not change. Other keys, as from a `deploy` that was refused, are moved aside.
   const hasKey = existsSync(join(tlsFolder(path), 'ca-key.pem'))
   const keepsCa = hasKey && textsOf(hosts, hostPaths.ca).join() === readFileIfThere(join(tlsFolder(path), 'ca.pem'))
+  // A new CA needs hosts that report their files, and their upgrade needs the CA.
+  const old = state.tls && !keepsCa ? hosts.find(({ version }) => isBelowFloor(version)) : undefined
+  if (old !== undefined)
+    throw refused([
+      `${old.address}: karst ${old.version} is older than ${floorRelease}. Recover the folder with the command of karst ` +
+        `${floorRelease}, and then upgrade`,
+    ])
   const foreign = [
     ...(hasKey && !keepsCa ? [tlsFolder(path)] : []),
     ...([undefined, secrets[0]].includes(readFileIfThere(secretPath(path))) ? [] : [secretPath(path)]),

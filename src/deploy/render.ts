@@ -31,8 +31,8 @@ export interface RenderedFile {
 export interface Credentials {
   readonly secret: string
   readonly pem: (name: string) => string
-  /** The text of the access list. Absent in a folder of 0.5.0, until it withdraws something. */
-  readonly access?: string
+  /** The text of the access list. */
+  readonly access: string
   /** Names for the role lists, besides the topology's clients. */
   readonly listed?: Partial<Topology['clients']>
   /** The SHA-256 of the folder's earlier CA files. */
@@ -163,7 +163,7 @@ export const certificateFiles = (address: string, { pem, access }: Credentials):
   { path: hostPaths.ca, text: pem('ca') },
   { path: hostPaths.cert, text: pem(certificateOf(address)) },
   { path: hostPaths.key, text: pem(`${certificateOf(address)}-key`), isPrivate: true },
-  ...(access === undefined ? [] : [{ path: hostPaths.access, text: access }]),
+  { path: hostPaths.access, text: access },
 ]
 
 /** All files of one host, with absolute paths. */

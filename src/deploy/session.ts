@@ -5,6 +5,7 @@ import { Executor, forAll, messageOf } from './executor.js'
 import type { World } from './executor.js'
 import type { ExtensionPlan, Request } from './extension.js'
 import { extensions } from './extensions.js'
+import { floorProblems } from './floor.js'
 import type { ClusterFolder } from './folder.js'
 import type { Health } from './live-cluster.js'
 import type { RollingInput } from './plan-rolling.js'
@@ -26,8 +27,6 @@ export interface Session {
   readonly approve: (lines: readonly string[], warnings: readonly string[]) => Promise<boolean>
   /** Receives the problems that the cluster still has after a plan, none of which held it up. */
   readonly onDone?: (problems: readonly string[]) => void
-  /** Receives advice after a plan. It does not make the cluster unhealthy. */
-  readonly onNote?: (note: string) => void
 }
 
 export const refused = (problems: readonly string[]): CommandError =>
@@ -79,6 +78,8 @@ export interface Course {
   /** Runs after the approval. */
   readonly prepare?: () => void
   readonly awaitsHealth?: boolean
+  /** Whether the plan also works on hosts below the floor. */
+  readonly allowsOldHosts?: boolean
 }
 
 async function extended(
@@ -105,6 +106,8 @@ async function extended(
 export async function carryOut(session: Session, own: Plan, surveyed: Survey, course: Course = {}): Promise<boolean> {
   const { folder, world, timeoutMs, force } = session
   const { hosts } = surveyed
+  const tooOld = course.allowsOldHosts ? [] : floorProblems(hosts)
+  if (tooOld.length > 0) throw refused(tooOld)
   const plan = course.request === undefined ? own : await extended(session, own, surveyed, course.request)
   if (plan.problems.length > 0) throw refused(plan.problems)
   if (!(await session.approve(planLines(plan), plan.warnings))) return false

@@ -16,7 +16,10 @@ import type { Surveyed, Task } from './steps.js'
 
 const folder = '/run/karst-start-check'
 const masterKeys = ['master-key', 'previous-master-key'].map(name => `security.encryption.${name}.path`)
-/** The files that the check tries to read if the host's release has no --start-check. */
+/**
+ * The files that the check tries to read if the host's release has no --start-check. `karst cluster stop` meets such releases, and must
+ * not stop a process whose master key exists only in its memory.
+ */
 const neededFiles = [masterKeys[0]!, 'security.status-token-file']
 
 export interface StartCheck {

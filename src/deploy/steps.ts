@@ -56,7 +56,14 @@ export interface Task {
 
 export type Step =
   | Task
-  | { readonly kind: 'install' | 'stage'; readonly host: Host; readonly release: DebianPackage }
+  | { readonly kind: 'install'; readonly host: Host; readonly release: DebianPackage }
+  | {
+      readonly kind: 'stage'
+      readonly host: Host
+      readonly release: DebianPackage
+      /** The services whose present configuration the release must accept. */
+      readonly checked: readonly Service[]
+    }
   | {
       readonly kind: 'configure'
       readonly host: Host
@@ -101,7 +108,7 @@ export function actionText(step: Step): string {
     case 'install':
       return `install karst ${step.release.version}`
     case 'stage':
-      return `unpack karst ${step.release.version}, and check the configuration with it`
+      return `unpack karst ${step.release.version}${step.checked.length === 0 ? '' : ', and check the configuration with it'}`
     case 'configure':
       return [
         `write ${step.files.map(file => file.path.replace(/.*\//, '')).join(', ')}`,

@@ -1,13 +1,14 @@
 /** `karst cluster withdraw` and `replace-ca`. Neither needs a healthy cluster, and both continue when they are run again. */
 import { checkClock, checkOwner, checkSerial, checkUnknownHosts, Findings } from './checks.js'
 import type { StepContext } from './executor.js'
+import { isOwnName } from './migrations/shared-name.js'
+import { sharedNameProblems } from './migrations/shared-name-steps.js'
 import { tlsProblem } from './plan-deploy.js'
 import { carryOut, checkSkipped, refused, rollingInput } from './session.js'
 import type { Session } from './session.js'
 import { mustState } from './state.js'
-import type { Surveyed } from './steps.js'
 import type { Host } from './topology.js'
-import { hasAccessList, hasReached, sharedName } from './trust.js'
+import { hasReached } from './trust.js'
 import { clusterTask, publish, reissue, skippedWarning, withdrawPending } from './trust-steps.js'
 
 /** One pass over the hosts: first karst's own files, and then those of TiDB, Prometheus and the exporters. */
@@ -29,7 +30,7 @@ async function runRounds(
   session: Session,
   skipped: readonly string[],
   rounds: readonly Round[],
-  check: (found: Findings, hosts: readonly Surveyed[]) => void,
+  check: (found: Findings) => void,
 ): Promise<boolean> {
   const { folder } = session
   checkSkipped(folder, skipped)
@@ -46,7 +47,7 @@ async function runRounds(
     for (const { address } of state.hosts)
       if (!folder.topology.hosts.some(host => host.address === address))
         found.refuse(address, 'it is deployed, but not in the topology: run `karst cluster deploy`, or undo the edit')
-    check(found, survey.hosts)
+    check(found)
     const stages = [[clusterTask(text, context => run(context, hosts))]]
     const approve: Session['approve'] = (lines, warnings) =>
       at === 0 ? session.approve([...lines, ...later], warnings) : Promise.resolve(true)
@@ -73,7 +74,7 @@ export async function withdraw(
   const gone = [...leftOver.map(one => one.commonName), ...Object.keys({ ...trust.withdrawn, ...trust.pending })]
   const namesOf = (target: string): string[] => [
     ...wanted.filter(({ address, name }) => (address ?? name) === target).map(one => one.commonName),
-    ...gone.filter(name => name === target && name !== sharedName),
+    ...gone.filter(name => name === target && isOwnName(name)),
   ]
   const unknown = targets.filter(target => namesOf(target).length === 0)
   if (unknown.length > 0) {
@@ -99,34 +100,22 @@ export async function withdraw(
     prepare,
     run: (context, hosts) => publish(context, folder, hosts),
   }
-  return await runRounds(
-    session,
-    skipped,
-    isOfHost ? [replacing, refusing] : [{ ...refusing, prepare }],
-    (found, hosts) => {
-      const older = hosts.filter(({ facts }) => facts.version !== '' && !hasAccessList(facts.version))
-      for (const { host, facts } of older)
-        found.refuse(
-          host.address,
-          `karst ${facts.version} cannot withdraw a certificate: upgrade, or run \`karst cluster replace-ca\``,
-        )
-      if (older.length === 0 && names.includes(sharedName))
-        found.problems.push('the hosts still share one name: run `karst cluster deploy` first')
-      if (needsNew && trust.caPhase === null && !certificates.hasCaKey)
-        found.problems.push(
-          'the CA cannot sign a new certificate: put tls/ca-key.pem back, or run `karst cluster replace-ca`',
-        )
-      found.warnings.push(...skipped.map(skippedWarning))
-      // TiDB has no revocation, and checks only the name.
-      const atTidb = names.filter(
-        name => folder.topology.clients.admin.includes(name) || (/^(tidb|monitor)@/.test(name) && needsNew),
+  return await runRounds(session, skipped, isOfHost ? [replacing, refusing] : [{ ...refusing, prepare }], found => {
+    if (isOfHost) found.problems.push(...sharedNameProblems(folder))
+    if (needsNew && trust.caPhase === null && !certificates.hasCaKey)
+      found.problems.push(
+        'the CA cannot sign a new certificate: put tls/ca-key.pem back, or run `karst cluster replace-ca`',
       )
-      if (atTidb.length > 0 && folder.topology.hosts.some(host => host.addons.includes('tidb')))
-        found.warnings.push(
-          `TiDB's status port accepts the old certificates of ${atTidb.join(', ')} until \`karst cluster replace-ca\` has finished`,
-        )
-    },
-  )
+    found.warnings.push(...skipped.map(skippedWarning))
+    // TiDB has no revocation, and checks only the name.
+    const atTidb = names.filter(
+      name => folder.topology.clients.admin.includes(name) || (/^(tidb|monitor)@/.test(name) && needsNew),
+    )
+    if (atTidb.length > 0 && folder.topology.hosts.some(host => host.addons.includes('tidb')))
+      found.warnings.push(
+        `TiDB's status port accepts the old certificates of ${atTidb.join(', ')} until \`karst cluster replace-ca\` has finished`,
+      )
+  })
 }
 
 /** Makes the hosts trust a new CA beside the old one, and issues the clients' certificates with it. The old CA's key is not needed. */
@@ -180,14 +169,10 @@ export async function finishNewCa(session: Session, skipped: readonly string[]):
     },
   ]
   const left = rounds.slice(hasReached(trust, 'dropping') ? 2 : hasReached(trust, 'switching') ? 1 : 0)
-  const isDone = await runRounds(session, skipped, left, (found, hosts) => {
+  const isDone = await runRounds(session, skipped, left, found => {
     found.warnings.push(
       'a client is locked out unless it has the new ca.pem, and has connected with its new certificate',
     )
-    if (hosts.some(({ facts }) => facts.version !== '' && !hasAccessList(facts.version)))
-      found.warnings.push(
-        'releases before 0.6.0 keep connections of the old CA open: run `karst cluster restart` afterwards',
-      )
     for (const address of skipped)
       found.warn(address, 'it is skipped, and is locked out until `karst cluster deploy` reaches it')
   })

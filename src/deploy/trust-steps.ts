@@ -19,9 +19,8 @@ import type { State } from './state.js'
 import { serviceNames } from './steps.js'
 import type { Surveyed, Task } from './steps.js'
 import type { Host } from './topology.js'
-import { forever, hasAccessList, listedAddons, sharedName } from './trust.js'
 
-/** Release 0.5.0 does not report its files. Each of its processes polls them once a second. */
+/** A node reports its files only through its running stores. Each process polls them once a second. */
 const unreportedReloadMs = 3_000
 
 export const clusterTask = (text: string, run: Task['run']): Task => ({
@@ -31,16 +30,8 @@ export const clusterTask = (text: string, run: Task['run']): Task => ({
   run,
 })
 
-/**
- * Gives the hosts the folder's CA file, certificates and access list, and waits until their running services use them.
- * @param needsAccessList  a service of a release without one is an obstacle
- */
-export async function publish(
-  context: StepContext,
-  folder: ClusterFolder,
-  hosts: readonly Host[],
-  needsAccessList = false,
-): Promise<void> {
+/** Gives the hosts the folder's CA file, certificates and access list, and waits until their running services use them. */
+export async function publish(context: StepContext, folder: ClusterFolder, hosts: readonly Host[]): Promise<void> {
   const [{ world }, { credentials }] = [context, folder]
   const look = async (host: Host): Promise<Surveyed> => {
     const sentMs = world.nowMs()
@@ -68,8 +59,6 @@ export async function publish(
       const wanted = tlsFilesChecksum([...certificatesIn(credentials.pem('ca')), ...chain], credentials.access ?? '')
       const page = await world.cluster.metrics(address, service)
       const reported = [...page.matchAll(/^karst_tls_files_checksum\S* (\S+)/gm)].map(([, value]) => Number(value))
-      if (reported.length === 0 && needsAccessList && page.includes('karst_tls_'))
-        return ['it runs a release before 0.6.0: restart or upgrade it']
       isUnreported ||= reported.length === 0
       const isShown = (await world.cluster.fingerprint(address, service)) === chain[0]?.fingerprint256
       return isShown && reported.every(one => one === wanted) ? [] : ['look for security.reload-failed in its log']
@@ -85,41 +74,30 @@ export async function reissue(context: StepContext, folder: ClusterFolder, hosts
   await publish(context, folder, hosts)
 }
 
-/** Carries out the pending withdrawals. The shared name is left alone unless `hosts` are all hosts, since any other may still need it. */
+/** Carries out the pending withdrawals. */
 export async function withdrawPending(
   context: StepContext,
   folder: ClusterFolder,
   hosts: readonly Host[],
 ): Promise<void> {
-  const { certificates, topology } = folder
-  const isWhole = context.state().hosts.every(({ address }) => hosts.some(host => host.address === address))
-  const entries = Object.entries(certificates.trust.pending)
-  const isDue = ([name]: [string, string]): boolean => isWhole || name !== sharedName
-  if (certificates.trust.sharesName && entries.filter(isDue).some(([name]) => name === sharedName)) {
-    await publish(context, folder, hosts, true)
-    certificates.update({ sharesName: false, listed: listedAddons(topology, certificates.trust) })
-  }
+  const { certificates } = folder
   await reissue(context, folder, hosts)
-  certificates.update({ withdrawn: { ...certificates.trust.withdrawn, ...Object.fromEntries(entries.filter(isDue)) } })
-  await publish(context, folder, hosts, true)
+  const { withdrawn, pending } = certificates.trust
+  certificates.update({ withdrawn: { ...withdrawn, ...pending } })
+  await publish(context, folder, hosts)
   certificates.retire()
-  certificates.update({ pending: Object.fromEntries(entries.filter(entry => !isDue(entry))) })
+  certificates.update({ pending: {} })
 }
 
 export const skippedWarning = (address: string): string =>
   `${address}: it is skipped, and accepts the withdrawn certificates until \`karst cluster deploy\` reaches it`
 
 /** What a removed host keeps, besides the certificates that are withdrawn. */
-function warnOfRemovals({ folder: { state, topology, certificates }, found }: ExtensionInput): void {
+function warnOfRemovals({ folder: { state, topology }, found }: ExtensionInput): void {
   for (const { address } of state?.hosts ?? []) {
     if (topology.hosts.some(host => host.address === address)) continue
     if (!topology.tls)
       found.warn(address, 'it keeps the cluster secret, which without TLS makes it an administrator: erase it')
-    else if (certificates.trust.sharesName)
-      found.warn(
-        address,
-        `its certificate has the name "${sharedName}" of all hosts, and is valid until all of them run karst 0.6.0`,
-      )
     const holds = [
       ...(topology.hosts.some(({ settings }) => Object.keys(settings.node).some(key => key.includes('.master-key.')))
         ? ['the master key']
@@ -132,8 +110,8 @@ function warnOfRemovals({ folder: { state, topology, certificates }, found }: Ex
 }
 
 /**
- * The names of hosts and addons that a deployment has removed, but not withdrawn: it has halted, or the hosts ran release 0.5.0. The access
- * list admits these names by their beginning, so they stay administrators until they are withdrawn.
+ * The names of hosts and addons that a deployment has removed, but not withdrawn, as when it has halted. The access list admits these names
+ * by their beginning, so they stay administrators until they are withdrawn.
  */
 function removedNames({ certificates }: ClusterFolder, state: State): string[] {
   const deployed = [
@@ -157,42 +135,18 @@ function warnOfReuse({ folder: { state }, survey, found }: ExtensionInput): void
 }
 
 function planWithdrawals(input: ExtensionInput): Task[] {
-  const { command, release, folder, state, survey, found } = input
+  const { command, folder, state, survey, found } = input
   const { certificates } = folder
-  const { sharesName, pending } = certificates.trust
-  const versionOf = ({ facts }: Surveyed): string =>
-    command === 'deploy' && facts.version !== '' && facts.dataFolders.length > 0
-      ? facts.version
-      : (release?.version ?? facts.version)
-  const older = survey.hosts
-    .filter(one => one.host.services.length > 0 && !hasAccessList(versionOf(one)))
-    .map(versionOf)
-  if (older.some(Boolean) && !sharesName)
-    found.problems.push(
-      `the hosts' certificates have names of their own, which karst ${older.find(Boolean)} does not accept. Use 0.6.0 or later, ` +
-        'or for a cluster that has never started, delete state.json and the folder tls',
-    )
-  if (older.length > 0) return []
   const hosts = survey.hosts.map(({ host }) => host)
   const skipped = state.hosts.filter(({ address }) => !hosts.some(host => host.address === address))
-  const endsSharing = skipped.length === 0 && (sharesName || Object.hasOwn(pending, sharedName))
-  const isOwn = (name: string): boolean => name !== sharedName
   // Only `deploy` has confirmed that the topology's edits are wanted.
-  const leftOver =
-    command === 'deploy' ? certificates.leftOver.map(one => one.commonName).filter(isOwn) : removedNames(folder, state)
-  const names = [...new Set([...leftOver, ...Object.keys(pending).filter(isOwn)])]
-  const texts = [
-    ...(endsSharing
-      ? [`give each host a certificate of its own name, and withdraw the shared name "${sharedName}"`]
-      : []),
-    ...(names.length > 0 ? [`withdraw the certificates of ${names.join(', ')}`] : []),
-  ]
-  if (texts.length === 0) return []
+  const leftOver = command === 'deploy' ? certificates.leftOver.map(one => one.commonName) : removedNames(folder, state)
+  const names = [...new Set([...leftOver, ...Object.keys(certificates.trust.pending)])]
+  if (names.length === 0) return []
   found.warnings.push(...skipped.map(({ address }) => skippedWarning(address)))
   return [
-    clusterTask(texts.join('; '), context => {
+    clusterTask(`withdraw the certificates of ${names.join(', ')}`, context => {
       certificates.beginWithdrawal(leftOver)
-      if (endsSharing) certificates.update({ pending: { ...certificates.trust.pending, [sharedName]: forever } })
       return withdrawPending(context, folder, hosts)
     }),
   ]
@@ -211,23 +165,18 @@ export const trustExtension: Extension = {
     if (command === 'deploy') warnOfReuse(input)
     return { after: planWithdrawals(input).map(task => [task]) }
   },
-  status: ({ folder, state, hosts, found }) => {
+  status: ({ folder, state, found }) => {
     const { topology, certificates } = folder
     if (!topology.tls) return Promise.resolve([])
-    const { caPhase, pending, sharesName } = certificates.trust
-    const names = Object.keys(pending).filter(name => name !== sharedName)
+    const { caPhase, pending } = certificates.trust
+    const names = Object.keys(pending)
     if (names.length > 0)
       found.problems.push(`the withdrawal of ${names.join(', ')} is unfinished: run the command again`)
-    const removed = sharesName ? [] : removedNames(folder, state).filter(name => !names.includes(name))
+    const removed = removedNames(folder, state).filter(name => !names.includes(name))
     if (removed.length > 0)
       found.warnings.push(
         `the certificates of ${removed.join(', ')} are not withdrawn yet: run \`karst cluster deploy\``,
       )
-    if (
-      Object.hasOwn(pending, sharedName) ||
-      (sharesName && hosts.length > 0 && hosts.every(({ facts }) => hasAccessList(facts.version)))
-    )
-      found.warnings.push(`the hosts' shared name "${sharedName}" is still valid: run \`karst cluster deploy\``)
     if (caPhase === 'waiting')
       found.warnings.push(
         'the old CA is still trusted. When all clients have the new files, run `karst cluster replace-ca --finish`',

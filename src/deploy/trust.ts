@@ -4,6 +4,8 @@ import type { Role } from '../common/roles.js'
 import type { AccessList } from '../security/access-list.js'
 import { tenantsOf } from './topology-grants.js'
 import { addonCertificates, instanceOf } from './layout.js'
+import { formerHostNames, hostNameOf, migrated } from './migrations/shared-name.js'
+import type { SharedNameRecord } from './migrations/shared-name.js'
 import type { Topology } from './topology.js'
 
 /**
@@ -16,11 +18,7 @@ import type { Topology } from './topology.js'
 export const caPhases = ['trusting', 'waiting', 'switching', 'dropping'] as const
 export type CaPhase = (typeof caPhases)[number]
 
-export interface Trust extends Omit<AccessList, 'roles'> {
-  /** Whether all hosts have the common name `node`. Release 0.5.0 needs that, because it has no access list. */
-  readonly sharesName: boolean
-  /** The addons' names that were in the role lists when the hosts got their own. They stay there, which saves a restart. */
-  readonly listed: AccessList['roles']
+export interface Trust extends Omit<AccessList, 'roles'>, SharedNameRecord {
   /** Withdrawals that not all hosts have confirmed. The certificates that replace them are installed first. */
   readonly pending: AccessList['withdrawn']
   readonly caPhase: CaPhase | null
@@ -28,30 +26,23 @@ export interface Trust extends Omit<AccessList, 'roles'> {
   readonly earlierCas: readonly string[]
 }
 
-/** That of a folder of 0.5.0, which has no such file. */
 export const initialTrust: Trust = {
-  sharesName: true,
-  listed: {},
-  withdrawn: {},
+  ...migrated,
   withdrawnIssuers: [],
   pending: {},
   caPhase: null,
   earlierCas: [],
 }
 
-export const sharedName = 'node'
-export const forever = '9999-12-31T23:59:59Z'
 const commonNameCharsMax = 64
 
 export const hasReached = ({ caPhase }: Trust, phase: CaPhase): boolean =>
   caPhase !== null && caPhases.indexOf(caPhase) >= caPhases.indexOf(phase)
 
-/** Whether the package of this version reads the access list. */
-export const hasAccessList = (version: string): boolean => version.localeCompare('0.6', 'en', { numeric: true }) >= 0
-
 /** The hosts' names are matched by their beginning, so a host that was down while another was added accepts it too. */
-export const accessText = ({ withdrawn, withdrawnIssuers }: Trust): string => {
-  const admin = [...(Object.hasOwn(withdrawn, sharedName) ? [] : [sharedName]), 'node-*', 'tidb@*']
+export const accessText = (trust: Trust): string => {
+  const { withdrawn, withdrawnIssuers } = trust
+  const admin = [...formerHostNames(trust), 'node-*', 'tidb@*']
   const list: AccessList = { roles: { admin, 'read-only': ['monitor@*'] }, withdrawn, withdrawnIssuers }
   return `${JSON.stringify(list, null, 2)}\n`
 }
@@ -72,7 +63,7 @@ export interface WantedCertificate {
   readonly address?: string
 }
 
-export function wantedCertificates(topology: Topology, { sharesName }: Trust): WantedCertificate[] {
+export function wantedCertificates(topology: Topology, trust: Trust): WantedCertificate[] {
   const ofHost = (name: string, commonName: string, address: string): WantedCertificate => ({
     name,
     commonName: fitted(commonName),
@@ -85,7 +76,7 @@ export function wantedCertificates(topology: Topology, { sharesName }: Trust): W
   ]
   return [
     ...topology.hosts.map(({ address }) =>
-      ofHost(instanceOf(address, 'node'), sharesName ? sharedName : instanceOf(address, 'node'), address),
+      ofHost(instanceOf(address, 'node'), hostNameOf(trust, instanceOf(address, 'node')), address),
     ),
     ...addonCertificates(topology).map(({ name, kind, address }) => ofHost(name, `${kind}@${address}`, address)),
     ...[...Object.values(topology.clients).flat(), ...tenantsOf(topology.grants)].map(name => ({
@@ -96,9 +87,6 @@ export function wantedCertificates(topology: Topology, { sharesName }: Trust): W
   ]
 }
 
-/** The addons' names for the role lists of the settings. */
-export function listedAddons(topology: Topology, { sharesName, listed }: Trust): AccessList['roles'] {
-  const names = (role: Role): string[] =>
-    addonCertificates(topology).flatMap(one => (one.role === role ? fitted(`${one.kind}@${one.address}`) : []))
-  return sharesName ? { admin: names('admin'), 'read-only': names('read-only') } : listed
-}
+/** The common names of the addons that have a role. */
+export const addonNamesOf = (topology: Topology, role: Role): string[] =>
+  addonCertificates(topology).flatMap(one => (one.role === role ? fitted(`${one.kind}@${one.address}`) : []))

@@ -101,19 +101,14 @@ t.test('it does not prune without the base, or with a command that may be too ol
   t.equal(run({ 'ctl-status.next': status('pd-db-1', 'versions') }), '0; create')
 })
 
-t.test(
-  "it prunes neither another cluster's location nor with 0.5.0, and does not repeat a backup that is no base",
-  async t => {
-    const refusal = { error: { message: 'the location belongs to another cluster' } }
-    t.equal(run({ 'backup-list': { backups: [base(1, { clusterId: '8' })] }, 'backup-create': refusal }), '1; create')
-    t.equal(run({ 'backup-list': { backups: [base(1, { log: undefined })] } }), '0')
-    t.equal(run({ 'backup-list.next': { backups: [base(0, { log: undefined })] } }), '0; create')
-    t.equal(run({ 'backup-list.next': { backups: [base(0, { isAheadOfLog: true })] } }), '1; create')
-    t.ok(existsSync(join(root, String(runs - 1), 'missed')))
-    t.equal(run({ missed: '' }), '1')
-    t.equal(run({ missed: '', 'backup-list': { backups: [base(1)] } }), `0; ${prune}`)
-  },
-)
+t.test("it does not prune another cluster's location, and does not repeat a backup that is no base", async t => {
+  const refusal = { error: { message: 'the location belongs to another cluster' } }
+  t.equal(run({ 'backup-list': { backups: [base(1, { clusterId: '8' })] }, 'backup-create': refusal }), '1; create')
+  t.equal(run({ 'backup-list.next': { backups: [base(0, { isAheadOfLog: true })] } }), '1; create')
+  t.ok(existsSync(join(root, String(runs - 1), 'missed')))
+  t.equal(run({ missed: '' }), '1')
+  t.equal(run({ missed: '', 'backup-list': { backups: [base(1)] } }), `0; ${prune}`)
+})
 
 t.test('it resumes a log, and starts one only for deploy', async t => {
   t.equal(run({ 'backup-status': { task: { ...running, state: 'failed' } } }), `0; create --continuous; ${prune}`)
@@ -173,6 +168,4 @@ await t.test("the log's files are checked only when the last good check is hours
   const quick = { 'backup-status.quick': { task: running } }
   t.same([run({ ...damaged, ...quick }), hasChecked()], ['1; create', false])
   t.equal(run({ ...damaged, ...quick, checked: '' }), `0; ${prune}`)
-  const older = { 'backup-status.quick': { error: { message: "unknown option '--quick'" } } }
-  t.equal(run({ ...today, ...older, checked: '' }), `0; ${prune}`)
 })

@@ -7,6 +7,7 @@ import { writeFileSync } from 'node:fs'
 import { certificatesIn } from '../../src/deploy/certificates.js'
 import { sha256Of } from '../../src/deploy/checks.js'
 import type { World } from '../../src/deploy/executor.js'
+import { isBelowFloor, isOlder } from '../../src/deploy/floor.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../src/deploy/folder.js'
 import { configPathOf, hostPaths, instanceOf, services, unitOf } from '../../src/deploy/layout.js'
 import type { Service } from '../../src/deploy/layout.js'
@@ -14,7 +15,6 @@ import type { LiveCluster, LiveGrant } from '../../src/deploy/live-cluster.js'
 import type { DebianPackage } from '../../src/deploy/scripts.js'
 import type { Session } from '../../src/deploy/session.js'
 import type { State } from '../../src/deploy/state.js'
-import { hasAccessList } from '../../src/deploy/trust.js'
 import { problemsAgainstStop } from '../../src/health/stop-problems.js'
 import type { Problem } from '../../src/meta/problems.js'
 import { readText } from '../../src/runtime/files/text-file.js'
@@ -30,6 +30,8 @@ export const release = (version: string): DebianPackage => ({
   architecture: 'amd64',
   sha256: version,
 })
+
+export const hasAccessList = (version: string): boolean => !isOlder(version, '0.6.0')
 
 export class ModelHost {
   version = ''
@@ -57,7 +59,7 @@ const unquoted = (word: string): string => word.replace(/^'|'$/g, '').replaceAll
 
 export class Model {
   readonly hosts = new Map<string, ModelHost>()
-  /** Every start of a service, such as `pd 10.0.0.1 0.4.0-1`. */
+  /** Every start of a service, such as `pd 10.0.0.1 0.8.0-1`. */
   readonly starts: string[] = []
   plan: readonly string[] = []
   warnings: readonly string[] = []
@@ -98,6 +100,14 @@ export class Model {
     const name = typeof address === 'number' ? `10.0.0.${address}` : address
     if (!this.hosts.has(name)) this.hosts.set(name, new ModelHost(name))
     return this.hosts.get(name)!
+  }
+
+  /** Replaces the release of some hosts, by default all, as if they had been deployed with it. */
+  setVersion(version: string, hosts = [...this.hosts.values()]): void {
+    for (const host of hosts) {
+      host.version = version
+      for (const [service, { config }] of host.running) host.running.set(service, { config, version })
+    }
   }
 
   /** A session as a new process would have it. The state stays in memory, which saves thousands of syncs. */
@@ -190,6 +200,8 @@ export class Model {
     const version = (service === 'pd' && host.stagedPd) || host.version
     const config = host.files.get(configPathOf(host.address, service))
     assert.ok(version !== '' && config !== undefined, 'a service starts after its package and its file')
+    for (const other of [...this.hosts.values()].flatMap(({ running }) => [...running.values()]))
+      assert.ok(isBelowFloor(other.version) === isBelowFloor(version), `${version} starts beside ${other.version}`)
     host.running.delete(service)
     host.data.add(service)
     if (this.isBroken(service, version, config)) return
@@ -234,8 +246,6 @@ export class Model {
 
   /** The names of the keyspaces, by number. */
   readonly keyspaces = ['DEFAULT']
-  /** Further lines of each PD member's metrics. */
-  pdMetrics = ''
   readonly grants = new Map<string, LiveGrant>()
 
   readonly #cluster: LiveCluster = {
@@ -243,6 +253,8 @@ export class Model {
       const members = this.#having('pd')
       const up = members.filter(host => host.running.has('pd'))
       if (up.length <= members.length / 2) throw new CommandError('CtlFailed', 'PD is unavailable')
+      if (up.some(host => isBelowFloor(host.running.get('pd')!.version)))
+        throw new CommandError('CtlFailed', 'the client refuses PD as too old')
       const down = services.flatMap(service =>
         this.#having(service).flatMap((host): Problem[] => {
           const text = `${service} of ${host.address} is down`
@@ -317,7 +329,7 @@ export class Model {
       if (!hasAccessList(running.get(service)?.version ?? '')) return 'karst_tls_reload_failing 0'
       const certificates = certificatesIn(`${files.get(hostPaths.ca)}${files.get(hostPaths.cert)}`)
       const checksum = tlsFilesChecksum(certificates, files.get(hostPaths.access) ?? '')
-      return `karst_tls_files_checksum ${checksum}\n${service === 'pd' ? this.pdMetrics : ''}`
+      return `karst_tls_files_checksum ${checksum}\n`
     },
     grants: async () => {
       if (!this.#hasMajority('pd')) throw new CommandError('CtlFailed', 'PD is unavailable')

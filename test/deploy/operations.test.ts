@@ -13,7 +13,7 @@ import { assertSettled, interruptEverywhere } from './model-checks.js'
 import { Model, release } from './model.js'
 
 const root = folder(t)
-const [old, next] = [release('0.4.0-1'), release('0.10.0-1')]
+const [old, next] = [release('0.8.0-1'), release('0.10.0-1')]
 let models = 0
 const blank = (count = 3, tls = false): Model => new Model(join(root, String(models++)), count, tls)
 
@@ -32,20 +32,6 @@ const addHost = (model: Model, services = '"pd", "node"'): void =>
 const dropFirst = (model: Model): void => model.edit(text => text.replace(/\[\[host]][^]*?(?=\[\[host]])/, ''))
 const configOf = (model: Model, at: number, service: 'pd' | 'node'): string =>
   model.host(at).files.get(configPathOf(`10.0.0.${at}`, service))!
-
-t.test('an upgrade says that PD has kept its lease, unless it confirms by quorum or cannot', async t => {
-  const model = await deployed()
-  const notesWith = async (metrics: string): Promise<string[]> => {
-    const notes: string[] = []
-    model.pdMetrics = metrics
-    await upgrade({ ...model.session, onNote: note => notes.push(note) }, next)
-    return notes
-  }
-  const metrics = 'karst_pd_raft_rounds_total{node="a"} 9\nkarst_pd_confirms_by_quorum{node="a"} '
-  t.match(await notesWith(`${metrics}0`), [/under its lease.*leadership\.confirm-by=quorum/])
-  t.same(await notesWith(`${metrics}1`), [])
-  t.same(await notesWith(''), [], 'after a rollback')
-})
 
 t.test("deploy makes the topology's grants, and keeps those of other names", async t => {
   const model = await deployed(3, true)
@@ -140,7 +126,7 @@ t.test('an edit shows its lines, and restarts only what it affects, with the PD 
   const model = await deployed()
   addHost(model)
   await redeploy(model)
-  t.same(model.starts.splice(0), ['pd 10.0.0.9 0.4.0-1', 'node 10.0.0.9 0.4.0-1'])
+  t.same(model.starts.splice(0), ['pd 10.0.0.9 0.8.0-1', 'node 10.0.0.9 0.8.0-1'])
   t.match(configOf(model, 9, 'pd'), /^join = /m)
   t.notMatch(configOf(model, 1, 'pd'), '10.0.0.9')
   t.match(configOf(model, 1, 'node'), '10.0.0.9:2379')
@@ -227,8 +213,8 @@ t.test('an upgrade halts at a service that fails, and can be rolled back until t
     await assertSettled(model, old.version)
     model.isBroken = () => false
     await upgrade(model.session, next)
-    await t.rejects(upgrade(model.session, old), /A rollback is possible only while a node still runs 0\.4\.0/)
-    await t.rejects(redeploy(model), /the cluster runs karst 0\.10\.0-1, not 0\.4\.0-1/)
+    await t.rejects(upgrade(model.session, old), /A rollback is possible only while a node still runs 0\.8\.0/)
+    await t.rejects(redeploy(model), /the cluster runs karst 0\.10\.0-1, not 0\.8\.0-1/)
   }
 })
 
@@ -347,7 +333,7 @@ t.test('a lost host: status names it, --skip adds its replacement, and it never 
   await t.rejects(redeploy(model), /nothing was changed:\n {2}10\.0\.0\.1: no route to host/)
   await t.rejects(redeploy(model, '10.0.0.9'), /--skip takes deployed hosts/)
   await redeploy(model, '10.0.0.1')
-  t.same(model.starts, ['node 10.0.0.9 0.4.0-1'])
+  t.same(model.starts, ['node 10.0.0.9 0.8.0-1'])
   model.hosts.delete('10.0.0.1')
   await redeploy(model)
   t.match(configOf(model, 1, 'pd'), /^join = /m)
@@ -452,11 +438,11 @@ t.test('a new node gets the old release while a PD member runs it', async t => {
   const model = await deployed()
   model.host(2).stagedPd = next.version
   addHost(model, '"node"')
-  await t.rejects(deploy(model.session, next, []), /10\.0\.0\.9: its stores must not be newer than PD.* 0\.4\.0-1/)
+  await t.rejects(deploy(model.session, next, []), /10\.0\.0\.9: its stores must not be newer than PD.* 0\.8\.0-1/)
   model.host(9).version = next.version
   await t.rejects(deploy(model.session, next, []), /newer than PD/, 'also if the host has the package already')
   await redeploy(model)
-  t.same(model.starts, ['node 10.0.0.9 0.4.0-1'])
+  t.same(model.starts, ['node 10.0.0.9 0.8.0-1'])
 })
 
 t.test('a command that has lost its locks changes nothing, and a forced restart works beside a dead host', async t => {
@@ -503,7 +489,7 @@ t.test('certificates', async t => {
   model.host(2).running.delete('node')
   model.host(2).facts = ['unit karst-node@node-10.0.0.2.service loaded failed failed']
   await renewCertificates(model.session, 7)
-  t.same(model.starts, ['node 10.0.0.2 0.4.0-1'], 'a service that failed, as on an expired certificate, is started')
+  t.same(model.starts, ['node 10.0.0.2 0.8.0-1'], 'a service that failed, as on an expired certificate, is started')
   const { folder: cluster, world } = model.session
   t.match((await status(cluster, world)).problems, [/less than 14 days left/])
   model.host(3).isReachable = false

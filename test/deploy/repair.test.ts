@@ -14,7 +14,7 @@ import { assertSettled, runningCount, set, stopAll, texts } from './model-checks
 import { Model, release } from './model.js'
 
 const root = folder(t)
-const [old, next] = [release('0.4.0-1'), release('0.10.0-1')]
+const [old, next] = [release('0.8.0-1'), release('0.10.0-1')]
 let models = 0
 const blank = (count = 3): Model => new Model(join(root, String(models++)), count)
 const redeploy = (model: Model): Promise<boolean> => deploy(model.session, old, [])

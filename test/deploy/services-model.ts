@@ -105,7 +105,7 @@ export class ServicesModel extends Model {
       return ''
     }
     if (script.includes('systemctl restart karst-backup.timer')) this.units.set(keyOf('karst-backup.timer'), '')
-    for (const [, unit] of script.matchAll(/disable --quiet --now (\S+)/g))
+    for (const [, unit] of script.matchAll(/(?:disable --quiet --now|^systemctl stop) (\S+)/gm))
       this.units.delete(keyOf(unit!.replace('.service', '')))
     for (const [, text, path] of script.matchAll(/^(?:printf %s|echo) ('(?:[^']|'\\'')*'|\S+) > (\S+?)(?:\.new)?$/gm))
       files.set(path!, text!.replace(/^'|'$/g, '').replaceAll("'\\''", "'"))
@@ -116,7 +116,7 @@ export class ServicesModel extends Model {
   }
 }
 
-const karst = release('0.6.0-1')
+const karst = release('0.8.0-1')
 /** The start of an ELF file for amd64. */
 export const program = (version: string): Buffer => Buffer.from(`\x7fELF${'\0'.repeat(14)}\x3e\0${version}`, 'latin1')
 

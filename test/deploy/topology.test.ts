@@ -12,7 +12,7 @@ import { readToml } from '../../src/config/toml.js'
 import type { CommandError } from '../../src/runtime/process/command-error.js'
 import { read } from '../docs/markdown.js'
 
-const credentials = { secret: 'secret\n', pem: (name: string) => `${name}\n` }
+const credentials = { secret: 'secret\n', access: '{}', pem: (name: string) => `${name}\n` }
 const host = '[[host]]\naddress = "db-1"\nservices = ["pd", "node"]\n'
 
 function mistakesOf(text: string): unknown {

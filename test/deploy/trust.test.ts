@@ -1,7 +1,7 @@
 /** Withdrawals, a new CA and a lost folder, against modelled hosts. After every change of a host, all hosts must accept each other. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, writeFileSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { certificatesIn } from '../../src/deploy/certificates.js'
@@ -9,21 +9,22 @@ import { copyPaths } from '../../src/deploy/host-copy.js'
 import { hostPaths, instanceOf } from '../../src/deploy/layout.js'
 import { deploy, reload, renewCertificates, status, upgrade } from '../../src/deploy/operations.js'
 import { planRecovery } from '../../src/deploy/recover.js'
+import { certificateFiles } from '../../src/deploy/render.js'
 import type { Session } from '../../src/deploy/session.js'
 import type { Remote } from '../../src/deploy/ssh.js'
 import { readState } from '../../src/deploy/state.js'
-import { hasAccessList } from '../../src/deploy/trust.js'
 import { beginNewCa, finishNewCa, withdraw } from '../../src/deploy/trust-operations.js'
 import { listedRoleOf, parseAccessList, withdrawalOf } from '../../src/security/access-list.js'
 import { CertificateAuthority } from '../../src/security/certificate-authority.js'
 import { commonNameOf } from '../../src/transport/tls/credentials.js'
 import { isLong } from '../long.js'
 import { folder } from '../cli/kit.js'
-import { Model, release } from './model.js'
+import { stopAll } from './model-checks.js'
+import { hasAccessList, Model, release } from './model.js'
 import type { ModelHost } from './model.js'
 
 const root = folder(t)
-const [old, current] = [release('0.5.0-1'), release('0.6.0-1')]
+const [old, current] = [release('0.5.0-1'), release('0.8.0-1')]
 let models = 0
 
 const parsed = new Map<string, X509Certificate[]>()
@@ -63,6 +64,7 @@ class Cluster extends Model {
         return await cluster
           .health()
           .then(({ members }) => `${JSON.stringify({ stores })}\n${JSON.stringify({ members })}\n`)
+          .catch(() => '')
       }
       const output = await remote.run(host, script)
       for (const one of script.includes('printf %s ') && !script.includes('echo clock') ? this.serving : [])
@@ -121,10 +123,10 @@ class Cluster extends Model {
   }
 }
 
-async function deployed(version: typeof old, edit = (text: string): string => text): Promise<Cluster> {
+async function deployed(prepare = (_model: Cluster): void => {}): Promise<Cluster> {
   const model = new Cluster()
-  model.edit(edit)
-  await deploy(model.checked, version, [])
+  prepare(model)
+  await deploy(model.checked, current, [])
   model.starts.length = 0
   return model
 }
@@ -148,7 +150,7 @@ async function interrupt(
   }
 }
 
-const fresh = await deployed(current)
+const fresh = await deployed()
 const settings = (text: string): string =>
   text
     .replace('# read-only = ["reports"]', 'read-only = ["reports"]')
@@ -157,12 +159,15 @@ const settings = (text: string): string =>
       'address = "10.0.0.2"',
       '$&\nzone = "b"\nlabels = { rack = "r1" }\ndisks = ["/mnt/a"]\nnode.log.level = "debug"',
     )
-/** As release 0.5.0 leaves the folder and the hosts. */
-const legacy = await deployed(old, settings)
+/** The folder and the hosts' files as release 0.5.0 leaves them. The hosts have been upgraded by other means. */
+const legacy = await deployed(model => model.edit(settings))
 legacy.host(2).disk = 'node 99000000 /mnt'
 rmSync(join(legacy.path, 'tls/trust.json'))
-for (const host of legacy.hosts.values())
-  for (const path of [hostPaths.access, ...Object.values(copyPaths)]) host.files.delete(path)
+legacy.session.folder.issue()
+for (const { address, files } of legacy.hosts.values()) {
+  for (const { path, text } of certificateFiles(address, legacy.session.folder.credentials)) files.set(path, text)
+  for (const path of [hostPaths.access, ...Object.values(copyPaths)]) files.delete(path)
+}
 
 t.test('each host has its own name, and its removal withdraws it without a restart', async t => {
   const model = fresh.copy()
@@ -186,30 +191,39 @@ t.test('each host has its own name, and its removal withdraws it without a resta
 
 t.test('a cluster of 0.5.0 gets its own names with the upgrade, and the shared one is withdrawn', async t => {
   const model = legacy.copy()
-  await model.assertSettled()
-  await t.rejects(withdraw(model.checked, ['app'], []), /karst 0\.5\.0-1 cannot withdraw/)
+  t.match((await status(model.session.folder, model.session.world)).notes.join(), /shared name "node" is still valid/)
+  await t.rejects(withdraw(model.checked, ['10.0.0.4'], []), /shared name "node" is still valid/)
   const shared = model.certificateOn(4)
+  t.equal(model.acceptedBy(shared), 4)
+  const whole = model.copy()
   model.removeLast()
-  await deploy(model.checked, old, [])
-  t.match(model.warnings.join(), /10\.0\.0\.4: its certificate has the name "node"/)
-  t.equal(model.acceptedBy(shared), 3)
   const isMoved = async (one: Cluster): Promise<void> => {
     assert.equal(one.acceptedBy(shared), 0)
-    assert.equal(new Set([1, 2, 3].map(at => new X509Certificate(one.certificateOn(at)).subject)).size, 3)
+    const names = one.serving.map(({ files }) => parse(files.get(hostPaths.cert)!)[0]!.subject)
+    assert.deepEqual(
+      names,
+      one.serving.map(({ address }) => `CN=node-${address}`),
+    )
     await one.assertSettled()
   }
-  const upgraded = model.copy()
-  await upgrade(upgraded.checked, current)
-  await isMoved(upgraded)
-  // The same hosts, upgraded by other means.
-  for (const host of model.serving) {
-    host.version = current.version
-    for (const [service, { config }] of host.running) host.running.set(service, { config, version: current.version })
-  }
+  whole.setVersion(old.version)
+  await t.rejects(withdraw(whole.checked, ['app'], []), /karst 0\.5\.0-1 on .* is older than 0\.8\.0/)
+  await stopAll(whole)
+  await interrupt(whole, 40, one => upgrade(one.checked, current), isMoved)
   await interrupt(model, 14, one => deploy(one.checked, undefined, []), isMoved)
+  // As 0.8.0 leaves the folder when it is interrupted at the start of the migration.
+  const pending = { node: '9999-12-31T23:59:59Z' }
+  writeFileSync(
+    join(model.path, 'tls/trust.json'),
+    JSON.stringify({ ...model.session.folder.certificates.trust, pending }),
+  )
   model.host(3).isReachable = false
   await deploy(model.checked, undefined, ['10.0.0.3'])
   t.equal(model.acceptedBy(model.certificateOn(3)), 2, 'a skipped host keeps the shared name valid')
+  t.match(model.warnings.join(), /shared name "node" is still valid/)
+  model.host(3).isReachable = true
+  await deploy(model.checked, undefined, [])
+  await isMoved(model)
 })
 
 t.test('an upgrade withdraws the TiDB of a host that was removed under 0.5.0', async t => {
@@ -217,7 +231,9 @@ t.test('an upgrade withdraws the TiDB of a host that was removed under 0.5.0', a
   const authority = new CertificateAuthority(join(model.path, 'tls'))
   authority.issue('tidb-10.0.0.9', { commonName: 'tidb@10.0.0.9' })
   const removed = model.pem('tidb-10.0.0.9')
+  model.setVersion(old.version)
   t.equal(model.acceptedBy(removed), 0)
+  await stopAll(model)
   await upgrade(model.checked, current)
   t.equal(model.acceptedBy(removed), 0)
   await model.assertSettled()
@@ -338,11 +354,19 @@ t.test('a lost folder is rebuilt from any one host', async t => {
     await deploy(model.checked, undefined, [])
     t.same(
       model.plan.filter(line => !line.includes('copy of the topology')),
-      [],
+      start === legacy
+        ? ['cluster: give each host a certificate of its own name, and withdraw the shared name "node"']
+        : [],
     )
     t.same(model.starts, [])
     await model.assertSettled()
   }
+})
+
+t.test('a lost CA of hosts below the floor is left to the release that can replace it', async t => {
+  const model = legacy.copy()
+  model.setVersion(old.version)
+  await t.rejects(model.recover(1), /Recover the folder with the command of karst 0\.8\.0/)
 })
 
 t.test('recovery keeps withdrawals, ignores a removed host, and needs --skip for one that is down', async t => {

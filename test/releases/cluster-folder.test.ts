@@ -1,13 +1,14 @@
 /** Today's `karst cluster` manages a cluster that a release has deployed. The hosts are those of ../deploy/model.ts. */
 import { X509Certificate } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
 import { parseTopology } from '../../src/deploy/topology.js'
+import { isBelowFloor } from '../../src/deploy/floor.js'
 import { ClusterFolder } from '../../src/deploy/folder.js'
 import { configPathOf, hostPaths } from '../../src/deploy/layout.js'
-import { deploy, renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
+import { deploy, renewCertificates, restart, status, stop, upgrade } from '../../src/deploy/operations.js'
 import { release as packageOf } from '../deploy/model.js'
 import { ServicesModel } from '../deploy/services-model.js'
 import { folder } from '../cli/kit.js'
@@ -18,6 +19,7 @@ import { setClock } from './recorded-time.js'
 import { currentRoot, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
+const next = packageOf('99.0.0-1')
 const yearMs = 365 * 86_400_000
 /** A program, which an upgrade replaces. */
 const backupJob = '/opt/karst-backup/backup-job.mjs'
@@ -57,7 +59,12 @@ function deployed(t: Test, release: ReleaseName, afterMs: number) {
   }
   // The model's own folder keeps its state in memory.
   const session = () => ({ ...model.session, folder: new ClusterFolder(path) })
-  return { recorded, model, session, look: () => status(new ClusterFolder(path), model.session.world) }
+  const stopAll = async (): Promise<void> => {
+    model.allowsOutage = true
+    await stop(session(), [], [])
+    model.allowsOutage = false
+  }
+  return { recorded, model, session, stopAll, look: () => status(new ClusterFolder(path), model.session.world) }
 }
 
 /** A later release may add lines to a host's files. @returns the recorded lines that are gone, without comments */
@@ -75,12 +82,16 @@ const isIssuedBy = (certificate: string, authority: string): boolean =>
 
 for (const release of releasesSince('30611a33')) {
   t.test(`a cluster that ${release} deployed is upgraded, restarted and extended`, async t => {
-    const { recorded, model, session, look } = deployed(t, release, 60_000)
+    const { recorded, model, session, stopAll, look } = deployed(t, release, 60_000)
+    const isOld = isBelowFloor(recorded.version)
     t.has(await look(), {
-      problems: { length: 0 },
+      problems: { length: isOld ? 1 : 0 },
       hosts: recorded.hosts.map(({ address }) => ({ address, version: recorded.version })),
     })
-    const next = packageOf('99.0.0-1')
+    if (isOld) {
+      await t.rejects(upgrade(session(), next), /run `karst cluster stop`/)
+      await stopAll()
+    }
     await upgrade(session(), next)
     t.same(
       [...model.hosts.values()].flatMap(({ running }) => [...running.values()].map(({ version }) => version)),
@@ -112,6 +123,8 @@ for (const release of releasesSince('30611a33')) {
 
   t.test(`the expired certificates of ${release} are renewed under its CA`, async t => {
     const { recorded, model, session, look } = deployed(t, release, 2 * yearMs)
+    // The hosts have been upgraded by other means, so the folder is still as the release has left it.
+    model.setVersion(next.version)
     t.match((await look()).problems, [/renew-certificates/])
     // openssl counts these days from the real time.
     await renewCertificates(session(), 3_650)
@@ -120,6 +133,16 @@ for (const release of releasesSince('30611a33')) {
       const renewed = model.host(address).files.get(hostPaths.cert)!
       t.ok(renewed !== files[hostPaths.cert] && isIssuedBy(renewed, files[hostPaths.ca]!), address)
     }
+  })
+
+  t.test(`the upgrade of a stopped cluster of ${release} replaces a certificate that is not usable`, async t => {
+    const { recorded, model, session, stopAll } = deployed(t, release, 60_000)
+    const { address, files } = recorded.hosts[0]!
+    await stopAll()
+    writeFileSync(join(model.path, `tls/node-${address}.pem`), '')
+    await upgrade(session(), next)
+    const renewed = model.host(address).files.get(hostPaths.cert)!
+    t.ok(renewed !== files[hostPaths.cert] && isIssuedBy(renewed, files[hostPaths.ca]!))
   })
 
   t.test(`karst cluster render gives each host the files that ${release} deployed`, async t => {

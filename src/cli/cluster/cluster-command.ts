@@ -105,7 +105,7 @@ export function register(program: Command): void {
     .action((options: ChangeOptions) =>
       change(options, session => reload(session, options.skip ?? []), false, 'reloaded'),
     )
-  stopping('upgrade', 'install another release: first for PD, then for the nodes, one host at a time')
+  stopping('upgrade', 'install another release: one host at a time, PD first, or on all hosts of a stopped cluster')
     .argument('<package>', 'the Debian package')
     .option(...skip)
     .action((path: string, options: ChangeOptions) =>

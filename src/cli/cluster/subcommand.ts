@@ -121,10 +121,6 @@ export async function change(
   const onDone: Session['onDone'] = problems => {
     remaining.push(...problems)
   }
-  const onNote: Session['onNote'] = note => {
-    printNote(`warning: ${note}`)
-    shown = { ...shown, warnings: [...shown.warnings, note] }
-  }
   const runWith = (holdsLocks?: () => boolean): Promise<boolean> =>
     run({
       folder,
@@ -133,7 +129,6 @@ export async function change(
       force: options.force === true,
       approve,
       onDone,
-      onNote,
     })
   const hosts = folder.topology.hosts.filter(({ address }) => !options.skip?.includes(address))
   const isApplied = await folder.locked(() =>

@@ -40,7 +40,7 @@ const isPending = (facts: Facts, { kind }: Daemon, action: 'restart' | 'reload')
 const isOpen = (facts: Facts): boolean => facts.hashes.has(tidbPaths.open)
 
 /** The topology without the hosts and addons that no deployment has reached. */
-const deployedPart = (topology: Topology, state: State): Topology => ({
+export const deployedPart = (topology: Topology, state: State): Topology => ({
   ...topology,
   hosts: topology.hosts.flatMap(host => {
     const record = state.hosts.find(({ address }) => address === host.address)

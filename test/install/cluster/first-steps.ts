@@ -52,6 +52,7 @@ export async function prepare(): Promise<void> {
     host.write(`/${host === fourth ? 'home/admin' : 'root'}/.ssh/authorized_keys`, publicKey)
   fourth.write('/etc/sudoers.d/admin', 'admin ALL=(root) NOPASSWD: ALL\n', 0o440)
   copyFileSync(join(folder, 'old.deb'), join(operator.root, 'root/karst.deb'))
+  copyFileSync(join(folder, 'oldest.deb'), join(operator.root, 'root/karst-oldest.deb'))
   // With the pinned TiDB in its cache, `deploy` need not build it.
   const cached = `/root/.cache/karst/${tidbCacheName()}`
   operator.write(cached, '', 0o755)

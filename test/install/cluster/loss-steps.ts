@@ -172,7 +172,7 @@ export async function recoverFolder(): Promise<void> {
   await ok('the cluster has a new CA, and no PD member or node has restarted')
 }
 
-/** The tool of 0.5.0 deploys the target, on the host that was removed. Its backup goes to a directory. */
+/** The tool of 0.5.0 deploys the target, on the host that was removed. It is upgraded through a full stop, and its backup goes to a directory. */
 export async function restoreIntoOldCluster(): Promise<void> {
   const [target, summary] = [
     '/root/old-cluster',
@@ -185,10 +185,17 @@ export async function restoreIntoOldCluster(): Promise<void> {
   await first.must('mkdir /mnt/backups')
   const oldKarst = `old/opt/karst/node/node old/opt/karst/bin/karst.mjs`
   await type(
-    `rm -rf old ${target}; dpkg-deb --extract karst.deb old; ${oldKarst} cluster init 10.0.0.1 --cluster ${target}`,
+    `rm -rf old ${target}; dpkg-deb --extract karst-oldest.deb old; ${oldKarst} cluster init 10.0.0.1 --cluster ${target}`,
   )
   editTopology(text => text.replace(/^\[pd].*\n/m, '$&replication.max-replicas = 1\n'), target)
-  await type(`${oldKarst} cluster deploy karst.deb --cluster ${target}`)
+  await type(`${oldKarst} cluster deploy karst-oldest.deb --cluster ${target}`)
+  const upgrade = `karst cluster upgrade karst-new.deb --cluster ${target}`
+  await mustRefuse(upgrade, /nothing was changed[^]*run `karst cluster stop`/)
+  await mustRefuse(`karst cluster status --cluster ${target}`, /run `karst cluster stop`/)
+  await type(`karst cluster stop --cluster ${target}`)
+  assert.match(await type(upgrade), /withdraw the shared name[^]*the cluster is healthy/)
+  await ok('a cluster of 0.5.0 is refused while it runs, and upgraded after a full stop')
+
   await type(withS3(`karst backup restore ${location} --to latest --cluster ${target}`))
   await type(`cp karst-cluster/sql-root-password ${target}`)
   editTopology(
@@ -199,9 +206,9 @@ export async function restoreIntoOldCluster(): Promise<void> {
   await type(`karst cluster deploy --force --cluster ${target}`)
   assert.equal(await sql(summary, target), rows)
   await assertWell(target)
-  // The listing of 0.5.0 has fewer fields, and the job must still recognise its base.
+  // The job must recognise its base.
   await first.must('systemctl start karst-backup')
   assert.equal(await first.must("ls /mnt/backups | grep -c '^[0-9]'"), '1')
   assert.match(await first.must('karst backup verify /mnt/backups'), /log-\S+ is intact/)
-  await ok('the backup restores every row into a cluster of 0.5.0, which gets TiDB, Prometheus and a backup by an edit')
+  await ok('the backup restores every row into that cluster, which gets TiDB, Prometheus and a backup by an edit')
 }

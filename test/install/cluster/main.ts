@@ -1,7 +1,7 @@
 /**
  * Usage, as root: npm run check:cluster [-- FOLDER [TIDB-SERVER] [--from STEP] [--to STEP] [--without STEP,…]]
  *
- * Prepares a Debian system, TiDB and the packages of 0.5.0 and of this tree, then runs scenario.ts in namespaces of its own.
+ * Prepares a Debian system, TiDB and the packages of 0.5.0, of the previous release and of this tree, then runs scenario.ts in namespaces of its own.
  * FOLDER keeps the system and the packages for the next run: delete its new.deb after a change. It also keeps the machines of a
  * run that fails or stops after the step `--to`, which `--from` boots to continue. TIDB-SERVER stands in for the pinned one.
  */
@@ -15,7 +15,7 @@ import { packageRoot } from '#package'
 import { hasCommand } from '#scripts/install/system-packages.mjs'
 import { shippedRuntime } from '#scripts/package/shipped-runtime.mjs'
 import { tidbProgram } from '../../../src/supervisor/tidb-process.js'
-import { buildRelease } from '../../releases/releases.js'
+import { buildRelease, floorCommit } from '../../releases/releases.js'
 import { run } from './machines.js'
 
 function buildPackage(target: string, root: () => string): void {
@@ -26,7 +26,7 @@ function buildPackage(target: string, root: () => string): void {
 }
 
 /**
- * The machines have no route to a mirror, so the system gets the libraries of both packages now, but not karst. Prometheus and the
+ * The machines have no route to a mirror, so the system gets the libraries of all packages now, but not karst. Prometheus and the
  * node exporter are only downloaded, so that `deploy` really installs them.
  */
 function bootstrap(base: string, packages: readonly string[]): void {
@@ -63,10 +63,14 @@ try {
   const folder = kept ?? temporary
   mkdirSync(folder, { recursive: true })
   buildPackage(join(folder, 'new.deb'), () => packageRoot)
-  // The old release has no pinned runtime, and takes only its Node.
+  buildPackage(join(folder, 'old.deb'), () => buildRelease(floorCommit))
+  // 0.5.0 has no pinned runtime, and takes only its Node.
   process.env['KARST_NODE'] = shippedRuntime().path
-  buildPackage(join(folder, 'old.deb'), () => buildRelease('30611a33'))
-  bootstrap(join(folder, 'base'), [join(folder, 'old.deb'), join(folder, 'new.deb')])
+  buildPackage(join(folder, 'oldest.deb'), () => buildRelease('30611a33'))
+  bootstrap(
+    join(folder, 'base'),
+    ['oldest.deb', 'old.deb', 'new.deb'].map(name => join(folder, name)),
+  )
   const removeMachines = (): void => rmSync(join(folder, 'machines'), { recursive: true, force: true })
   if (values.from === undefined) removeMachines()
   const scenario = [

@@ -62,7 +62,7 @@ const ownerOf = async (client: KarstClient): Promise<string> =>
 
 const has = (path: string): boolean => existsSync(join(operator.root, path))
 
-/** The restore into 0.5.0 has left the cluster's hosts switched off. */
+/** `restoreIntoOldCluster` has left the cluster's hosts switched off. */
 async function switchOn(): Promise<void> {
   await Promise.all(remaining.map(host => host.reboot()))
   await waitFor('the cluster', patienceMs, () => operator.must(inFolder('karst ctl status')), 5_000)
@@ -81,11 +81,9 @@ async function deployNew(): Promise<void> {
     await sql('CREATE DATABASE IF NOT EXISTS shop; CREATE TABLE IF NOT EXISTS shop.orders (id BIGINT PRIMARY KEY)')
 }
 
-/** It comes after the restore into 0.5.0, which cannot take keyspaces. */
 export async function addTenants(): Promise<void> {
   await (has('/root/old-cluster') ? switchOn() : deployNew())
   await assertWell()
-  // The log has the names of keyspaces only after a base of this release.
   await type(withS3('karst backup create s3://backups/karst'))
   const path = `${clusterPath}/topology.toml`
   // A run that has failed here may have left grants.
