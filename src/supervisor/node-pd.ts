@@ -60,24 +60,30 @@ export class NodePd {
   /**
    * Finds a store that this node does not run, so that nobody is advised to give up a store that serves.
    * @returns the address at which it responds; undefined if it does not, or PD cannot tell where it is
+   * @throws StartupError('clusterTooOld'), because a PD that this node refuses may well have the store
    */
   async runningAt(clusterId: string, storeId: number): Promise<string | undefined> {
-    const cluster = await this.peek().catch((error: unknown) => {
+    const cluster = await this.use(clusterOf).catch((error: unknown) => {
+      refuseOldPd(error)
       ignore(error, "the caller reports the store's own failure")
     })
     const address = cluster?.stores.find(one => one.storeId === storeId)?.address
     if (cluster?.clusterId !== clusterId || address === undefined) return undefined
-    const [{ openClientEnv }, { probeIdentity }] = await Promise.all([
+    const [{ openClientEnv }, { probe }] = await Promise.all([
       import('../client/connect/client-env.js'),
       import('../transport/auth/identity-probe.js'),
     ])
     const { env, close } = openClientEnv(this.#options)
     const hello = (): Hello => ({ protocolVersion, clusterId: BigInt(clusterId), role: 'store', nodeId: 0 })
-    const found = await probeIdentity({ env, address, secret: this.#options.secret, hello }).finally(close)
-    return found?.role === 'store' && found.nodeId === storeId ? address : undefined
+    const found = await probe({ env, address, secret: this.#options.secret, hello }).finally(close)
+    // A server that is too old does not get as far as its identity, so it may be the store.
+    const isRunning = found.ok
+      ? found.value.role === 'store' && found.value.nodeId === storeId
+      : found.error.refusal === 'TooOld'
+    return isRunning ? address : undefined
   }
 
-  /** Waits for PD without a time limit. @throws StartupError('stopped') */
+  /** Waits for PD without a time limit. @throws StartupError('stopped' | 'clusterTooOld') */
   cluster(): Promise<Cluster> {
     return this.use(async pd => {
       for (let loggedAtMs = Number.NEGATIVE_INFINITY; !this.#signal.aborted; await sleep(retryMs)) {
@@ -86,6 +92,7 @@ export class NodePd {
         } catch (error) {
           if (this.#signal.aborted) break
           if (!(error instanceof PdUnavailableError)) throw error
+          refuseOldPd(error)
           if (performance.now() - loggedAtMs < logAgainMs) continue
           loggedAtMs = performance.now()
           const hint = error.refusal === 'WrongSecret' ? wrongSecretHint : 'is `karst pd` running there?'
@@ -99,6 +106,11 @@ export class NodePd {
       throw new StartupError('stopped', 'stopped while waiting for PD')
     })
   }
+}
+
+function refuseOldPd(error: unknown): void {
+  if (error instanceof PdUnavailableError && error.refusal === 'TooOld')
+    throw new StartupError('clusterTooOld', error.message, { cause: error })
 }
 
 async function clusterOf(pd: PdClient): Promise<Cluster> {

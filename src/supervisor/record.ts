@@ -52,7 +52,7 @@ export interface NodeRecord {
   readonly bases: Readonly<Record<string, string>>
   readonly statusAddress: string
   readonly stores: readonly StoreRecord[]
-  /** The default block caches grow with a large host. Absent in a node of 0.5.0 or earlier, whose host may rely on the smaller ones. */
+  /** The default block caches grow with a large host. Absent in a record of 0.5.0 or earlier, whose host may rely on the smaller ones. */
   readonly isDedicated?: boolean
 }
 
@@ -63,7 +63,7 @@ export interface RecordCopy {
   readonly revision: number
   /**
    * Counts the changes since `revision` that were made while a disk was away. They do not raise the revision, so that they cannot
-   * overrule a newer copy on that disk. Release 0.4.0 ignores this field.
+   * overrule a newer copy on that disk.
    */
   readonly amendment: number
   readonly record: NodeRecord

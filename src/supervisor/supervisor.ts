@@ -388,8 +388,14 @@ export class Supervisor implements NodeFace {
     if (!localFailures.includes(failure.code)) return failure
     await this.#checkDisks()
     const recorded = this.#recordOf(store.number) ?? store
-    const elsewhere = dataFailures.includes(failure.code) ? await this.#layout.elsewhereText(recorded) : undefined
-    return { ...failure, message: elsewhere ?? this.#reasonOf(store, failure) }
+    try {
+      const elsewhere = dataFailures.includes(failure.code) ? await this.#layout.elsewhereText(recorded) : undefined
+      return { ...failure, message: elsewhere ?? this.#reasonOf(store, failure) }
+    } catch (error) {
+      // PD is too old to tell whether the store runs elsewhere, so the advice to give it up could be wrong.
+      if (error instanceof StartupError) return { code: error.code, message: error.message }
+      throw error
+    }
   }
 
   /** A store that the operator removed is not replaced, and its folder is kept: only a drain of this node's deletes data. */

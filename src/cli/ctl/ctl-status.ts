@@ -4,6 +4,7 @@ import { majorityOf, pdVotersOf } from '../../common/quorum.js'
 import { problemRowOf, schedulingPaused } from '../../meta/problems.js'
 import type { KnownProblem, Problem } from '../../meta/problems.js'
 import { PdUnavailableError } from '../../pd/api.js'
+import { nodeStatuses } from '../../pd/core/stores/node-status.js'
 import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
@@ -70,6 +71,7 @@ export function addStatus(ctl: Command): void {
           problemCount:
             problems.length + (known === undefined ? 0 : known.health.problemCount - known.health.problems.length),
           nodes: nodes.all.length,
+          nodesInMaintenance: known === undefined ? null : namesInMaintenance(nodes, known.scheduling),
           warnings: known === undefined ? [] : nodeWarnings(nodes),
         }
         if (options.json) printJson(view)
@@ -78,6 +80,8 @@ export function addStatus(ctl: Command): void {
       })
     })
 }
+
+const isTooOld = (failure: CallFailure | undefined): failure is CallFailure => failure?.refusal === 'TooOld'
 
 /**
  * Asks each member directly, because a responsive leader does not show that the others are up.
@@ -103,8 +107,11 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
   const lists = (await Promise.all(addresses.map(address => poll(address)))).filter(list => list !== undefined)
   // Prefer the list of a member that knows a leader, because it is more likely to be current.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
-  if (members === undefined)
+  if (members === undefined) {
+    const old = failures.find(isTooOld)
+    if (old !== undefined) throw new PdUnavailableError(`GetMembers: ${old.reason}`, { refusal: old.refusal })
     throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}${tlsCause(failures)}`)
+  }
   return await Promise.all(
     members.map(async member => {
       // A single member may not know its own address, so use the addresses that were given.
@@ -140,7 +147,8 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
     ])
     return { stores, health, gc, scheduling }
   } catch (error) {
-    if (error instanceof PdUnavailableError && error.refusal !== 'WrongSecret') return undefined
+    if (error instanceof PdUnavailableError && error.refusal !== 'WrongSecret' && error.refusal !== 'TooOld')
+      return undefined
     throw error
   }
 }
@@ -178,8 +186,11 @@ const storeProblems = (
     kind: 'store-no-answer',
     subject: storeId,
     storeIds: [storeId],
-    text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId)])}`,
+    text: `store ${storeId} does not respond at ${address}${causeOf(failures.get(storeId))}`,
   }))
+
+const causeOf = (failure: CallFailure | undefined): string =>
+  isTooOld(failure) ? ` (${failure.reason})` : tlsCause([failure])
 
 const hasBadDisk = (health: ClusterHealth | undefined, { storeId }: StoreMeta): boolean =>
   health?.problems.some(({ kind, subject }) => subject === storeId && problemRowOf(kind).explainsLag) === true
@@ -187,6 +198,9 @@ const hasBadDisk = (health: ClusterHealth | undefined, { storeId }: StoreMeta): 
 /** A cluster without stores gets only a warning, so that a script can wait for PD with this command before it starts them. */
 const nodeWarnings = ({ warning }: Nodes): readonly KnownProblem[] =>
   warning === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text: warning }]
+
+const namesInMaintenance = ({ all }: Nodes, scheduling: SchedulingStatus): string[] =>
+  nodeStatuses(all, scheduling, []).flatMap(({ name, state }) => (state === 'maintenance' ? name : []))
 
 interface SchedulingView {
   readonly isPaused: boolean
@@ -242,6 +256,8 @@ interface View {
   readonly repair: RepairProgress | null
   readonly gc: GcView | null
   readonly scheduling: SchedulingView | null
+  /** Null if PD has no leader. */
+  readonly nodesInMaintenance: readonly string[] | null
   readonly problems: readonly Problem[]
   readonly problemCount: number
   /** Risks that do not make the cluster unhealthy. */
@@ -263,6 +279,7 @@ function print(view: View, nodes: Nodes, silent: ReadonlySet<number>, stores: Sc
     [
       ['PD', `${members.length} ${members.length === 1 ? 'member' : 'members'}, leader ${leader}`],
       ...(nodes.all.length > 0 ? storeRows(nodes, silent) : [['stores', health === null ? 'not known' : 'none']]),
+      ...(view.nodesInMaintenance?.length ? [['maintenance', view.nodesInMaintenance.join(', ')]] : []),
       ['regions', health === null ? 'not known' : regionsText(health)],
       ...(view.repair === null ? [] : [['repair', repairText(view.repair)]]),
       ...keptLogRows(health?.stores.filter(({ storeId }) => !silent.has(storeId)) ?? []),

@@ -52,6 +52,18 @@ t.test('paused scheduling is one problem, and an obstacle that karst cluster can
   t.equal(obstacleKinds?.[obstacles.indexOf('all scheduling is paused: resume it')], 'scheduling-paused')
 })
 
+t.test('ctl status shows the nodes in maintenance, and stays healthy', async t => {
+  const name = `store-${cluster.stores[0]!.storeId}`
+  const json = async (): Promise<unknown> => JSON.parse((await karst(['ctl', 'status', '--json', ...pd])).out)
+  await cluster.settled()
+  t.match(await json(), { nodesInMaintenance: { length: 0 } })
+  await client.pd.changeScheduling({ action: 'force-maintenance', scheduler: name })
+  t.teardown(() => client.pd.changeScheduling({ action: 'end-maintenance', scheduler: name }))
+  t.has(await json(), { nodesInMaintenance: [name] })
+  const status = await karstUntil(['ctl', 'status', ...pd], ({ code }) => code === 0)
+  t.match(status, { code: 0, out: new RegExp(`^maintenance +${name}$`, 'm') })
+})
+
 t.test('an obstacle that arises between the check and the change keeps its kind', async t => {
   await client.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
   t.teardown(() => client.pd.changeScheduling({ action: 'resume', scheduler: 'all' }))
