@@ -21,15 +21,11 @@ export interface Outcomes {
 
 export const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0)
 
-/** A store of release 290b2f5 reports only the number of its failures, so its latencies include them. */
-const failuresOf = ({ failedBuckets, errors = 0 }: RequestLatencies): number =>
-  failedBuckets === undefined ? errors : sum(failedBuckets)
-
 function totals(sample: Sample | undefined, isWanted: (kind: string) => boolean): Omit<Outcomes, 'okCount'> {
   const requests = sample?.requests.filter(({ kind }) => isWanted(kind)) ?? []
   return {
     all: mergeBuckets(requests.map(one => one.buckets)),
-    failedCount: sum(requests.map(failuresOf)),
+    failedCount: sum(requests.flatMap(one => one.failedBuckets ?? [])),
     ok: mergeBuckets(
       requests.map(({ buckets, failedBuckets }) => buckets.map((count, at) => count - (failedBuckets?.[at] ?? 0))),
     ),

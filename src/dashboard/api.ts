@@ -37,15 +37,15 @@ export interface StoreRow extends StoreStatus {
   readonly reportedLeaders: number
   /** Reads and writes per second. Null if the store does not respond or has not been polled twice. */
   readonly served: { readonly ok: number; readonly failed: number } | null
-  /** These four are absent if the PD leader runs an older release. `startedAtMs` is by the store's own clock. */
-  readonly version?: string
-  readonly startedAtMs?: number
+  readonly version: string
+  /** By the store's own clock. */
+  readonly startedAtMs: number
   /** The restarts and crashes that the event history holds. */
-  readonly restarts?: number
-  readonly crashes?: number
+  readonly restarts: number
+  readonly crashes: number
   /** The CPU and memory use of its process. Absent unless it was polled twice within the last minute. */
   readonly process?: NonNullable<NodeStats['process']> | undefined
-  /** `partly`: files from before are still plaintext. Absent if the store does not report it, as before release 0.6.0. */
+  /** `partly`: files from before are still plaintext. Absent if the store does not report it. */
   readonly encryption?: 'on' | 'partly' | 'off' | undefined
 }
 
@@ -168,14 +168,14 @@ export interface Overview {
   readonly underReplicatedRegions: number
   readonly members: readonly MemberRow[]
   readonly stores: readonly StoreRow[]
-  /** Up to 64 TiDB servers that have registered. Absent if the PD leader runs an older release. */
-  readonly tidbServers?: readonly TidbRow[]
-  /** The status of each node. Absent if no store belongs to a `karst node`, or the PD leader runs an older release. */
+  /** Up to 64 TiDB servers that have registered. */
+  readonly tidbServers: readonly TidbRow[]
+  /** The status of each node. Absent if no store belongs to a `karst node`. */
   readonly nodes?: readonly NodeStatus[]
-  /** Round-trip times and traffic between zones. Absent if the PD leader runs an older release. */
-  readonly zoneLinks?: readonly ZoneLinkRow[]
-  /** The names of the nodes in maintenance. Absent if the PD leader runs an older release. */
-  readonly maintenance?: readonly string[]
+  /** Round-trip times and traffic between zones. */
+  readonly zoneLinks: readonly ZoneLinkRow[]
+  /** The names of the nodes in maintenance. */
+  readonly maintenance: readonly string[]
   /** The log backup task, with the age of the newest point that can be restored. Absent if there is none. */
   readonly logBackup?:
     | { readonly lagMs: number; readonly isPaused: boolean; readonly hasCheckpoint: boolean }
@@ -237,7 +237,7 @@ export interface NodeStats {
   readonly uptimeMs: number
   /** The node's disk space; null for an in-memory node. */
   readonly disk: Disk | null
-  /** The CPU and memory use of the process; null for a store of release 290b2f5. */
+  /** The CPU and memory use of the process; null if the node does not report it. */
   readonly process: Readonly<Record<'coresBusy' | 'cores' | 'residentBytes' | 'memoryBytes', number>> | null
   readonly coprocessor: Readonly<Record<Extract<SeriesName, `coprocessor${string}`> | 'tasks', number>> | null
   readonly requests: readonly RequestRow[]

@@ -63,13 +63,6 @@ export const verdictOf = ({ causes }: Overview): 'Healthy' | 'Degraded' | 'Outag
 /** An overview that is older than this is no longer shown as current. */
 export const staleAfterMs = ({ refreshMs }: Overview): number => 2 * refreshMs + 4_000
 
-/** A PD leader of release 290b2f5 can serve the data during an upgrade. It lacks the newer fields, whose figures then show as unknown. */
-export function withNewerFields(overview: Overview): Overview {
-  if ((overview.causes as Overview['causes'] | undefined) !== undefined) return overview
-  const causes = overview.problems.map(text => ({ kind: 'other', count: 1, text, isOutage: false, regionIds: [] }))
-  return { ...overview, causes, stores: overview.stores.map(one => ({ ...one, served: null })) }
-}
-
 export function uptimeText(ms: number): string {
   const [days = 0, hours = 0, minutes = 0] = [ms / 86_400_000, (ms / 3_600_000) % 24, (ms / 60_000) % 60].map(
     Math.floor,

@@ -92,7 +92,12 @@ function feedsOf({ probes }: Survey): Overview['feeds'] {
   }
 }
 
-function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, status: StoreStatus): StoreRow {
+function storeRow(
+  { pd }: DashboardPort,
+  survey: Survey,
+  health: StoreHealth,
+  status: StoreStatus,
+): Omit<StoreRow, 'restarts' | 'crashes'> {
   const { address, labels, version, startedAtWallMs } = pd.state.stores.get(status.storeId)!
   const zone = zoneNameOf(labels, pd.state.hostParents)
   const { capacityBytes, availableBytes, snapshotsReceiving, snapshotsSending } = health.stats

@@ -149,7 +149,7 @@ export class StoreProbe {
     return lock === undefined ? null : ageOf(lock.lockVersion, physicalOf(maxTs))
   }
 
-  /** An error response, as from a store of an older version, also shows that the store is alive. */
+  /** An error response also shows that the store is alive. */
   async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N] | undefined> {
     const response = await (this.#channel ??= this.#open()).call(name, request, {
       ...attemptOf(responseMsMax),

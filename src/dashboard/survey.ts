@@ -27,7 +27,7 @@ export interface DashboardPort {
   readonly openChannel: (address: string) => StoreChannel
   /** Resolves in a later event-loop iteration. */
   readonly nextTurn: () => Promise<void>
-  /** Fetches a PD member's statistics. Resolves with undefined if the member does not respond, or runs an older version. */
+  /** Fetches a PD member's statistics. Resolves with undefined if the member does not respond. */
   readonly sampleMember: (name: string) => Promise<MemberSample | undefined>
 }
 

@@ -8,7 +8,7 @@ import { rounded } from './format.js'
 export interface ZonedStore {
   readonly storeId: StoreId
   readonly zone: string
-  /** The store's links, from its last heartbeat. Undefined if the store is silent, or of a release that reports none. */
+  /** The store's links, from its last heartbeat. Undefined if the store is silent, or reports none. */
   readonly links: readonly PeerLink[] | undefined
   readonly reportedAtMs: number
 }

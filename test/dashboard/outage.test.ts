@@ -141,32 +141,17 @@ t.test('stores with the same problem are one cause', async t => {
   )
 })
 
-t.test(
-  "nodes of release 290b2f5: a store's failures come from its error count, and top reads its overview",
-  async t => {
-    const sample = (count: number, errors: number) => ({
-      uptimeMs: 0,
-      requests: [{ kind: 'RawGet', buckets: [count], count, sumMs: 0, errors }],
-    })
-    t.has(
-      outcomesSince(sample(30, 12), sample(10, 2), () => true),
-      { okCount: 10, failedCount: 10 },
-    )
-    t.strictSame(outcomesSince(sample(30, 22), sample(10, 2), () => true).ok, [])
-    const overview = await (await boardOf(3, 3)).ask('overview')
-    const old = {
-      ...overview,
-      causes: undefined,
-      unavailableRegions: undefined,
-      latest: { reads: 1 },
-      problems: ['store 2 is down'],
-    }
-    t.match(
-      screenOf(old as unknown as Overview, { columns: 200, rows: 50 }).join('\n'),
-      /reads {2}– ok\/s[^]*– unavailable[^]*! store 2 is down/,
-    )
-  },
-)
+t.test('failures are counted since the previous sample', async t => {
+  const sample = (count: number, errors: number) => ({
+    uptimeMs: 0,
+    requests: [{ kind: 'RawGet', buckets: [count], count, sumMs: 0, errors, failedBuckets: [errors] }],
+  })
+  t.has(
+    outcomesSince(sample(30, 12), sample(10, 2), () => true),
+    { okCount: 10, failedCount: 10 },
+  )
+  t.strictSame(outcomesSince(sample(30, 22), sample(10, 2), () => true).ok, [])
+})
 
 t.test("TiDB's keys are labelled with their ids in all three layouts, and a search reads the label", async t => {
   const table = '74 800000000000002d'

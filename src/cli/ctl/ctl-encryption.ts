@@ -113,11 +113,7 @@ async function send(
   )
   if (!response.answered) return { error: `no response from ${channel.address} (${response.failure.reason})` }
   const { result } = response
-  if (!result.ok && result.error.kind !== 'NotLeader') return { error: errorText(result.error) }
-  const report = result.ok ? result.value.encryption : undefined
-  return report === undefined
-    ? { error: 'its release has no encryption, so its data is plaintext' }
-    : (JSON.parse(report) as EncryptionReport)
+  return result.ok ? (JSON.parse(result.value.encryption!) as EncryptionReport) : { error: errorText(result.error) }
 }
 
 async function run(command: Command, given: EncryptionOptions, first: EncryptionCommand): Promise<void> {

@@ -71,8 +71,6 @@ async function fetchList(
   const response = await channel.call('ListSubscriptions', { subscriptionsMax }, { timeoutMs: requestMsMax })
   const result = response.answered ? response.result : { ok: false as const, error: response.failure }
   if (result.ok) return result.value
-  // A store of a release without change feeds has no subscriptions.
-  if (result.error.kind === 'Unimplemented') return { count: 0, subscriptions: [] }
   process.stderr.write(`could not get subscriptions from store ${storeId}: ${result.error.kind}\n`)
   return undefined
 }

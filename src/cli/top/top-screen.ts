@@ -17,7 +17,6 @@ import {
   storesByNode,
   troubledFirst,
   verdictOf,
-  withNewerFields,
 } from '../../dashboard/format.js'
 import { respelled } from '../../dashboard/key-label.js'
 import { showKey } from '../bytes-text.js'
@@ -166,10 +165,9 @@ export const staleScreenOf = ({ atMs }: Overview, reason: string): string[] => [
 
 /** Renders one screen, without control characters. If it is too tall, the longest table is shortened first. */
 export function screenOf(
-  received: Overview,
+  overview: Overview,
   { columns, rows: height }: { readonly columns: number; readonly rows: number },
 ): string[] {
-  const overview = withNewerFields(received)
   const [top, sections] = [headOf(overview).map(printable), sectionsOf(overview)]
   const shown = sections.map(({ rows }) => rows.length)
   for (

@@ -42,9 +42,6 @@ interface ChartProps {
   readonly unit: Unit
 }
 
-/** A PD leader of an older release lacks some series. */
-const valuesOf = (series: Series, name: SeriesName) => (series as Partial<Series>)[name] ?? series.atMs.map(() => null)
-
 function Chart({ title, series, lines, unit: { format, scale, axis } }: ChartProps) {
   const { latest } = usePage().overview
   const [pointed, setPointed] = useState<number | undefined>(undefined)
@@ -80,10 +77,10 @@ function Chart({ title, series, lines, unit: { format, scale, axis } }: ChartPro
         ],
       },
     }),
-    shown => [[...shown.atMs], ...lines.map(([name]) => [...valuesOf(shown, name)])],
+    shown => [[...shown.atMs], ...lines.map(([name]) => [...shown[name]])],
   )
   // Without a pointer on the chart, show the latest reading. The last point of a long period is a peak, not the current value.
-  const valueOf = (name: SeriesName) => (pointed === undefined ? latest[name] : valuesOf(series, name)[pointed])
+  const valueOf = (name: SeriesName) => (pointed === undefined ? latest[name] : series[name][pointed])
   const pointedMs = series.atMs[pointed ?? -1]
   return (
     <figure>

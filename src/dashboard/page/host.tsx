@@ -19,7 +19,6 @@ export function HostPage({ name }: { readonly name: string }) {
   ]
   const zones = distinct(store => store.zone ?? store.labels.zone).map(zone => `zone ${zone}`)
   const responding = stores.filter(store => !isSilent(store))
-  const hasHistory = stores.some(store => store.restarts !== undefined)
   return (
     <>
       <section id="host" class="panel" aria-labelledby="host-title">
@@ -52,11 +51,7 @@ export function HostPage({ name }: { readonly name: string }) {
               )}`}
             />
             <Figure name="Version" value={printable(distinct(store => store.version).join(', ')) || '–'} note="" />
-            <Figure
-              name="Restarts"
-              value={hasHistory ? sum(stores, store => store.restarts) : '–'}
-              note="of its stores, in the history"
-            />
+            <Figure name="Restarts" value={sum(stores, store => store.restarts)} note="of its stores, in the history" />
             <Resources stores={responding} />
           </dl>
         )}
@@ -117,10 +112,10 @@ function HostStores({ stores }: { readonly stores: readonly StoreRow[] }) {
           <Link subject="store" name={store.storeId} />,
           <Badge word={store.condition} />,
           printable(store.address),
-          printable(store.version ?? '–'),
+          printable(store.version),
           isSilent(store) || !store.startedAtMs ? '–' : uptimeText(Math.max(0, overview.atMs - store.startedAtMs)),
-          store.restarts ?? '–',
-          store.crashes ?? '–',
+          store.restarts,
+          store.crashes,
           isSilent(store) ? '–' : leadersOf(overview, store),
           store.regions,
         ])}

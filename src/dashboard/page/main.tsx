@@ -1,7 +1,7 @@
 import { render } from 'preact'
-import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { Action, Overview } from '../api.js'
-import { staleAfterMs, verdictOf, withNewerFields } from '../format.js'
+import { staleAfterMs, verdictOf } from '../format.js'
 import { Charts } from './charts.js'
 import { fetchApi, tokenItem, urlOf, useApi, useTicks } from './data.js'
 import { Events } from './events.js'
@@ -177,8 +177,7 @@ function App() {
   const route = useRoute()
   const [seconds] = periods.find(([one]) => one === Number(route.query.get('seconds'))) ?? periods[0]
   const [refreshMs, setRefreshMs] = useState(slackMs)
-  const { value, failure, receivedAtMs = 0 } = useApi('overview', {}, useTicks(refreshMs + slackMs))
-  const overview = useMemo(() => value && withNewerFields(value), [value])
+  const { value: overview, failure, receivedAtMs = 0 } = useApi('overview', {}, useTicks(refreshMs + slackMs))
   const isOverdue = overview !== undefined && !document.hidden && Date.now() - receivedAtMs > staleAfterMs(overview)
   const staleReason = failure?.text ?? (isOverdue ? 'Waiting for PD to respond' : undefined)
   const isStale = staleReason !== undefined

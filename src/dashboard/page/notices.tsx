@@ -9,7 +9,7 @@ const namesMax = 3
 const lateMs = 60_000
 
 export function Notices({ overview, route }: { readonly overview: Overview; readonly route: Route }) {
-  const { maintenance = [], logBackup, feeds } = overview
+  const { maintenance, logBackup, feeds } = overview
   if (maintenance.length === 0 && logBackup === undefined && feeds === undefined) return null
   const pathOf = (name: string): string => (overview.nodes ? `host/${name}` : name.replace('store-', 'store/'))
   return (

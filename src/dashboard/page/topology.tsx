@@ -73,7 +73,7 @@ export function Topology() {
 }
 
 function TidbServers() {
-  const { tidbServers = [], atMs } = usePage().overview
+  const { tidbServers, atMs } = usePage().overview
   if (tidbServers.length === 0) return null
   return (
     <ul id="tidb-servers" class="members">

@@ -22,7 +22,7 @@ const rateText = (bytes: number | null): string => (bytes === null ? '–' : `${
 export function Zones() {
   const {
     overview,
-    overview: { zoneLinks = [] },
+    overview: { zoneLinks },
   } = usePage()
   const zones = zonesOf(overview)
   if (zones.length < 2) return null

@@ -9,10 +9,8 @@ import type { ClusterView, Watch } from './watch.js'
 const keyOf = ({ storeId, member }: Subject): string =>
   member === undefined ? String(storeId ?? '') : `pd-${member.memberId}`
 
-/** The recorded value. Conditions with one event have one value, which for disks is the one that earlier releases record. */
+/** The value that PD stores for a condition. Conditions with one event have one value, and those of disks have no prefix. */
 const valueOf = (kind: ConditionKind): string => conditionTable[kind].event![1].replace(/^disk-/, '')
-/** What earlier releases record for a disk without a condition. */
-const legacyWell = 'ok'
 
 /** What all these watches read. It is gathered once for each view. */
 const surveys = new WeakMap<ClusterView, Survey>()
@@ -50,12 +48,12 @@ function watchOf(name: string): Watch {
   const kinds = conditionKinds.filter(kind => groupOf(kind) === name && conditionTable[kind].event !== undefined)
   return {
     name,
-    read(view, recorded) {
+    read(view) {
       const found = surveyOf(view).findings.filter(({ kind }) => kinds.includes(kind))
       const values = new Map(found.map(({ kind, subject }) => [keyOf(subject), valueOf(kind)]))
       return surveyOf(view).subjects.map(([subject, isCurrent]) => {
         const key = keyOf(subject)
-        const well = !view.isSettled ? undefined : recorded(key) === legacyWell ? legacyWell : ''
+        const well = view.isSettled ? '' : undefined
         return [key, isCurrent ? (values.get(key) ?? well) : undefined]
       })
     },

@@ -19,8 +19,8 @@ export interface EncryptionReport {
   readonly method: string
   /** The master key that seals the data keys now; null if there are none. */
   readonly masterKey: string | null
-  /** Of that key, if it came from a file. Absent in reports of 0.5.0. */
-  readonly masterKeyFingerprint?: string | null
+  /** Of that key, if it came from a file. */
+  readonly masterKeyFingerprint: string | null
   readonly keys: readonly {
     readonly id: string
     readonly method: string
