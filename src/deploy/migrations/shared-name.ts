@@ -2,9 +2,9 @@
  * Migrates a cluster that karst 0.5.0 has deployed. Its folder has no trust.json, its hosts have no access list, and all their certificates
  * have the common name `node`, so none of them can be withdrawn alone.
  *
- * The next `deploy` or `upgrade` that reaches all hosts migrates it without a restart: the hosts get the access list, then certificates of
- * their own names, and then the shared name is withdrawn. The migration is complete once `withdrawn` has that name. Until then the functions
- * here keep the hosts accepting each other, so that the other code need not know about it.
+ * The next `deploy` or `upgrade` that reaches all hosts migrates it without a restart: the hosts get the access list, then certificates
+ * of their own names, and then the shared name is withdrawn. The migration is complete once `withdrawn` has that name. Until then the
+ * functions here keep the hosts accepting each other, so that the other code need not know about it.
  */
 import type { Role } from '../../common/roles.js'
 import type { AccessList } from '../../security/access-list.js'
