@@ -15,7 +15,7 @@ const isSentence = (/** @type {string} */ path) => `:matches([${path}.name=/^(me
 const sentenceMatches = [
   `CallExpression[callee.property.name=/^(includes|startsWith|endsWith|match)$/][arguments.0.type=/Literal$/]${isSentence('callee.object')}`,
   `CallExpression[callee.property.name=/^(test|exec)$/]${isSentence('arguments.0')}`,
-].map(selector => ({ selector, message: 'Decide on a code or a field. Only src/common/old-messages.ts parses the messages of karst.' }))
+].map(selector => ({ selector, message: 'Decide on a code or a field, never on a message of karst.' }))
 
 /** Assertions whose second argument is a pattern. */
 const matchers = 'CallExpression[callee.property.name=/^(match|matchStrict|has|hasStrict|resolveMatch|rejects|throws)$/]'
@@ -56,7 +56,6 @@ export default tseslint.config(
   {
     files: ['src/**/*.ts'],
     ignores: [
-      'src/common/old-messages.ts',
       // The simulator checks messages, and reads kvproto errors that have only a text.
       'src/sim/**',
       // These read the messages of libraries and of the addon.

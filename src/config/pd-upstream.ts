@@ -9,7 +9,7 @@ import {
 } from './upstream.js'
 import type { FixedSetting, Translation, Upstream } from './upstream.js'
 
-/** The key's upper bound in MiB. Older releases read a bare number as bytes, and a number above this can only have meant bytes. */
+/** The key's upper bound in MiB. A bare number above this can only mean bytes. */
 const mergeMibMax = 65_536
 
 function mergeSize(raw: unknown): Translation | undefined {

@@ -1,6 +1,6 @@
 /**
  * What a store keeps for a PD that is rebuilt from the stores, besides its position (pd-position.ts). Without it, the new PD could not
- * report that a log backup has stopped, and would let consumers continue from an abandoned history. Earlier releases ignore the record.
+ * report that a log backup has stopped, and would let consumers continue from an abandoned history.
  */
 import { ByteReader, ByteWriter } from '../common/encoding/byte-codec.js'
 import { equalBytes } from '../common/encoding/bytes.js'
@@ -41,7 +41,7 @@ function encode({ hadLogTask, tsoGapsMs, rewoundMs, recoveredMs }: PdFacts): Uin
   const writer = new ByteWriter('varint').u8(version).u8(flags)
   if (rewoundMs !== undefined) writer.uint(rewoundMs)
   for (const ms of tsoGapsMs) writer.uint(ms)
-  // The gaps are pairs, and release 0.6.0 ignores a number after the last pair.
+  // The gaps are pairs, so a number after the last pair needs no tag.
   if (recoveredMs !== undefined) writer.uint(recoveredMs)
   return writer.finish()
 }

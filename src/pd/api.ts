@@ -115,7 +115,7 @@ export interface PdPath {
   readonly roundTripMs: number | undefined
   /** Why the leader has refused a request for overload in the last seconds; undefined if it has not. */
   readonly overload?: string | undefined
-  /** The leader's last `history_mark`, which changes with every restore or rewind. Undefined if it is older than 0.7.0. */
+  /** The leader's last `history_mark`, which changes with every restore or rewind. */
   readonly historyMark?: number | undefined
   /** Why PD refuses this client's certificate; undefined if a member has responded since. */
   readonly certificateRefusal?: string | undefined
@@ -146,7 +146,7 @@ export interface PdClient {
   /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
   putStore(store: StoreMeta, force?: boolean, instance?: StoreIncarnation): Promise<void>
   getStores(): Promise<readonly StoreMeta[]>
-  /** One store, if it exists. A leader of 0.6.0 or earlier returns all stores, and no other field. */
+  /** One store, if it exists. */
   getStore(storeId: number): Promise<Responses['GetStores']>
   /**
    * @param incarnation  the one that the store registered with

@@ -3,8 +3,8 @@ import { describeFeatures } from '../wire/features.js'
 import type { ClusterState } from './core/cluster-state.js'
 
 /**
- * Decides when to enable the features above the floor. One is enabled once every PD member and every store except tombstones has reported to
- * this leader that it supports it; a silent node blocks it. It is never disabled again, and nodes that lack it are refused.
+ * Decides when to enable the features above the floor. One is enabled once every PD member and every store except tombstones has reported
+ * to this leader that it supports it; a silent node blocks it. It is never disabled again, and nodes that lack it are refused.
  */
 export class FeatureSurvey {
   readonly #own: bigint

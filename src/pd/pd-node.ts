@@ -10,7 +10,7 @@ import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { RaftLog } from '../engine/api.js'
 import type { RaftLinks, RpcChannel } from '../transport/api.js'
-import { describeFeatures, floor, hasFloor, ownFeatures } from '../wire/features.js'
+import { describeFeatures, floorRelease, hasFloor, ownFeatures } from '../wire/features.js'
 import type { Member, RaftEnvelope } from '../wire/messages.js'
 import { memberRefreshMs } from './api.js'
 import { checkPdConfig, defaultPdConfig } from './config.js'
@@ -439,7 +439,7 @@ export class PdNode implements MemberNode, RegistrySource {
     if (this.#isEnablingFloor) return
     const { settings, features } = floorCommands(this.#state, this.config)
     if (this.#append(settings) === undefined) return
-    this.#env.log('info', 'pd.features-on', { features: describeFeatures(floor & ~this.#state.features) })
+    this.#env.log('info', 'pd.features-on', { features: `those of ${floorRelease}` })
     this.#isEnablingFloor = true
     this.propose(features, result => {
       this.#isEnablingFloor = false

@@ -15,7 +15,7 @@ export interface ExportTarget {
   readonly token: string
   /**
    * How long the command waits for the response. The context's timeout then limits only the time without progress.
-   * Release 0.4.0 omits it, and waits for that timeout.
+   * Absent: it waits for that timeout.
    */
   readonly waitMs?: number | undefined
 }

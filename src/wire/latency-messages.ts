@@ -12,7 +12,7 @@ export interface RequestLatencies extends Latencies {
   readonly kind: string
   /** How many of `count` returned a ServerError. */
   readonly errors: number
-  /** The requests of `buckets` that failed, with a ServerError or a key error. Absent from version 0.1.0. */
+  /** The requests of `buckets` that failed, with a ServerError or a key error. */
   readonly failedBuckets?: readonly number[] | undefined
 }
 

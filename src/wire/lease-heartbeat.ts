@@ -2,8 +2,7 @@
  * The heartbeats of leases between stores (docs/design/store-leases.md), and their responses.
  *
  * They travel as Raft envelopes of region 0, so they share the connection and the priority of Raft's heartbeats. The envelope has the
- * tombstone flag, so an older release drops one that was queued before its handshake, or rejects the frame if it is large.
- * The context holds the fields, as little-endian u64. The horizon is the message's own field, which 0.7.0 ignores.
+ * tombstone flag. The context holds the fields, as little-endian u64. The horizon is the message's own field.
  */
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { logIndex, peerId, regionId, term } from '../common/ids.js'
@@ -27,7 +26,7 @@ interface Exchange {
   readonly sentMs: number
   /** The epoch of the support. A heartbeat has the last one that its sender has received, or 0. */
   readonly epoch: number
-  /** The horizon that the heartbeat offers, at least 1. The response repeats it. A store of 0.7.0 sends 0 in both. */
+  /** The horizon that the heartbeat offers, at least 1. The response repeats it. */
   readonly horizonMs: number
 }
 

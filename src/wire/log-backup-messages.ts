@@ -36,7 +36,7 @@ export interface LogTask {
   readonly fromTs: Ts
   /** The checkpoint that a store has last written to the storage, as far as this PD leader knows. */
   readonly storedTs: Ts
-  /** The last `.meta` file of each store, as of the checkpoint. For `br log`, stores up to 0.6.0 report none. */
+  /** The last `.meta` file of each store, as of the checkpoint. */
   readonly heads: readonly string[]
   /** Why the task has ended for good. It is then paused too, and stores do not get it. */
   readonly endReason?: string | undefined
@@ -44,7 +44,7 @@ export interface LogTask {
   readonly bases?: readonly string[] | undefined
   /** The newest base whose manifest is written; 0 if there is none. */
   readonly baseTs?: Ts | undefined
-  /** `recovery`, or `copy` if another cluster has continued the log. Release 0.6.0 does not record it. */
+  /** `recovery`, or `copy` if another cluster has continued the log. Absent: the task's record has no cause. */
   readonly endCause?: string | undefined
   /** The timestamp of the last logged change of keyspaces or grants, or 0. Absent: they are not logged. */
   readonly registryTs?: Ts | undefined
@@ -78,7 +78,7 @@ export interface LogBackupRequests {
     readonly flushIntervalMs?: number | undefined
     /** The `registryTs` of the last checkpoint that this store has written. */
     readonly storedRegistryTs?: Ts | undefined
-    /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). An older PD finds no flush in such a request. */
+    /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). */
     readonly packedFlush?: number | undefined
     readonly packedSpans?: Uint8Array | undefined
   }

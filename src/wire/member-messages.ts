@@ -8,7 +8,7 @@ export interface Member {
   readonly clientUrls: readonly string[]
   readonly peerUrls: readonly string[]
   readonly isLeader: boolean
-  /** The member's role: voter, learner, awaited or leaving. Older versions omit it. */
+  /** The member's role: voter, learner, awaited or leaving. */
   readonly role?: string | undefined
   /** The available member with the highest priority leads. Absent: 0. */
   readonly leaderPriority?: number | undefined

@@ -102,7 +102,7 @@ export interface StalledReplica {
   /** The cause, and what an operator can do. Both are for people. */
   readonly reason: string
   readonly advice: string
-  /** Where the cause lies: `disk` (the store's disk or engine), or `replica`. Releases up to 0.6.0 do not send it. */
+  /** Where the cause lies: `disk` (the store's disk or engine), or `replica`. */
   readonly source?: string | undefined
 }
 
@@ -235,9 +235,9 @@ export interface HealthProblem {
   readonly text: string
   /** What an operator should do, if the text does not say it. */
   readonly advice?: string | undefined
-  /** The stores that it is about: the subject itself, or those of a region's affected replicas. Not sent up to release 0.6.0. */
+  /** The stores that it is about: the subject itself, or those of a region's affected replicas. */
   readonly storeIds?: readonly number[] | undefined
-  /** The name of the PD member that it is about. Not sent up to release 0.6.0. */
+  /** The name of the PD member that it is about. */
   readonly member?: string | undefined
 }
 
@@ -355,7 +355,7 @@ interface NarrowedRequests
   // Requests to a store: administration.
   SplitRegion: { readonly context: RequestContext; readonly keys: readonly Uint8Array[] }
   TransferLeader: { readonly context: RequestContext; readonly toStoreId: StoreId }
-  /** Region 0: all replicas, unless a filter is set. A store of 0.6.0 or earlier ignores the filters. */
+  /** Region 0: all replicas, unless a filter is set. */
   ListPeers: {
     readonly regionId: RegionId
     /** Only the replicas of these regions. */
@@ -381,7 +381,7 @@ interface NarrowedRequests
     readonly position?: PdPosition | undefined
   }
   /** `allowsFollower`: a member that does not lead responds from its own copy. */
-  /** storeId: only this store. A leader of 0.6.0 or earlier returns all. */
+  /** storeId: only this store. */
   GetStores: { readonly allowsFollower?: boolean | undefined; readonly storeId?: number | undefined }
   /** tsoBoundMs, position: the latest that the store was sent. A PD that is behind them was restored from an old copy. */
   StoreHeartbeat: {

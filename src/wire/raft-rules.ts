@@ -49,7 +49,7 @@ const travelling: ReadonlySet<number> = new Set<number>(Object.values(types))
 
 /** The largest accepted term or index. It leaves headroom below 2^53. */
 const numberMax = 2 ** 52
-/** The largest peer id. Older versions use the two highest safe integers internally. */
+/** The largest peer id. The two highest safe integers are reserved. */
 const peerIdMax = Number.MAX_SAFE_INTEGER - 2
 const contextBytesMax = 1_024
 /** A generous bound for the engine key of the longest user key. */

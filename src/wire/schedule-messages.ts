@@ -72,10 +72,7 @@ export interface StoreStatus {
   /** Why it receives no leaders, or '' if it does. */
   readonly leaderBar: string
   readonly progress: StoreProgress | undefined
-  /**
-   * The time since its last heartbeat, or since the PD leader's election if that was later. A leader of release 0.4.0
-   * omits it.
-   */
+  /** The time since its last heartbeat, or since the PD leader's election if that was later. */
   readonly silentMs?: number | undefined
   /** True if PD has recorded that the store's node is in maintenance. */
   readonly isInMaintenance?: boolean | undefined
@@ -87,11 +84,11 @@ export interface SchedulingStatus {
   readonly unknown: string
   readonly schedulers: readonly SchedulerStatus[]
   readonly stores: readonly StoreStatus[]
-  /** The labels above `host` by which PD groups stores into nodes. A leader of release 0.4.0 omits them. */
+  /** The labels above `host` by which PD groups stores into nodes. */
   readonly hostParents?: readonly string[] | undefined
 }
 
-/** The actions that take a node's name in `scheduler`, or for `remove-store` a `storeId`. Release 0.4.0 has none of them. */
+/** The actions that take a node's name in `scheduler`, or for `remove-store` a `storeId`. */
 export type NodeAction =
   'begin-maintenance' | 'force-maintenance' | 'end-maintenance' | 'remove-node' | 'force-remove-node' | 'remove-store'
 
@@ -146,9 +143,9 @@ export interface Explanation {
   readonly facts: readonly string[]
   /** For a store: what would prevent draining it. */
   readonly obstacles: readonly string[]
-  /** For a node: the kind of each obstacle, which is `scheduling-paused`, `pd-quorum` or `other`. Releases up to 0.6.0 send none. */
+  /** For a node: the kind of each obstacle, which is `scheduling-paused`, `pd-quorum` or `other`. */
   readonly obstacleKinds?: readonly string[] | undefined
-  /** For `node-stop`: the names of PD's voters on the node's host. Releases up to 0.7.0 send none. */
+  /** For `node-stop`: the names of PD's voters on the node's host. */
   readonly stoppedMembers?: readonly string[] | undefined
   /** The decisions, newest first. */
   readonly decisions: readonly DecisionRecord[]

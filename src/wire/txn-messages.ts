@@ -29,7 +29,7 @@ interface InRegion {
 interface WithKeyErrors {
   readonly errors: readonly KeyError[]
 }
-/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). Older stores ignore the field. */
+/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). */
 interface ObtainsTs {
   readonly obtainsTs?: boolean | undefined
 }
@@ -95,7 +95,7 @@ export interface TxnRequests {
       readonly keysOnly: boolean
       readonly sampleStep: number
     }
-  /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
+  /** `waitMs`: how long it may wait in the queue of a locked key. */
   KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & { readonly waitMs?: number | undefined }
   /** Only the gateway sets `tag`, and it is not part of the frame. */
   KvPessimisticLock: InRegion &

@@ -56,9 +56,6 @@ export interface Shape {
   readonly msMax?: number
   /** Stores see how much of their disks is free. */
   readonly hasDiskSpace?: boolean
-  /** What the stores support. Default: all features. */
-  readonly storeFeatures?: bigint
-  readonly storeVersion?: string
   /** The members keep the event history. */
   readonly hasEvents?: boolean
   /** Each store is a node of its own, named like it. */
@@ -274,7 +271,6 @@ export class Cluster implements SimWorld {
       config: { ...defaultStoreConfig, ...this.shape.store },
       raftLog,
       engine,
-      features: this.shape.storeFeatures ?? ownFeatures,
       keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }),
       logBackup: this.shape.logBackup?.(env, this),
       hasTls: this.shape.hasTls,
@@ -286,7 +282,7 @@ export class Cluster implements SimWorld {
         address,
         statusAddress: '',
         labels: this.shape.hasNodes === true ? { [nodeLabel]: name } : {},
-        version: this.shape.storeVersion ?? 'test',
+        version: 'test',
         state: 'up',
         startedAtWallMs: 0,
       }),

@@ -94,7 +94,7 @@ t.test('maintenance of the only fast store moves its leaders to the slow ones, w
   }),
 )
 
-t.test('PD backs off from a target that is refused for a reason that its store does not report, like 0.5.0', t =>
+t.test('PD backs off from a target that is refused for a reason that its store does not report', t =>
   playSpread(t, async c => {
     const store = c.stores.get('store-2')!
     const stats = store.stats.bind(store)

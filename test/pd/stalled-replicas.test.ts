@@ -3,7 +3,6 @@ import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
 import { logIndex, regionId } from '../../src/common/ids.js'
-import { withSubjects } from '../../src/common/old-messages.js'
 import type { HealthProblem, StoreStats } from '../../src/wire/messages.js'
 import { play, refusalOf } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
@@ -26,7 +25,6 @@ for (const role of ['leader', 'follower']) {
       const [problem, ...others] = await stalls(c)
       t.match([problem, others.length], [{ kind: 'region-cannot-apply', subject: region.regionId }, 0])
       t.strictSame(problem!.storeIds, [id])
-      t.strictSame(withSubjects({ text: problem!.text }).storeIds, [id], 'as old releases read it')
       t.match(problem!.text, new RegExp(`on store ${id}, for 3\\d s now: the ingest fails \\(injected failure\\)`))
       t.match(problem!.text, `karst ctl region remove-peer --region ${region.regionId} --store ${id}`)
       repair()

@@ -13,7 +13,6 @@ import type { StateKind, StateKindId } from '../../src/pd/core/state-kinds.js'
 import { under } from '../../src/pd/core/tidb-sessions.js'
 import { declareCopy } from '../../src/sim/disaster/procedures.js'
 import type { Site } from '../../src/sim/disaster/site.js'
-import { features } from '../../src/wire/features.js'
 import { addTenant, openSite } from '../backup/site-kit.js'
 import { markdownTable } from '../docs/markdown.js'
 
@@ -90,9 +89,6 @@ t.test('a restore to a point and a rebuild do what the table says', async t => {
   await other.create('tenant1')
   const target = read(other)
   t.match(await other.restore(source, { to: 'latest' }), { keys: 2 })
-  // The restored read-write grant makes the target's PD enable a feature by itself, at its next tick.
-  await other.world.pass(2_000)
-  target.set('features', (target.get('features') as bigint) | features.raisedFloors)
   const restored = read(other)
   await source.losePd()
   const rebuilt = read(source)

@@ -12,7 +12,6 @@ import { PdAssembly } from '../../../src/server/pd/pd-assembly.js'
 import { StoreAssembly } from '../../../src/server/store/store-assembly.js'
 import type { StoreConfig } from '../../../src/store/api.js'
 import type { RaftLinks, RpcHandler } from '../../../src/transport/api.js'
-import { ownFeatures } from '../../../src/wire/features.js'
 import type { RpcName } from '../../../src/wire/messages.js'
 import { countReceived, countSent } from '../messages.js'
 import { workOfRequest, type Server, type Work } from './charges.js'
@@ -47,7 +46,6 @@ export async function startStore(core: VirtualCore, plan: StorePlan): Promise<St
     secret,
     pdAddresses,
     config,
-    features: ownFeatures,
     keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }),
     raftLog,
     engine,

@@ -1,6 +1,6 @@
 /**
  * PD's record of the breaks in the cluster's history (docs/design/recovery.md#breaks-in-the-history). It is kept among the run-time
- * settings, which earlier releases replicate and ignore. So it needs no new format, and no client of the etcd store can delete it.
+ * settings, where no client of the etcd store can delete it.
  */
 import { composeTs } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'

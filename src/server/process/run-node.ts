@@ -114,7 +114,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
       reopenLog(options, node.name)
       options.onLogReopened?.(node)
     }
-    // For log rotation. Node reserves SIGUSR1, and SIGUSR2 would kill a process of an earlier release, which ignores SIGURG.
+    // For log rotation. Node reserves SIGUSR1. SIGURG is ignored by default, so it cannot kill a process that is still starting.
     process.on('SIGURG', onRotate)
     controls = { stop, reload: onHangUp, reopenLog: onRotate }
     if (options.stopWithStdin)

@@ -17,7 +17,7 @@ import { listenRpc } from '../../transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../transport/incoming/rpc-server.js'
 import type { ChangeStream } from '../../txn/stream/api.js'
 import type { Txns } from '../../txn/txn-service.js'
-import { spoken } from '../../wire/features.js'
+import { ownFeatures, spoken } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
 import type { Endpoint } from '../requests/pipeline.js'
 import { storeEndpoint } from '../requests/pipeline.js'
@@ -95,7 +95,7 @@ export class StoreAssembly {
 
   readonly hello = (): Hello => ({
     ...spoken,
-    features: this.#place.features,
+    features: ownFeatures,
     clusterId: this.identity?.clusterId ?? 0n,
     role: 'store',
     nodeId: this.identity?.storeId ?? 0,

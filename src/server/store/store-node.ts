@@ -9,7 +9,6 @@ import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
 import type { RpcServer } from '../../transport/incoming/rpc-server.js'
-import { ownFeatures } from '../../wire/features.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { advertised } from '../../runtime/network/advertise.js'
 import { Closers } from '../../runtime/process/closers.js'
@@ -73,8 +72,6 @@ export interface StoreNodeOptions {
   readonly isCrashReported?: boolean
   /** The fault injector, which only a playground sets. */
   readonly faults?: StoreFaults | undefined
-  /** The features to announce, for tests of mixed-version clusters. Default: all that this build supports. */
-  readonly features?: bigint
   /** For tests only. */
   readonly knobs?: Knobs | undefined
   /** Where `settings` came from. Absent: they cannot be shown or changed. */
@@ -313,7 +310,7 @@ export class StoreNode implements StorePageSource {
     external: ExternalStorages,
   ): { assembly: StoreAssembly; keeper: IdentityKeeper } {
     const { env, settings } = this
-    const { secret, onFatal, features } = this.#options
+    const { secret, onFatal } = this.#options
     const { engine, checksum } = storage
     const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
     const keeper = new IdentityKeeper({ ...storage, raftLog })
@@ -327,7 +324,6 @@ export class StoreNode implements StorePageSource {
       leaderLocks: settings.leaderLocks,
       watchBytes: settings.watchBytes,
       advanceMs: () => settings.advanceMs,
-      features: features ?? ownFeatures,
       hasTls: this.#tls !== undefined,
       keeper,
       engine,

@@ -26,8 +26,6 @@ export interface StorePlace
   readonly watchBytes?: number
   readonly advanceMs?: () => number
   readonly slowLog?: SlowLogSettings
-  /** The features that this store announces. */
-  readonly features: bigint
   readonly keeper: IdentityKeeper
   readonly engine: Engine
   readonly raftLog: RaftLog

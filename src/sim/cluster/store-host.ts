@@ -13,7 +13,6 @@ import { surveyHandler } from '../../recovery/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RangeReads } from '../../txn/api.js'
-import { ownFeatures } from '../../wire/features.js'
 import type { RaftEnvelope, Requests, RpcName, StoreMeta } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
 import { describeMessage } from '../describe-message.js'
@@ -113,7 +112,6 @@ export class StoreHost {
       secret: world.secret,
       pdAddresses: world.pdAddresses,
       config,
-      features: ownFeatures,
       keeper,
       raftLog,
       engine: hasDiskFaults ? disk.failingEngine(env, persistChance) : disk.watchedEngine(persistChance),

@@ -1,7 +1,6 @@
 /** PD's leader and nodes: repairs with repeated host labels, PD's own quorum, and two administrators at once. */
 import t from 'tap'
 import { ModelBoard } from '../../../bench/dashboard/model-board.js'
-import { obstaclesIn } from '../../../src/common/old-messages.js'
 import type { Labels } from '../../../src/meta/labels.js'
 import { diskLabel, nodeLabel } from '../../../src/meta/nodes.js'
 import { hostNameOf } from '../../../src/meta/host-name.js'
@@ -126,7 +125,6 @@ t.test("a node is not safe to stop if its host's members are needed for PD's quo
   model.voters = [voter('p1', hostOf('d')), voter('p2', hostOf('d')), voter('p3', hostOf('e'))]
   t.equal(obstacles('d'), 'PD would lose its quorum, with 1 of 3 voters left: this host runs p1, p2')
   t.strictSame(model.explain('node-stop', 'd').obstacleKinds, ['pd-quorum'])
-  t.equal(obstaclesIn({ obstacles: [obstacles('d')] })[0]!.kind, 'pd-quorum', 'as old releases read it')
   t.match(model.ask('ChangeScheduling', command('begin-maintenance', 'd')), { error: { reason: /PD would lose/ } })
   t.same(['a', 'e'].map(obstacles), ['', ''])
 

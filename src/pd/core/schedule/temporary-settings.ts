@@ -1,6 +1,5 @@
 /**
- * Settings that expire, which BR and Lightning use. They are stored among the others under a name of their own, so a member of an
- * older release ignores them instead of keeping them for good.
+ * Settings that expire, which BR and Lightning use. They are stored among the others under a name of their own.
  */
 import type { Setting } from './tuning.js'
 

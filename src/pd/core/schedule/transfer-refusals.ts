@@ -11,7 +11,7 @@ const sameRoundMs = 3_000
 
 /**
  * Keeps schedulers from choosing again and again a target that does not take the leaders. A store refuses a target that it knows to be
- * degraded, and an older release does not tell PD why. Failures are counted for each pair, because the source may be the one at fault.
+ * degraded, even if PD knows of no cause. Failures are counted for each pair, because the source may be the one at fault.
  */
 export class TransferRefusals {
   readonly #failures = new Map<StoreId, Map<StoreId, { readonly count: number; readonly atMs: number }>>()
