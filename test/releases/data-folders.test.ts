@@ -20,6 +20,7 @@ import { expected, planNodes, ttlSeconds } from './data-folders.js'
 import type { RecordedPhases } from './data-folders.js'
 import { ingestStagedFile, readStagedRows, stagedRows } from './data-staged.js'
 import type { Nodes } from './nodes.js'
+import { confirmsByQuorum, onceOffSettings, upgradedSettings } from './pd-defaults.js'
 import { setClock } from './recorded-time.js'
 import { currentRoot, isSince, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
@@ -91,6 +92,8 @@ for (const release of releases) {
       ...(!isSince(release, '290b2f5') && { txn: [] }),
     })
     t.ok(await hasTtl(cluster), 'the TTL is kept')
+    t.ok(await confirmsByQuorum(cluster.pdStatusAddresses), 'confirm-by = auto is quorum')
+    t.strictSame(await onceOffSettings(cluster), upgradedSettings(release), 'what auto left off stays off')
     if (isSince(release, '290b2f5')) {
       const api = async (path: string): Promise<string> =>
         await (await fetch(`http://${cluster.pdStatusAddresses[0]}/pd/api/v1/${path}`)).text()
