@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import t from 'tap'
+import { floorRelease } from '../../src/wire/features.js'
 import { anchors, codeSpans, exists, isIgnored, markdownPages, prose, read, root } from './markdown.js'
 
 function brokenLinks(page: string, text: string): string[] {
@@ -57,6 +58,24 @@ function forbiddenWords(text: string): string[] {
   return forbidden.flatMap(pattern => words.match(pattern) ?? [])
 }
 
+/** Finds karst's version numbers below the floor. It skips IP addresses, and the versions of TiKV's clients and of Go modules. */
+function releasesBeforeFloor(text: string): string[] {
+  const versions = text.match(/(?<![\w.]|tikv-client )0\.[1-9]\d*\.\d+(?!\.?\d)/g) ?? []
+  return versions.filter(version => version.localeCompare(floorRelease, 'en', { numeric: true }) < 0)
+}
+
+/** Pages about old releases, about the stored formats that they have left, and for contributors. */
+const mayNameOldReleases = /^(CHANGELOG\.md|docs\/operate\/upgrading\.md|(docs\/design|src|native|test|bench)\/.*)$/
+
+/** The text that dates a check which last ran on a release before the floor. Delete an entry when its check has run again. */
+const checksOfOldReleases: Readonly<Record<string, readonly string[]>> = {
+  'docs/evaluate/testing.md': [
+    'with karst 0.6.0, [both cut-overs',
+    '| Node 22 and 26 on Debian 12 | 0.6.0 |',
+    '| Node 24 on Debian 13, with RocksDB 9.10 | 0.5.0 |',
+  ],
+}
+
 t.test('the checks find faults in a sample page', async t => {
   const sample = [
     '# A `b` c',
@@ -70,6 +89,10 @@ t.test('the checks find faults in a sample page', async t => {
   t.same(brokenLinks('docs/sample.md', sample), ['#d', 'develop/client.md#nowhere', 'absent.md', 'absent.png'])
   t.same(missingPaths('docs/sample.md', sample), ['src/absent.ts', 'scripts/absent.mjs'])
   t.same(forbiddenWords(sample), ['2001-02-03', 'issue 7', 'door'])
+  t.same(
+    releasesBeforeFloor(`Since 0.7.0. \`0.1.0\`, ${floorRelease}, 0.100.0, 10.0.1.1, 0.0.0.0, tikv-client 0.4.0`),
+    ['0.7.0', '0.1.0'],
+  )
 })
 
 t.test('all pages', async t => {
@@ -80,6 +103,28 @@ t.test('all pages', async t => {
     t.same(brokenLinks(page, text), [], `${page}: links and anchors exist`)
     t.same(missingPaths(page, text), [], `${page}: paths in code font exist`)
     t.same(forbiddenWords(text), [], `${page}: no date, issue number or private vocabulary`)
+  }
+})
+
+t.test('the manual names no release before the floor', async t => {
+  for (const page of markdownPages().filter(page => !mayNameOldReleases.test(page))) {
+    let text = read(page)
+    for (const check of checksOfOldReleases[page] ?? []) {
+      t.ok(text.includes(check), `${page}: still needs the exception "${check}"`)
+      text = text.replace(check, '')
+    }
+    t.same(releasesBeforeFloor(text), [], page)
+  }
+})
+
+t.test('the changelog begins with this version, and has the usual headings in their order', async t => {
+  const { version } = JSON.parse(read('package.json')) as { version: string }
+  const releases = read('CHANGELOG.md').split(/^## /m).slice(1)
+  t.ok(releases[0]?.startsWith(`${version} `), version)
+  for (const release of releases) {
+    const headings: string[] = release.match(/(?<=^### ).*/gm) ?? []
+    const expected = ['Upgrade steps', 'Added', 'Changed', 'Fixed'].filter(heading => headings.includes(heading))
+    t.strictSame(headings, expected, release.slice(0, release.indexOf('\n')))
   }
 })
 

@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { limits } from '../../src/common/flow/limits.js'
+import { floor, floorRelease } from '../../src/wire/features.js'
 import { errorKindNumbers } from '../../src/wire/generated/layouts.js'
 import { FrameKind } from '../../src/wire/messages.js'
 import { requestRows } from '../../src/wire/requests.js'
@@ -24,6 +25,7 @@ t.test('nothing is missing', async t => {
   }
   for (const name of Object.keys(FrameKind)) t.ok(now.includes(name), `kind ${name}`)
   for (const { name, kind } of requestRows) t.ok(now.includes(`| ${kind} | \`${name}\` |`), `kind ${name}`)
+  t.ok(now.includes(`release ${floorRelease}, whose mask is \`0x${floor.toString(16)}\``), 'the floor')
   t.notMatch(now, /\bundefined\b/)
   for (const name of Object.keys(limits)) t.ok(now.includes(`\`${name}\``), `limit ${name}`)
 })
