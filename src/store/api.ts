@@ -26,7 +26,6 @@ import type {
   SharedSnapshot,
 } from '../engine/api.js'
 import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
-import type { Feature } from '../wire/features.js'
 import type {
   PeerInfo,
   RaftEnvelope,
@@ -176,8 +175,6 @@ export interface RegionStore {
   ingestHistory(regionId: RegionId): IngestHistory
   /** The region of the local replica that contains the key. */
   regionAt(engineKey: Uint8Array): Region | undefined
-  /** Whether every node supports a feature. Check it before proposing anything that needs the feature. Once true, it stays true. */
-  supports(feature: Feature): boolean
   /**
    * The GC safe point: older versions may have been deleted. Check it *after* a read, in the same turn. It advances before any version is
    * deleted.
@@ -593,8 +590,6 @@ export interface StoreApi extends RegionStore {
   onConfigChanged(): void
   /** PD's current GC safe point. */
   onSafePoint(safePoint: Ts): void
-  /** The features that every node supports, according to PD. */
-  onFeatures(features: bigint): void
   /** Before a leader transfer to this replica: loads the entries from `fromIndex` on, which a follower lacks, into the log cache. */
   warmLog(regionId: RegionId, fromIndex: number, done: () => void): void
   /** For each region that this store leads, the first log index that a member still needs; 0 for any other. */

@@ -13,8 +13,6 @@ import type { RaftTiming } from '../raft/timing.js'
 import type { Entry } from '../raft/types.js'
 import { VoteGuard } from '../raft/vote-guard.js'
 import { crc32c } from '../wire/crc32c.js'
-import { hasFeature } from '../wire/features.js'
-import type { Feature } from '../wire/features.js'
 import { localTtlClock } from './api.js'
 import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica, TtlClock } from './api.js'
 import { Applier } from './apply/applier.js'
@@ -198,8 +196,6 @@ export class StoreShared {
   isStopped = false
   #onTicksNeeded: () => void = () => {}
   readonly #unreadable = new Set<RegionId>()
-  /** The bits of the features that the cluster has enabled. Empty after a restart until PD reports them. */
-  features = 0n
   /** Called when the engine cannot read a region's data; see Quarantine. */
   onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
   onReadFailed: (regionId: RegionId, error: StorageError) => void = () => {}
@@ -304,11 +300,6 @@ export class StoreShared {
     const peer = region && this.peers.get(region.regionId)
     if (peer === undefined || !peer.hasRowsInPlace || this.ingests.isIngesting(peer)) return undefined
     return peer.state?.ingests.gcPauseTs === undefined ? peer.state : undefined
-  }
-
-  /** Whether every node of the cluster supports the feature. */
-  supports(feature: Feature): boolean {
-    return hasFeature(this.features, feature)
   }
 
   /** Warns, once for each region, that entries of its Raft log cannot be read. */

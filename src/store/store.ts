@@ -8,7 +8,6 @@ import type { PeerRef, Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { knobValue } from '../common/knobs.js'
-import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { PdTime, ReadTimes, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
 import { validateStoreConfig } from './config.js'
@@ -258,13 +257,6 @@ class Store implements StoreApi {
   }
   onSafePoint(safePoint: Ts): void {
     this.#shared.learnSafePoint(safePoint)
-  }
-
-  onFeatures(features: bigint): void {
-    this.#shared.features |= features
-  }
-  supports(feature: Feature): boolean {
-    return this.#shared.supports(feature)
   }
 
   onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void {

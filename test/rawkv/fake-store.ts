@@ -138,9 +138,6 @@ export class FakeStore implements RegionStore {
   /** Asked before the region is looked at. */
   gate: (context: RequestContext) => ServerError | undefined = () => undefined
 
-  supports(): boolean {
-    return true
-  }
   leads(): boolean {
     return true
   }

@@ -134,7 +134,6 @@ function openHeartbeats(
     },
     onFeatures: features => {
       cluster.features = features
-      running()?.store.onFeatures(features)
     },
     onRefused: error => {
       onRefused(storeId, error)
