@@ -9,7 +9,6 @@ import { runtimeFields } from '../../src/config/runtime-keys.js'
 import { error } from '../../src/health/events/draft.js'
 import { EventReporter } from '../../src/health/events/reporter.js'
 import type { ClusterEvent, EventQuery } from '../../src/wire/event-messages.js'
-import { features, ownFeatures } from '../../src/wire/features.js'
 import { play, refusalOf } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 

@@ -2,7 +2,6 @@
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { isLong } from '../long.js'
 import { putKey, readKeys } from '../../src/pd/etcd/operations.js'
-import { features, ownFeatures } from '../../src/wire/features.js'
 import { DegradedPd, nearMs } from './degraded-kit.js'
 import { ask } from './kit.js'
 

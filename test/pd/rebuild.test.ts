@@ -8,7 +8,7 @@ import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
 import type { StoreSurvey } from '../../src/wire/messages.js'
 import { features, floor } from '../../src/wire/features.js'
-import { Model, command } from './model-kit.js'
+import { Model } from './model-kit.js'
 import { peer, region, store } from './samples.js'
 
 const nowMs = 1_800_000_000_000

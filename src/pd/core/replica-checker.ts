@@ -301,7 +301,7 @@ function replaceable(learner: PeerView, candidates: readonly PeerView[], site: S
 
 /** Removes or demotes a voter if there are too many, but never the leader. */
 function removeSurplus(site: Site): ReplicaStep | undefined {
-  const { voters, rules, around } = site
+  const { voters, rules } = site
   if (voters.length <= rules.voters) return undefined
   const candidates = superfluous(site).filter(view => !view.isLeader)
   if (candidates.length === 0) return none('only the leader could be removed')

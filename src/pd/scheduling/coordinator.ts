@@ -28,7 +28,6 @@ import type { SchedulerEntry, SchedulingChange } from '../core/schedule/scheduli
 import { SplitQueue } from '../core/schedule/split-queue.js'
 import { StoreConditions } from '../core/schedule/store-conditions.js'
 import { StoreProgresses } from '../core/schedule/store-progress.js'
-import { isTuning } from '../core/schedule/tuning.js'
 import { withdrawalReason } from '../core/schedule/withdrawal.js'
 import type { StoreLiveness } from '../core/stores/store-liveness.js'
 import { NodeKeeper } from './node-keeper.js'

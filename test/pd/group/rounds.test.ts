@@ -1,12 +1,9 @@
 // What quorum rounds cost, and which clusters use them.
 import t from 'tap'
-import { ClusterState } from '../../../src/pd/core/cluster-state.js'
 import { roundGapMs } from '../../../src/pd/group/round-pacer.js'
 import type { PdNode } from '../../../src/pd/pd-node.js'
 import { MessageType } from '../../../src/raft/types.js'
-import { ownFeatures } from '../../../src/wire/features.js'
-import { ask, Group, mustOk, World } from '../kit.js'
-import { peer, region, stats, store } from '../samples.js'
+import { ask, Group, World } from '../kit.js'
 
 function start(count = 3) {
   const world = new World(4)

@@ -6,7 +6,6 @@ import { scheduleMetrics } from '../../../src/pd/scheduling/schedule-views.js'
 import { keyOf } from '../../../src/sim/pd-model/model-region.js'
 import type { ModelRegion } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
-import { Group, must, World } from '../kit.js'
 import { mib, minute, Model, rangeOf, command } from '../model-kit.js'
 
 const replicasOf = (model: Model, regions: readonly ModelRegion[]): number[] =>
