@@ -20,7 +20,8 @@ function karst(): { target: (makeValue: () => Uint8Array) => LoadTarget; close: 
     pdAddresses: address.split(','),
     keyspace: Number(keyspace),
     tls: commandTls(),
-    ...(isolation === 'serializable' && { isolation }),
+    // TiKV has only snapshot isolation, so a comparison uses that level unless it asks for the other.
+    isolation: isolation === 'serializable' ? isolation : 'snapshot',
   })
   return { target: makeValue => clientTarget(client, makeValue), close }
 }

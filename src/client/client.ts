@@ -50,7 +50,7 @@ export interface ClientOptions {
   readonly timeoutMs?: number
   /** The default replica for reads of transactions and snapshots. Default `leader`. */
   readonly readFrom?: ReadFrom
-  /** The default isolation level of `begin` and `transact`. Default `snapshot`. */
+  /** The default isolation level of `begin` and `transact`. Default `serializable`. */
   readonly isolation?: Isolation
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels

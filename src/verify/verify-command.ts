@@ -202,7 +202,9 @@ function registerAppend(verify: Command): void {
     512,
   )
     .addOption(
-      new Option('--isolation <level>', 'the level of the transactions').choices(checkedIsolations).default('snapshot'),
+      new Option('--isolation <level>', 'the level of the transactions')
+        .choices(checkedIsolations)
+        .default('serializable'),
     )
     .addOption(expectOption('that of --isolation'))
     .action(async (flags: RegisterFlags) => {

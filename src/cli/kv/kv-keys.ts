@@ -151,8 +151,11 @@ function txnKeys(client: KarstClient, { key: keyOf, range: rangeOf, back }: TxnT
       for await (const { key, value } of rows) yield { key: back(key), value }
     },
     deleteRange: range =>
-      client.transact(async txn => {
-        for await (const { key } of txn.scan(rangeOf(range), { keysOnly: true })) txn.delete(key)
-      }),
+      client.transact(
+        async txn => {
+          for await (const { key } of txn.scan(rangeOf(range), { keysOnly: true })) txn.delete(key)
+        },
+        { isolation: 'snapshot' },
+      ),
   }
 }

@@ -117,7 +117,7 @@ export class LockQueue {
   ): Promise<T> {
     const limitMs = Math.max(1, Math.ceil(withinMs))
     const options = { timeoutMs: limitMs, withinMs: limitMs, lockTtlMs, priority: 'high', readFrom: 'leader' } as const
-    const txn = new Transaction(this.services, { ...options, ...(signal && { signal }) })
+    const txn = new Transaction(this.services, { ...options, isolation: 'snapshot', ...(signal && { signal }) })
     try {
       const result = await body(txn)
       await txn.commit()

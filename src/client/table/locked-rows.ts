@@ -23,7 +23,10 @@ import { bytesOf } from './values.js'
 import type { Cell } from './values.js'
 
 export interface ForUpdateOptions {
-  /** Leave out the rows that other transactions have locked, instead of waiting. It needs a pessimistic transaction. */
+  /**
+   * Leave out the rows that other transactions have locked, instead of waiting. It needs a pessimistic transaction. The locks
+   * protect the rows that it returns, and a serializable commit checks nothing else of the query.
+   */
   readonly skipLocked?: boolean
   /** How long to wait for each row's lock, as in `getForUpdate`. */
   readonly waitMs?: number
@@ -128,7 +131,7 @@ export function checkLocking({ skipLocked, waitMs }: ForUpdateOptions, { isPessi
   if (skipLocked !== true) return
   if (waitMs !== undefined)
     throw new InvalidArgumentError('skipLocked never waits, so it cannot be combined with waitMs')
-  if (readSet !== undefined) throw notSerializable('a query with skipLocked')
+  if (readSet?.isRequested === true) throw notSerializable('a query with skipLocked')
   if (!isPessimistic)
     throw new InvalidArgumentError('skipLocked needs a transaction that takes locks: begin it with pessimistic: true')
 }

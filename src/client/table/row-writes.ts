@@ -129,7 +129,6 @@ export class RowWrites {
     }
     const taken = claims.find(({ key }, at) => found[at] !== undefined && !this.#released.has(latin1Of(key)))
     if (taken !== undefined) throw this.#duplicate(taken)
-    for (const { key } of claims) access.plainReads?.onLockedRead(toTxnKey(access.keyspace, key))
     bytes += access.bufferedBytes()
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
     // One row may claim what another releases, so the releases come first.

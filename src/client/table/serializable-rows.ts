@@ -18,6 +18,8 @@ type Pages = AsyncGenerator<Cell[][], void>
 export function serializableRows(sources: Sources, readSet: ReadSet, read: (sources: Sources) => Pages): Pages {
   const { statement, path, run } = sources
   const { layout, aggregation, orderBy, limit } = statement
+  // The rows that it skips are being changed, so a check of its ranges would hardly ever pass.
+  if (statement.locking?.skipLocked === true) return read(sources)
   // Once an index is dropped, writers no longer maintain it, and its ranges would not show their changes.
   if (layout.isAlterable && path.order.index !== undefined)
     readSet.addShared(wireKeyOf(run.keyspace, catalogKey(layout.name)))

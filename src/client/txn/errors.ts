@@ -39,16 +39,27 @@ export class WriteConflictError extends RetryableTxnError {
 export class StaleReadError extends WriteConflictError {
   constructor(key: Uint8Array, startTs: bigint, conflictCommitTs: bigint, range: WriteConflictError['range']) {
     super(key, startTs, conflictCommitTs)
-    if (range === undefined) {
-      this.message += '. It is serializable, and has read that key'
-      return
-    }
-    Object.assign(this, { range })
-    const end = range.end.length === 0 ? 'the end' : keyText(range.end)
-    this.message +=
-      `. It is serializable, and has read the range from ${keyText(range.start)} to ${end}. If that range keeps changing, ` +
-      'read less of it with a limit, or let its readers and writers all lock one guard key'
+    if (range !== undefined) Object.assign(this, { range })
+    const end = range === undefined || range.end.length === 0 ? 'the end' : keyText(range.end)
+    const what = range === undefined ? 'that key' : `the range from ${keyText(range.start)} to ${end}`
+    const less = range === undefined ? '' : ', or read less of the range with a limit'
+    extendMessage(
+      this,
+      `. It is serializable, and has read ${what}. If its writes do not depend on that read, pass { snapshot: true } to the read${less}`,
+    )
   }
+}
+
+/** Appends to an error's message, and to the copy in its stack, which is what Node prints. */
+export function extendMessage(error: Error, text: string): void {
+  const { message, stack } = error
+  error.message += text
+  if (typeof stack === 'string')
+    Reflect.set(
+      error,
+      'stack',
+      stack.replace(message, () => error.message),
+    )
 }
 
 export interface DeadlockEdge {

@@ -9,6 +9,14 @@ export interface CommitTsOption {
   readonly withCommitTs: true
 }
 
+export interface SnapshotReadOption {
+  /**
+   * A snapshot read: a serializable commit does not check it, so other transactions may change what it has read. A write of such a key
+   * still conflicts with their changes. It makes no difference at other isolation levels. Default false.
+   */
+  readonly snapshot?: boolean
+}
+
 /** A value and the commit timestamp of the transaction that wrote it. */
 export interface Versioned<V> {
   readonly value: V | undefined
@@ -40,6 +48,13 @@ export function wantsCommitTs(options: object | undefined): boolean {
   const wanted = (options as { readonly withCommitTs?: unknown } | undefined)?.withCommitTs ?? false
   if (typeof wanted !== 'boolean') throw new InvalidArgumentError('withCommitTs must be true or false')
   return wanted
+}
+
+/** @throws InvalidArgumentError */
+export function isSnapshotRead(options: object | undefined): boolean {
+  const { snapshot = false } = (options ?? {}) as { readonly snapshot?: unknown }
+  if (typeof snapshot !== 'boolean') throw new InvalidArgumentError('the option snapshot must be true or false')
+  return snapshot
 }
 
 /** @throws InvalidArgumentError */

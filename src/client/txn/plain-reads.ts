@@ -1,84 +1,107 @@
 /**
- * The keys that a pessimistic transaction has read without a lock.
+ * Keeps a write from hiding a change since the transaction's last read of that key.
  *
- * A pessimistic lock is taken at a key's latest version, so the commit does not notice that the key has changed since an earlier plain
- * read. A write that is computed from such a read can overwrite another transaction's update, which the optimistic mode prevents.
- * Released programs do this, so it causes a warning and not an error. Once the client has warned, it records nothing more.
+ * A prewrite checks its key from the snapshot on. A pessimistic lock, which `add` takes too, moves that check to the key's latest version.
+ * So a key that was read from the snapshot, and then written without another read under its lock, needs a check of its own. The reads of
+ * a serializable transaction are all checked anyway, and only its snapshot reads are recorded here.
  */
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Row } from '../../common/encoding/rows.js'
-import { wireKey } from '../../rawkv/codec.js'
-import type { Warnings } from '../warnings.js'
-import { inTxnMode } from './keys.js'
+import { wirePrefixBytes } from '../../rawkv/codec.js'
+import type { Deadline } from './calls.js'
+import { StaleReadError, WriteConflictError } from './errors.js'
+import type { OwnScan } from './own-writes.js'
+import { readCheck } from './read-check.js'
+import { ReadSet } from './read-set.js'
+import type { TxnContext } from './snapshot.js'
+import type { Timestamps } from './timestamps.js'
+import type { WriteBuffer } from './write-buffer.js'
 
-/** Beyond these limits, reads are recorded as a range that covers them. That can only cause a needless warning. */
-const keyBytesMax = 1 << 20
-const rangesMax = 64
-
-const warning =
-  'a pessimistic transaction wrote a key or a row that it had read without a lock, which can lose the update of another ' +
-  'transaction: read it with getForUpdate, or use the default optimistic mode'
-
-/** All keys are wire keys. */
+/** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
 export class PlainReads {
-  readonly #warnings: Warnings
-  readonly #isOwn: (key: Uint8Array) => boolean
-  readonly #keys = new Set<string>()
-  #keyBytes = 0
-  readonly #ranges: { start: string; end: string }[] = []
-  /** Keys within the ranges whose latest value the program knows. The transaction's write buffer bounds them. */
+  readonly #reads = new ReadSet()
+  /** The keys whose locks came with their values, each with its position in the order of locking. */
+  readonly #locked = new Map<string, number>()
+  /** The keys that the program has not read from the snapshot, or has read again since: under a lock, or as its own write. */
   readonly #current = new Set<string>()
+  /** The keys that were written when their last read was from the snapshot. */
+  readonly #derived = new Set<string>()
 
-  /** @param isOwn  whether the transaction has written or locked the key, so that no read of it is stale */
-  constructor(warnings: Warnings, isOwn: (key: Uint8Array) => boolean) {
-    this.#warnings = warnings
-    this.#isOwn = isOwn
+  get hasLocks(): boolean {
+    return this.#locked.size > 0
   }
 
   onRead(key: Uint8Array): void {
-    if (this.#isOwn(key)) return
-    const name = textKey(key)
-    if (this.#keys.has(name)) return
-    if (this.#keyBytes >= keyBytesMax) return this.#addRange(name, `${name}\0`)
-    this.#keys.add(name)
-    this.#keyBytes += name.length
+    this.#reads.addKey(key)
   }
 
-  /** Records the first `limit` rows of a scan, whose keys are the program's own. */
-  async *recording(pages: AsyncIterable<Row[]>, keyspace: number, limit: number): AsyncGenerator<Row[], void> {
-    for await (const rows of pages) {
-      for (const { key } of rows.slice(0, limit)) this.onRead(inTxnMode(wireKey(keyspace, key)))
-      limit -= rows.length
+  onRangeRead(start: Uint8Array, end: Uint8Array): void {
+    this.#reads.addRange(start, end)
+  }
+
+  /** The program has read the value that came with the key's lock, or its own write. */
+  onLockedRead(key: Uint8Array): void {
+    this.#current.add(textKey(key))
+  }
+
+  /** The key's lock came with its value, which reads return from now on. */
+  onLock(key: Uint8Array): void {
+    const name = textKey(key)
+    this.#locked.set(name, this.#locked.size)
+    if (!this.#reads.has(name)) this.#current.add(name)
+  }
+
+  onWrite(key: Uint8Array): void {
+    const name = textKey(key)
+    if (this.#current.has(name)) return
+    if (this.#reads.has(name)) this.#derived.add(name)
+    else this.#current.add(name)
+  }
+
+  /** Begins a scan or a query, which shows the locks taken so far, and no later ones. @returns a function to call with each row's key */
+  beginScan(): (name: string) => void {
+    const count = this.#locked.size
+    return name => {
+      const position = this.#locked.get(name)
+      if (position === undefined) return
+      if (position < count) this.#current.add(name)
+      else this.#current.delete(name)
+    }
+  }
+
+  /** Records a scan. @param onRow  from `beginScan` */
+  async *scanning(
+    pages: AsyncIterable<Row[]>,
+    scan: OwnScan,
+    onRow: (name: string) => void,
+  ): AsyncGenerator<Row[], void, undefined> {
+    const prefix = textKey(scan.start.subarray(0, wirePrefixBytes))
+    let left = scan.limit
+    for await (const rows of this.#reads.scanning(pages, scan)) {
+      if (this.hasLocks) for (const { key } of rows.slice(0, left)) onRow(prefix + textKey(key))
+      left -= rows.length
       yield rows
     }
   }
 
-  /** Records a read of unknown keys of a range. @param own  the keys that it took from the transaction's write buffer */
-  onRangeRead(start: Uint8Array, end: Uint8Array, own: readonly { readonly key: Uint8Array }[]): void {
-    for (const { key } of own) if (!this.#has(textKey(key))) this.#current.add(textKey(key))
-    this.#addRange(textKey(start), textKey(end))
-  }
-
-  /** The program has read the key again, under a lock. */
-  onLockedRead(key: Uint8Array): void {
-    if (this.#keys.size > 0) this.#keys.delete(textKey(key))
-    if (this.#ranges.length > 0) this.#current.add(textKey(key))
-  }
-
-  onWrite(key: Uint8Array): void {
-    if (this.#keys.size + this.#ranges.length > 0 && this.#has(textKey(key)))
-      this.#warnings.warn('KARST_LOST_UPDATE', warning)
-  }
-
-  #has(name: string): boolean {
-    if (this.#keys.has(name)) return true
-    return !this.#current.has(name) && this.#ranges.some(({ start, end }) => start <= name && name < end)
-  }
-
-  #addRange(start: string, end: string): void {
-    const last = this.#ranges[rangesMax - 1]
-    if (last === undefined) return void this.#ranges.push({ start, end })
-    if (start < last.start) last.start = start
-    if (end > last.end) last.end = end
+  /**
+   * Runs before the prewrites. The keys are locked, so the result holds until the commit.
+   * @throws WriteConflictError
+   */
+  async check(context: TxnContext, buffer: WriteBuffer, timestamps: Timestamps, deadline: Deadline): Promise<void> {
+    const { startTs, readTs } = timestamps
+    if (this.#derived.size === 0 || startTs === undefined || readTs === undefined) return
+    const keys = buffer
+      .all()
+      .filter(({ op = 'Lock', forUpdateTs = readTs }) => op !== 'Lock' && forUpdateTs > readTs)
+      .map(({ key }) => key)
+      .filter(key => this.#derived.has(textKey(key)))
+    if (keys.length === 0) return
+    try {
+      await readCheck(context, { keys, ranges: [], startTs, readTs })(await timestamps.latest(deadline), deadline)
+    } catch (error) {
+      // A StaleReadError advises a snapshot read, which would not help here.
+      throw error instanceof StaleReadError ? new WriteConflictError(error.key, startTs, error.conflictCommitTs) : error
+    }
   }
 }

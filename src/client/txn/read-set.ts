@@ -10,6 +10,9 @@ import type { WriteBuffer } from './write-buffer.js'
 /** Beyond this size of keys and bounds, neighbours are joined into ranges. That can only add conflicts. */
 export const readSetBytesMax = 4 << 20
 
+/** `has` sorts the spans again once this many have been added. */
+const unsortedMax = 256
+
 /** Wire keys and ranges of them. The ranges are sorted and disjoint, and hold none of the keys. */
 export interface CheckedReads {
   readonly keys: readonly Uint8Array[]
@@ -28,13 +31,17 @@ function bytesOf(text: string): Uint8Array {
   return bytes
 }
 
-/** What a serializable transaction has read from its snapshot: wire keys, present or absent, and ranges of them. */
+/** What a transaction has read from its snapshot: wire keys, present or absent, and ranges of them. */
 export class ReadSet {
   readonly #bytesMax: number
   readonly #keys = new Set<string>()
   readonly #shared = new Set<string>()
   #spans: Span[] = []
+  /** This many of the first spans are sorted and disjoint. */
+  #sortedCount = 0
   #bytes = 0
+  /** The caller wrote `serializable`, so a feature that skips the check is refused. */
+  isRequested = false
 
   constructor(bytesMax = readSetBytesMax) {
     this.#bytesMax = bytesMax
@@ -59,6 +66,25 @@ export class ReadSet {
 
   addRange(start: Uint8Array, end: Uint8Array): void {
     this.#addSpan(textKey(start), textKey(end))
+  }
+
+  /** @param name  a wire key, with one character for each byte */
+  has(name: string): boolean {
+    if (this.#keys.has(name)) return true
+    if (this.#spans.length - this.#sortedCount > unsortedMax) {
+      this.#spans = merged(this.#spans)
+      this.#sortedCount = this.#spans.length
+    }
+    const spans = this.#spans
+    for (let at = this.#sortedCount; at < spans.length; at++)
+      if (spans[at]!.start <= name && name < spans[at]!.end) return true
+    for (let [low, high] = [0, this.#sortedCount]; low < high; ) {
+      const middle = (low + high) >>> 1
+      if (spans[middle]!.end <= name) low = middle + 1
+      else if (spans[middle]!.start > name) high = middle
+      else return true
+    }
+    return false
   }
 
   /** Records the range that each page covers. It ends at the page's last row, or at the limit's, until the scan is exhausted. */
@@ -110,6 +136,7 @@ export class ReadSet {
     while (spans.length > 1 && sizeOf(spans) > this.#bytesMax / 2) spans = halved(spans)
     this.#keys.clear()
     this.#spans = spans
+    this.#sortedCount = spans.length
     this.#bytes = sizeOf(spans)
   }
 }

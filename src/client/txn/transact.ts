@@ -1,11 +1,19 @@
 import { compareBytes, textKey } from '../../common/encoding/bytes.js'
 import { timeoutMsMax, toTimeoutMs } from '../arguments.js'
-import { ClosedError } from '../errors.js'
+import { ClosedError, TimeoutError } from '../errors.js'
 import type { KarstError } from '../errors.js'
 import type { TransactionMessage } from '../tracing.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
-import { RetryableTxnError, StaleReadError, TxnEndedError, TxnLostError, WriteConflictError } from './errors.js'
+import {
+  extendMessage,
+  LockTimeoutError,
+  RetryableTxnError,
+  StaleReadError,
+  TxnEndedError,
+  TxnLostError,
+  WriteConflictError,
+} from './errors.js'
 import type { Committed } from './get-options.js'
 import { toTxnKey } from './keys.js'
 import { Transaction } from './transaction.js'
@@ -37,6 +45,7 @@ export async function transact<T>(
   let contended: readonly Uint8Array[] = []
   let hotReads: readonly Uint8Array[] = []
   let hasShortLocks = true
+  let staleRead: StaleReadError | undefined
   for (let count = 1; ; count++) {
     if (services.isClosed()) throw new ClosedError()
     const attempt: Attempt = { count, whole, contended, hasShortLocks }
@@ -57,8 +66,10 @@ export async function transact<T>(
       const error = causeOf(thrown, attempt.interruption)
       void txn.rollback()
       await attempt.pendingCommit?.catch(() => undefined)
-      if (!(error instanceof RetryableTxnError) || attempt.mayBeCommitted === true) throw error
+      if (!(error instanceof RetryableTxnError) || attempt.mayBeCommitted === true)
+        throw withStaleRead(error, staleRead)
       error.attempts = count
+      if (error instanceof StaleReadError) staleRead = error
       if (error instanceof TxnLostError) hasShortLocks = false
       if (error instanceof WriteConflictError && attempt.written !== undefined) {
         const conflict = toTxnKey(services.keyspace, error.key)
@@ -69,13 +80,24 @@ export async function transact<T>(
       // Locks keep no new key out of a range, so rivals for one spread their retries.
       const isQueued = contended.length > 0 && !(error instanceof WriteConflictError && error.range !== undefined)
       const pauseMs = isQueued ? backoff.atOnce('conflict') : backoff.nextMs('conflict')
-      if (calls.nowMs + pauseMs >= whole.atMs) throw error
+      if (calls.nowMs + pauseMs >= whole.atMs) throw withStaleRead(error, staleRead)
       onRetry?.(error, count)
       await calls.pause(pauseMs, whole, error.message)
     } finally {
       if (message !== undefined) Object.assign(message, { attempts: count, startTs: txn.startTs })
     }
   }
+}
+
+/** The last attempt often just runs out of time, so its error also reports the conflict that has used the time up. */
+function withStaleRead(error: unknown, staleRead: StaleReadError | undefined): unknown {
+  if (staleRead === undefined || error === staleRead) return error
+  const text = `. Attempt ${staleRead.attempts} had a conflict: ${staleRead.message}`
+  if (error instanceof RetryableTxnError || error instanceof LockTimeoutError) extendMessage(error, text)
+  // Other calls may have failed with the same TimeoutError.
+  else if (error instanceof TimeoutError && error.name === 'TimeoutError')
+    return Object.assign(new TimeoutError(error.timeoutMs, error.waitedFor + text), { cause: staleRead })
+  return error
 }
 
 /** The default time limit applies to requests only. A limit or signal that the caller passed also ends a body that waits elsewhere. */

@@ -27,7 +27,7 @@ import type { CounterParts } from './counters.js'
 import { checkPut } from './entry-size.js'
 import { CommitUndeterminedError, DeadlockError, TxnEndedError, TxnLostError } from './errors.js'
 import type { TxnEnd } from './errors.js'
-import { extrasOf, resultOf, valueOnly } from './get-options.js'
+import { extrasOf, isSnapshotRead, resultOf, valueOnly } from './get-options.js'
 import type { CommitTsOption, Found, Versioned } from './get-options.js'
 import type { Keeper, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
@@ -46,7 +46,7 @@ import type { TxnContext } from './snapshot.js'
 import { pageRange } from './snapshot-reads.js'
 import type { CommitCheck, ReadAccess } from './snapshot-reads.js'
 import { otherCallWaits, Timestamps } from './timestamps.js'
-import { txnNames, withTimeToWait } from './txn-options.js'
+import { isolationOf, txnNames, withTimeToWait } from './txn-options.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
 import { requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, TakenLock } from './write-buffer.js'
@@ -70,9 +70,7 @@ const contendedValuesMax = 16
 /**
  * A transaction. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
  * The first read takes the snapshot. Only reads may run concurrently. The commit waits for calls that were not awaited.
- *
- * Snapshot isolation, the default, allows write skew: two transactions each read what the other writes, and both commit. To prevent it,
- * use `isolation: 'serializable'`, or call `getForUpdate` or `lock` on the keys that must not change.
+ * By default it is serializable: a transaction that writes commits only if nothing that it has read has changed.
  */
 export class Transaction {
   readonly #services: TxnServices
@@ -114,9 +112,9 @@ export class Transaction {
     this.#isPessimistic = options.pessimistic ?? false
     this.#activity = new Activity(services.calls)
     this.#work = new PendingWork(services.calls, services.isClosed)
-    if (options.isolation === 'serializable') this.#readSet = new ReadSet()
-    else if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
-      this.#plainReads = new PlainReads(services.warnings, key => this.#buffer.get(key) !== undefined)
+    if (isolationOf(options) === 'serializable') this.#readSet = new ReadSet()
+    if (options.isolation === 'serializable') this.#readSet!.isRequested = true
+    if (options.isolation !== 'committed') this.#plainReads = new PlainReads()
     this.#startedAtMs = services.calls.nowMs
     this.#primary = new PrimaryLock(services.keeper, this.#startedAtMs, options, attempt.hasShortLocks)
     const { withinMs } = options
@@ -176,7 +174,7 @@ export class Transaction {
   // ---- reads ----
 
   /**
-   * Reads a key from the snapshot, or the value that this transaction wrote or locked. Only a serializable commit checks it again.
+   * Reads a key from the snapshot, or the value that this transaction wrote or locked. A serializable commit checks it again.
    * @returns undefined if the key does not exist
    */
   get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
@@ -192,24 +190,21 @@ export class Transaction {
       const extras = extrasOf(options)
       const decode = decoderOf(key, this.#services.warnings)
       const wire = this.#key(key)
-      this.#recordRead(wire)
+      this.#recordRead(wire, isSnapshotRead(options))
       return resultOf(await this.#get(wire, deadline, extras), extras, decode)
     })
   }
 
   /** A read of a key that the transaction has locked returns the latest value, as `getForUpdate` does. */
-  #recordRead(key: Uint8Array): void {
-    if (this.#plainReads === undefined) return
-    if (this.#buffer.get(key)?.isKnown === true) this.#plainReads.onLockedRead(key)
-    else this.#plainReads.onRead(key)
+  #recordRead(key: Uint8Array, isUnchecked: boolean): void {
+    if (this.#buffer.get(key)?.isKnown === true) this.#plainReads?.onLockedRead(key)
+    else if (this.#readSet === undefined || isUnchecked) this.#plainReads?.onRead(key)
+    else this.#readSet.addKey(key)
   }
 
   async #get(key: Uint8Array, deadline: Deadline, extras = valueOnly): Promise<Found> {
     const own = this.#buffer.get(key)
-    if (!own?.isKnown) {
-      this.#readSet?.addKey(key)
-      return await (await this.#timestamps.reader(deadline)).get(key, deadline, extras)
-    }
+    if (!own?.isKnown) return await (await this.#timestamps.reader(deadline)).get(key, deadline, extras)
     // A lock returns the latest value without its commit timestamp.
     if (extras.withCommitTs && own.value !== undefined && (own.op ?? 'Lock') === 'Lock')
       return await (await this.#timestamps.latest(deadline)).get(key, deadline, extras)
@@ -226,10 +221,10 @@ export class Transaction {
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
       const decode = batchDecoderOf(keys, this.#services.warnings)
-      for (const key of wire) this.#recordRead(key)
+      const isUnchecked = isSnapshotRead(options)
+      for (const key of wire) this.#recordRead(key, isUnchecked)
       const own = wire.map(key => this.#buffer.get(key))
       const requested = wire.filter((_, at) => !own[at]?.isKnown)
-      if (this.#readSet !== undefined) for (const key of requested) this.#readSet.addKey(key)
       const values =
         requested.length === 0 ? [] : await (await this.#timestamps.reader(deadline)).batchGet(requested, deadline)
       let next = 0
@@ -260,9 +255,10 @@ export class Transaction {
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
     const settings = toScanSettings(options, this.#services.warnings)
     const whole = extend(settings, extend(toTxnRange(this.#services.keyspace, range), { isReverse }))
+    const readSet = isSnapshotRead(options) ? undefined : this.#readSet
     const open = (): Promise<AsyncIterable<Row[]>> =>
       this.#read(settings, async first => {
-        const runs = this.#buffer.runs()
+        const [runs, onRow] = [this.#buffer.runs(), this.#plainReads?.beginScan()]
         const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
         const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
         const pages = (await this.#timestamps.reader(first)).pages(
@@ -271,14 +267,15 @@ export class Transaction {
         )
         let merged = runs.length === 0 ? pages : overlaid(pages, runs, scan)
         if (runs.length > 0 && this.#options.isolation !== 'committed') merged = withFirstRow(merged, onFirstRow)
-        return this.#pages(this.#readSet?.scanning(merged, whole) ?? merged)
+        return this.#pages(
+          readSet?.scanning(merged, whole) ?? this.#plainReads?.scanning(merged, whole, onRow!) ?? merged,
+        )
       })
-    const [plainReads, { keyspace, warnings }] = [this.#plainReads, this.#services]
     return new TxnScan(
       async function* rows() {
-        yield* plainReads?.recording(await open(), keyspace, settings.limit) ?? (await open())
+        yield* await open()
       },
-      warnings,
+      this.#services.warnings,
       settings,
       familyOfRange(range),
       this.#activity.touch,
@@ -294,7 +291,6 @@ export class Transaction {
   put(key: TxnKeyInput, value: unknown, options?: unknown): void {
     this.#write(key, value, (wire, bytes) => {
       this.#services.warnings.checkOptions(txnNames.put, options)
-      this.#plainReads?.onWrite(wire)
       this.#buffer.put(wire, bytes)
     })
   }
@@ -315,7 +311,6 @@ export class Transaction {
   delete(key: TxnKeyInput, options?: unknown): void {
     this.#write(key, noValue, wire => {
       this.#services.warnings.checkOptions(txnNames.delete, options)
-      this.#plainReads?.onWrite(wire)
       this.#buffer.delete(wire)
     })
   }
@@ -329,6 +324,7 @@ export class Transaction {
       const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value', slab)
       checkPut(wire, bytes.length)
       write(wire, bytes)
+      this.#plainReads?.onWrite(wire)
       this.#work.require(encoded?.checking)
       this.#counters?.onWrite(wire, this.#timestamps.startTs)
     } catch (error) {
@@ -340,7 +336,7 @@ export class Transaction {
 
   /**
    * Adds to a counter, which starts at 0, and returns its new value. It locks the key until the transaction ends, so concurrent adds
-   * queue and do not conflict. A key without a codec holds decimal digits.
+   * queue and do not conflict, unless the transaction has read the key before. A key without a codec holds decimal digits.
    */
   add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: LockOptions): Promise<number>
   add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: LockOptions): Promise<bigint>
@@ -363,6 +359,7 @@ export class Transaction {
           this.#check()
           checkPut(wire, bytes.length)
           this.#buffer.put(wire, bytes)
+          this.#plainReads?.onWrite(wire)
         },
       }
       return (this.#counters ??= new Counters()).add(parts, key, this.#key(key), amount, deadline)
@@ -386,7 +383,7 @@ export class Transaction {
       // An optimistic lock needs only the snapshot's timestamp, so start the read that obtains it.
       const read = !this.#isPessimistic && this.#timestamps.letsStoreStart ? this.#get(wire, deadline) : undefined
       await this.#lock([wire], deadline, options?.waitMs, read)
-      this.#plainReads?.onLockedRead(wire)
+      this.#recordRead(wire, false)
       return resultOf(await (read ?? this.#get(wire, deadline)), valueOnly, decode)
     })
   }
@@ -473,6 +470,9 @@ export class Transaction {
       throw error instanceof TxnEndedError ? (this.#attempt.interruption ?? error) : error
     }
     for (const lock of taken) this.#buffer.locked(lock)
+    if (wait.withValues) for (const { key } of taken) this.#plainReads?.onLock(key)
+    // A snapshot from before the wait for these locks would fail the check of whatever their last holder wrote.
+    if (this.#readSet !== undefined) this.#timestamps.hasLocked = true
     this.#requested.delete(keys)
   }
 
@@ -577,7 +577,10 @@ export class Transaction {
       const isFresh = this.#timestamps.startTs === undefined && !this.#timestamps.hasRead
       const startTs = await this.#timestamps.start(deadline)
       if (this.#attempt.contended.length > 0) await this.#timestamps.snapshot(deadline)
-      if (this.#primary.key !== undefined) await this.#lockWritten(written, deadline)
+      if (this.#primary.key !== undefined) {
+        await this.#lockWritten(written, deadline)
+        await this.#plainReads?.check(this.#services, this.#buffer, this.#timestamps, deadline)
+      }
       this.#checkInterrupted()
       const commitTs = (this.#attempt.commitTs = await this.#commit(startTs, isFresh, deadline))
       void this.#leave('committed', [])

@@ -41,7 +41,7 @@ export type { AddOptions, TransactOptions } from './txn-options.js'
 export type TxnFate = { readonly isCommitted: true; readonly commitTs: bigint } | { readonly isCommitted: false }
 
 export interface BeginLargeOptions extends LargeTxnOptions {
-  /** A large transaction cannot be serializable, so a client with that default must pass `snapshot`. */
+  /** A large transaction has snapshot isolation. If `connect` was given `serializable`, pass `snapshot` here. */
   readonly isolation?: Isolation
 }
 

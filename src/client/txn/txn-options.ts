@@ -10,7 +10,7 @@ import type { ReadOptions } from '../raw-client.js'
 import { optionNames, writeOptionNames } from '../warnings.js'
 import type { FieldsOf } from '../warnings.js'
 import type { RetryableTxnError } from './errors.js'
-import type { CommitTsOption } from './get-options.js'
+import type { CommitTsOption, SnapshotReadOption } from './get-options.js'
 
 export type Isolation = 'snapshot' | 'serializable' | 'committed'
 
@@ -18,8 +18,9 @@ export interface TxnOptions extends FenceOption {
   /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
   readonly pessimistic?: boolean
   /**
-   * `snapshot`: all reads use one timestamp. `serializable`: in addition, the commit fails if anything that was read has changed.
-   * `committed`: each read uses a new timestamp (read committed). Default: the client's `isolation`.
+   * `serializable`: all reads use one timestamp, and the commit fails if anything that was read has changed. `snapshot`: it fails only
+   * if a key that it writes has changed, which allows write skew. `committed`: each read uses a new timestamp (read committed).
+   * Default: the client's `isolation`, or else `serializable`.
    */
   readonly isolation?: Isolation
   /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
@@ -30,7 +31,7 @@ export interface TxnOptions extends FenceOption {
   readonly onePc?: boolean
   /**
    * Require only causal consistency, which saves a round trip to PD. The commit may then be ordered before unrelated transactions that
-   * finished earlier. A serializable transaction refuses it. Default false.
+   * finished earlier. It implies snapshot isolation, and is refused with `isolation: 'serializable'`. Default false.
    */
   readonly causal?: boolean
   /** Default `normal`. The cleanup after a commit always runs at `normal`, because other transactions wait for it. */
@@ -49,6 +50,9 @@ export interface TxnOptions extends FenceOption {
   /** A transaction that holds locks and is unused for this long is rolled back with a warning. Default 60 s. */
   readonly idleMs?: number
 }
+
+/** The options of a transaction's `get` and `batchGet`. */
+export type TxnReadOptions = ReadOptions & SnapshotReadOption
 
 export interface LockOptions extends ReadOptions {
   /**
@@ -88,6 +92,7 @@ const txnFields: FieldsOf<TxnOptions> = {
 }
 export const transactFields: FieldsOf<TransactOptions> = { ...txnFields, onRetry: true }
 export const lockFields: FieldsOf<LockOptions> = { ...readFields, waitMs: true }
+export const txnReadFields: FieldsOf<TxnReadOptions> = { ...readFields, snapshot: true }
 
 /** The options of the calls of transactions and snapshots. */
 export const txnNames = {
@@ -96,13 +101,13 @@ export const txnNames = {
   add: optionNames<AddOptions>('add', { ...readFields, fence: true }),
   txnAdd: writeOptionNames<LockOptions>('txn.add', lockFields),
   fateOf: optionNames<ReadOptions>('fateOf', readFields),
-  get: optionNames<ReadOptions & ExplainOption & CommitTsOption>('get', {
-    ...readFields,
+  get: optionNames<TxnReadOptions & ExplainOption & CommitTsOption>('get', {
+    ...txnReadFields,
     explain: true,
     withCommitTs: true,
   }),
   largeGet: optionNames<ReadOptions>('get of a large transaction', readFields),
-  batchGet: optionNames<ReadOptions>('batchGet', readFields),
+  batchGet: optionNames<TxnReadOptions>('batchGet', txnReadFields),
   put: optionNames<object>('txn.put', {}),
   insert: optionNames<object>('txn.insert', {}),
   delete: optionNames<object>('txn.delete', {}),
@@ -133,6 +138,10 @@ export function checkIsolation(isolation: unknown): void {
   if (isolation !== undefined && isolation !== 'snapshot' && isolation !== 'serializable' && isolation !== 'committed')
     throw new InvalidArgumentError('isolation must be snapshot, serializable or committed')
 }
+
+/** The level at which a transaction runs. Its options have an `isolation` only if the caller wrote one, there or in `connect`. */
+export const isolationOf = ({ isolation, causal }: TxnOptions): Isolation =>
+  isolation ?? (causal ? 'snapshot' : 'serializable')
 
 /** The error for a feature that would break the promise of a serializable transaction. */
 export const notSerializable = (what: string): InvalidArgumentError =>

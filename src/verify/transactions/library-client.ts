@@ -22,7 +22,8 @@ export const librarySource = (
           asyncCommit: mode !== '2pc',
           onePc: mode === '1pc',
           lockTtlMs,
-          isolation,
+          // The default is left to the client, so that a run checks what a program gets without options.
+          ...(isolation !== 'serializable' && { isolation }),
         }),
       ),
     ),
