@@ -32,10 +32,9 @@ export function failureOf(error: unknown): Failure {
     const summary = isSecretWrong
       ? `cannot authenticate with PD: ${wrongSecretHint}`
       : `PD is unavailable (${error.message})`
-    const advice =
-      isSecretWrong || error.refusal === 'TooOld'
-        ? ''
-        : '. Check --pd and that the cluster is running. `karst playground` starts a local one.'
+    const advice = isSecretWrong
+      ? ''
+      : '. Check --pd and that the cluster is running. `karst playground` starts a local one.'
     return { code: 'PdUnavailable', message: summary + advice, exitCode: exitCodes.failed, details: { summary } }
   }
   if (error instanceof PdRefusedError) {

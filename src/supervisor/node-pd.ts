@@ -7,6 +7,7 @@ import { wrongSecretHint } from '../transport/auth/handshake.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello, StoreMeta } from '../wire/messages.js'
 import type { Connection, ConnectionOptions } from '../client/connect/connection.js'
+import { isCode } from '../runtime/files/files.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 
 export interface Cluster {
@@ -49,10 +50,10 @@ export class NodePd {
     }
   }
 
-  /** @returns undefined if PD does not respond in time */
+  /** @returns undefined if PD does not respond in time, or is too old */
   peek(): Promise<Cluster | undefined> {
     return this.use(clusterOf).catch((error: unknown) => {
-      if (error instanceof PdUnavailableError) return undefined
+      if (error instanceof PdUnavailableError || isTooOld(error)) return undefined
       throw error
     })
   }
@@ -91,8 +92,8 @@ export class NodePd {
           return await clusterOf(pd)
         } catch (error) {
           if (this.#signal.aborted) break
-          if (!(error instanceof PdUnavailableError)) throw error
           refuseOldPd(error)
+          if (!(error instanceof PdUnavailableError)) throw error
           if (performance.now() - loggedAtMs < logAgainMs) continue
           loggedAtMs = performance.now()
           const hint = error.refusal === 'WrongSecret' ? wrongSecretHint : 'is `karst pd` running there?'
@@ -108,9 +109,11 @@ export class NodePd {
   }
 }
 
+/** It tests the code, because a node loads the client, with its error classes, only when it needs PD. */
+const isTooOld = (error: unknown): boolean => isCode(error, 'Unsupported')
+
 function refuseOldPd(error: unknown): void {
-  if (error instanceof PdUnavailableError && error.refusal === 'TooOld')
-    throw new StartupError('clusterTooOld', error.message, { cause: error })
+  if (isTooOld(error)) throw new StartupError('clusterTooOld', (error as Error).message, { cause: error })
 }
 
 async function clusterOf(pd: PdClient): Promise<Cluster> {

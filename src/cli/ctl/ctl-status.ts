@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { oldServerError } from '../../client/errors.js'
 import { addressOf, memberAt } from '../../client/pd-leader.js'
 import { majorityOf, pdVotersOf } from '../../common/quorum.js'
 import { problemRowOf, schedulingPaused } from '../../meta/problems.js'
@@ -81,15 +82,13 @@ export function addStatus(ctl: Command): void {
     })
 }
 
-const isTooOld = (failure: CallFailure | undefined): failure is CallFailure => failure?.refusal === 'TooOld'
-
 /**
  * Asks each member directly, because a responsive leader does not show that the others are up.
- * @throws PdUnavailableError if none responds
+ * @throws PdUnavailableError if none responds, or UnsupportedError if one of them is too old
  */
 async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly MemberView[]> {
   const polled = new Map<string, Promise<readonly Member[] | undefined>>()
-  const failures: CallFailure[] = []
+  const failures = new Map<string, CallFailure>()
   const poll = (address: string, node?: NodeRef): Promise<readonly Member[] | undefined> => {
     const key = `${address} ${node?.nodeId ?? 'any'}`
     const known =
@@ -98,7 +97,7 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
         .channel(address, node)
         .call('GetMembers', {}, attemptOf(requestMsMax))
         .then(response => {
-          if (!response.answered) failures.push(response.failure)
+          if (!response.answered) failures.set(address, response.failure)
           return response.answered && response.result.ok ? response.result.value.members : undefined
         })
     polled.set(key, known)
@@ -108,9 +107,11 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
   // Prefer the list of a member that knows a leader, because it is more likely to be current.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
   if (members === undefined) {
-    const old = failures.find(isTooOld)
-    if (old !== undefined) throw new PdUnavailableError(`GetMembers: ${old.reason}`, { refusal: old.refusal })
-    throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}${tlsCause(failures)}`)
+    for (const [address, failure] of failures)
+      if (failure.refusal === 'TooOld') throw oldServerError(address, failure.reason)
+    throw new PdUnavailableError(
+      `GetMembers: no response from ${addresses.join(', ')}${tlsCause([...failures.values()])}`,
+    )
   }
   return await Promise.all(
     members.map(async member => {
@@ -147,8 +148,7 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
     ])
     return { stores, health, gc, scheduling }
   } catch (error) {
-    if (error instanceof PdUnavailableError && error.refusal !== 'WrongSecret' && error.refusal !== 'TooOld')
-      return undefined
+    if (error instanceof PdUnavailableError && error.refusal !== 'WrongSecret') return undefined
     throw error
   }
 }
@@ -190,7 +190,7 @@ const storeProblems = (
   }))
 
 const causeOf = (failure: CallFailure | undefined): string =>
-  isTooOld(failure) ? ` (${failure.reason})` : tlsCause([failure])
+  failure?.refusal === 'TooOld' ? ` (${failure.reason})` : tlsCause([failure])
 
 const hasBadDisk = (health: ClusterHealth | undefined, { storeId }: StoreMeta): boolean =>
   health?.problems.some(({ kind, subject }) => subject === storeId && problemRowOf(kind).explainsLag) === true
