@@ -1,6 +1,6 @@
 /** What a node did between two samples of its counters. */
 import { bucketsSince, mergeBuckets, quantileMs } from '../common/metrics/histogram.js'
-import type { CoprocessorLoad, RequestLatencies, StoreVitals } from '../wire/latency-messages.js'
+import type { CoprocessorLoad, StoreVitals } from '../wire/latency-messages.js'
 import type { Disk } from './api.js'
 import { rounded } from './format.js'
 
