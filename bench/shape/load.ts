@@ -9,7 +9,6 @@ import { batchRecordHeaderBytes, Cf, type Engine, type StagedRows, type StageDon
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { Compression } from '../../src/engine/table-layout.js'
-import { shortValueBytesMax } from '../../src/mvcc/write.js'
 import { storedValue, wirePrefixBytes } from '../../src/rawkv/codec.js'
 import { recordsOf } from '../../src/txn/direct-ingest.js'
 import { keyOf, poolRows, type Data, type Rows } from './data.js'
@@ -108,7 +107,7 @@ async function ingest(engine: Engine, selection: Selection, { commitTs, signal, 
 function poolRecords(rows: Rows, commitTs: Ts): Uint8Array {
   const values = Array.from({ length: poolRows }, (_, at) => rows.value(at))
   const [key, engineKey] = [rows.wireKey(keyOf(0)), rows.engineKey(keyOf(0))]
-  if (rows.mode === 'txn') return recordsOf(PackedRows.of(values.map(value => ({ key, value }))), commitTs, emptyBytes)
+  if (rows.mode === 'txn') return recordsOf(PackedRows.of(values.map(value => ({ key, value }))), commitTs)
   const writer = new BatchWriter()
   for (const value of values) writer.put(Cf.Default, engineKey, storedValue(value, 0))
   return writer.finish()

@@ -168,7 +168,7 @@ function openRaftLinks(
 }
 
 function openStore(
-  { place, storeId, v1, admission, latencies, running }: RegisteredStore,
+  { place, storeId, v1, admission, latencies }: RegisteredStore,
   { adapter, links, directory, clock }: Omit<Replication, 'store'>,
   topology: StoreTopology,
 ): StoreApi {
