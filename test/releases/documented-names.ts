@@ -10,7 +10,8 @@ export const documentedNames = (): string[] => readFileSync(documentedNamesPath,
 /** Left out of the recording: they are present only while an operator runs, a request was slow, a peer lags, and so on. */
 export const transient: readonly RegExp[] = [
   /^(route|http) pd (GET )?\S+\/(operators\/REGION|stores\/progress|schedulers\/diagnostic\S+)( |$)/,
-  /^http pd \S+\/(operators|operators\/records|trend|hotspot\/regions\/\w+|regions\/check\/empty-region|regions\/range-holes) .*(\[\]|\*)/,
+  /^http pd \S+\/(operators|operators\/records|trend|hotspot\/regions\/\w+|regions\/range-holes) .*(\[\]|\*)/,
+  /^http pd \S+\/regions\/check\/empty-region /,
   /^http pd \S+ \$\.operator[.:]/,
   /^json ctl (slow|hot|lock|operator (show|history)|placement check|store progress|explain .*) \$.*\[\]/,
   /^json ctl status \$\.(health\.)?(problems|notes|warnings)\[\]/,

@@ -52,6 +52,8 @@ async function open(t: Test, release: ReleaseName) {
     pd: 3,
     stores: 3,
     dataDir: home,
+    // PD refuses a store at another store's recorded address. These ports lie below the range that the recorder drew from.
+    ports: { stores: [9_601, 9_602, 9_603] },
     pdConfig: encryption,
     storeConfig: { 'storage.reserve-space': '0B', ...encryption },
     timeoutMs: 2 * patienceMs,

@@ -9,11 +9,12 @@ import type { KarstClient } from '../../src/index.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
 import { folder } from '../cli/kit.js'
+import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { unpack } from './archive.js'
 import { createAuthority, productOf, products, roleSettings, tlsFlags } from './data-tenants.js'
 import type { RecordedTenants } from './data-tenants.js'
-import { currentRoot, releasesSince } from './releases.js'
+import { currentRoot, releases, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
 useSteadyClock()
@@ -107,8 +108,10 @@ async function checkWatch(t: Test, client: KarstClient, { position }: RecordedTe
 }
 
 for (const release of releasesSince('41f8f037')) {
+  // CI opens the recordings of the first and the last release.
+  const skip = !isLong && release !== '41f8f037' && release !== releases.at(-1)
   for (const source of ['folders', 'backup'] as const) {
-    t.test(`tenants go on from the ${source} of ${release}`, async t => {
+    t.test(`tenants go on from the ${source} of ${release}`, { skip }, async t => {
       const opened = await open(t, release, source)
       await t.test('keyspaces keep their names, numbers, states and rows', t => checkKeyspaces(t, opened))
       await t.test('grants are enforced', t => checkGrants(t, opened))

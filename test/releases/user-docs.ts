@@ -35,6 +35,8 @@ const fieldsOf = (line: string): string[] => line.substring(line.indexOf(' $')).
 export class UserDocs {
   /** Whole names, with their dots and hyphens. */
   readonly #names: ReadonlySet<string>
+  /** A command's error codes. wire-protocol.md has the servers', some of which have the same names. */
+  readonly #errors: ReadonlySet<string>
   readonly #library: ReadonlySet<string>
   readonly #pdMethods: ReadonlySet<string>
   readonly #jsonFields: ReadonlySet<string>
@@ -47,6 +49,10 @@ export class UserDocs {
     const pages = pagesOf(root)
     const programming = pages.filter(({ path }) => programmingPages.test(path))
     this.#names = new Set([...wordsOf(pages, /-*\w([\w.:/-]*\w)?/g), ...wordsOf(pages, /-*\w([\w-]*\w)?/g)])
+    this.#errors = wordsOf(
+      pages.filter(({ path }) => !path.endsWith('wire-protocol.md')),
+      /\w+/g,
+    )
     this.#library = wordsOf(programming, /\w+/g)
     this.#pdMethods = wordsOf(pages, /(?<=\bpd\.)\w+(?=\()/g)
     this.#jsonFields = wordsOf(having(pages, /--json/), /[\w-]+/g)
@@ -76,6 +82,8 @@ export class UserDocs {
         return hasAll(line.replace(/^cli | (VALUE|alias|argument .*)/g, '').split(/[ =]/))
       case 'config':
         return hasAll([words[1]!])
+      case 'error':
+        return this.#errors.has(words[0]!)
       case 'export':
         return this.showsMember(words[1]!)
       case 'json':
