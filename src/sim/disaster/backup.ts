@@ -11,7 +11,6 @@ import type { Ts } from '../../common/ids.js'
 import { identityPath } from '../../logbackup/format/continuous.js'
 import { encodeContinuousTask } from '../../logbackup/task-info.js'
 import { userKey } from '../../mvcc/keys.js'
-import { PdRefusedError } from '../../pd/api.js'
 import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
 import { pause } from '../cluster/drill.js'
 import { describeState } from '../cluster/run.js'
@@ -89,19 +88,14 @@ export class Backup {
       const { task } = await pd.controlLogBackup({})
       await pd.controlLogBackup({ action: 'stop', revision: task?.revision ?? 0n })
     })
-    let startTs: Ts | undefined = await world.now()
+    const startTs = await world.now()
     // Stores make more checks in a directory than in an object store.
     const backend = this.#random.chance(0.5) ? { local: { path: '/backups' } } : { noop: {} }
     await world.command('backup create', async ({ pd }) => {
-      startTs ??= await pd.tso(1)
       this.#folder = `log-${nameOf(startTs)}`
       const info = encodeContinuousTask(backend, startTs, this.#folder)
       const isWriteOnce = this.#random.fork('layout').chance(0.75)
-      await pd.controlLogBackup({ action: 'start', info, startTs, isWriteOnce }).catch((error: unknown) => {
-        // A rebuilt PD refuses until its features are on. The operator then runs the command again, which takes a new timestamp.
-        if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') startTs = undefined
-        throw error
-      })
+      await pd.controlLogBackup({ action: 'start', info, startTs, isWriteOnce })
     })
     world.note('newLog', this.#folder)
     await this.catchUp(false)
