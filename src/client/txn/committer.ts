@@ -54,6 +54,8 @@ const togetherMax = 256
 /** The largest value for async commit. With a larger one, the list of secondaries might not fit into the raft entry. */
 const asyncValueBytesMax = 4 << 20
 const afterwardsMsMin = 10_000
+/** The `maxCommitTs` that the protocol requires with `obtainsTs`: without a new timestamp, the commit falls back to two phases. */
+const tooLow = ts(1n)
 
 /**
  * Commits a transaction's writes atomically (Percolator §2.2, with TiKV's optimizations).
@@ -264,7 +266,7 @@ export class Committer {
       txnSize: BigInt(this.#locking.length),
       minCommitTs: this.#minCommitTs,
       obtainsTs: this.#obtainsTs,
-      maxCommitTs: tsZero,
+      maxCommitTs: this.#obtainsTs ? tooLow : tsZero,
       txnSource: 0n,
       waitMs: (this.#hotKeys?.size ?? 0) > 0 ? queueMsWithin(deadline, this.#calls.nowMs) : undefined,
       secondaries: tryOnePc || this.#secondaries === undefined ? undefined : hasPrimary ? this.#secondaries : [],
