@@ -101,7 +101,6 @@ export interface ClientPd {
 }
 
 /** @internal karst's own code sees the whole PD client. The published declarations leave this part of the interface out. */
-// eslint-disable-next-line @typescript-eslint/no-empty-object-type
 export interface ClientPd extends PdClient {}
 
 export const defaultTimeoutMs = 10_000
@@ -316,7 +315,8 @@ export class KarstClient {
    * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
    * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
    *
-   * @returns a promise that resolves once the client has released its locks, or given up, and never rejects. Await it before the process exits
+   * @returns a promise that resolves once the client has released its locks, or given up. It never rejects. Await it before
+   * the process exits
    */
   close(): Promise<void> {
     if (this.#closing !== undefined) return this.#closing

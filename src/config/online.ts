@@ -8,6 +8,7 @@ import type { Schema, Value } from './fields.js'
 import type { ConfigValues } from './load.js'
 import { written } from './load.js'
 import { migrateOnlineSettings } from './migrations/online-settings.js'
+import type { OnlineEntries } from './online-entries.js'
 import { isListed, unusedKeys } from './upstream.js'
 
 export interface OnlineFile {
@@ -19,14 +20,6 @@ export interface OnlineFile {
 
 /** Online changes of settings, by key. null removes a key's online value. */
 export type Changes = Readonly<Record<string, Value | null>>
-
-interface Entry {
-  readonly value: Value
-  /** What the file or a flag said when the value was set; null: nothing. */
-  readonly stated: Value | null
-}
-
-export type OnlineEntries = Readonly<Record<string, Entry>>
 
 const changesMax = 256
 const keyLengthMax = 128

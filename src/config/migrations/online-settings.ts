@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { isOnline } from '../fields.js'
 import type { Value } from '../fields.js'
 import type { ConfigValues } from '../load.js'
-import type { OnlineEntries } from '../online.js'
+import type { OnlineEntries } from '../online-entries.js'
 
 interface SavedEntry {
   readonly value: Value

@@ -4,18 +4,14 @@ import type { EtcdMember, PdClient, RequestOp } from '../../pd/api.js'
 import type { ResponseHeader } from '../../kvproto/generated/etcdserverpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { CallContext } from '../grpc/call.js'
-import type { MetadataStore } from '../pd/metadata-store.js'
 import { callErrorOf } from '../pd/pd-calls.js'
 import { checkTaskPuts } from './log-tasks.js'
 import type { TaskRules } from './log-tasks.js'
 import { importKeys } from './migrations/import-keys.js'
+import type { CopyPorts } from './store-copies.js'
 
-export interface EtcdOptions extends TaskRules {
-  readonly env: Env
+export interface EtcdOptions extends TaskRules, CopyPorts {
   readonly pd: PdClient
-  /** This PD member's replica of the etcd store. */
-  readonly etcd: EtcdMember
-  readonly kept: MetadataStore
   /** For `--grpc-addr`: a plain Put is also written to the stores (store-copies.ts). */
   readonly savesCopies: boolean
 }
@@ -65,7 +61,7 @@ export class EtcdAccess {
 
   async #import(): Promise<void> {
     this.#refused = undefined
-    const reason = await importKeys(this.#options)
+    const reason = await importKeys(this.#options, this.#options.pd)
     if (reason === undefined) return
     this.env.log('error', 'etcd.import-refused', { reason })
     this.#refused = { reason, untilMs: this.env.clock.monotonicMs() + importRetryMs }

@@ -3,11 +3,19 @@
  * (migrations/import-keys.ts). A copy is the key's revision followed by its value.
  */
 import { equalBytes } from '../../common/encoding/bytes.js'
+import type { Env } from '../../common/env.js'
 import { readU64, writeU64 } from '../../common/keys/ts-codec.js'
 import { spanOf } from '../../pd/api.js'
-import type { PutRequest } from '../../pd/api.js'
+import type { EtcdMember, PutRequest } from '../../pd/api.js'
 import { etcdKeyBytesMax } from '../pd/metadata-store.js'
-import type { EtcdOptions } from './etcd-access.js'
+import type { MetadataStore } from '../pd/metadata-store.js'
+
+export interface CopyPorts {
+  readonly env: Env
+  /** This PD member's replica of the etcd store. */
+  readonly etcd: EtcdMember
+  readonly kept: MetadataStore
+}
 
 export const revisionBytes = 8
 const valueBytesMax = 64 << 10
@@ -33,13 +41,13 @@ const revisionOf = (stored?: Uint8Array): bigint =>
   stored === undefined || stored.length < revisionBytes ? 0n : readU64(stored, 0)
 
 /** The value that the stores' copy of a key should have, according to this member's etcd replica. A leased key has no copy. */
-function wantedCopy({ etcd }: EtcdOptions, key: Uint8Array): Uint8Array | undefined {
+function wantedCopy({ etcd }: CopyPorts, key: Uint8Array): Uint8Array | undefined {
   const kv = etcd.state.history.get(spanOf({ key, rangeEnd: new Uint8Array() }).start)
   return kv?.lease === 0n ? storedValue(kv.modRevision, kv.value) : undefined
 }
 
 /** Resolves once the copy is at least as new as `revision`, which this member has applied. */
-export async function saveCopy(options: EtcdOptions, key: Uint8Array, revision: bigint): Promise<void> {
+export async function saveCopy(options: CopyPorts, key: Uint8Array, revision: bigint): Promise<void> {
   for (;;) {
     const stored = await options.kept.getEtcd(key)
     // The replica must be at least as new as the copy that it replaces.
@@ -50,7 +58,7 @@ export async function saveCopy(options: EtcdOptions, key: Uint8Array, revision: 
 }
 
 /** Other calls also change and delete keys that have a copy. Those changes reach the copies within a minute, until the member stops. */
-export function keepCopiesCurrent(options: EtcdOptions): void {
+export function keepCopiesCurrent(options: CopyPorts): void {
   const { env, etcd } = options
   let [sweptRevision, dueAtMs] = [0n, env.clock.monotonicMs() + sweepIntervalMs]
   etcd.subscribe(() => {
@@ -75,7 +83,7 @@ export function keepCopiesCurrent(options: EtcdOptions): void {
   })
 }
 
-async function sweep(options: EtcdOptions): Promise<void> {
+async function sweep(options: CopyPorts): Promise<void> {
   for await (const { key, value: stored } of options.kept.scanEtcd()) {
     // A copy that is newer than this replica is left alone.
     if (revisionOf(stored) > options.etcd.state.history.revision) continue

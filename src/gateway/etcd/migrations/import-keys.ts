@@ -5,10 +5,10 @@
 import { copyBytes } from '../../../common/encoding/bytes.js'
 import { readU64 } from '../../../common/keys/ts-codec.js'
 import { etcdLimits, sizeOf } from '../../../pd/api.js'
-import type { ImportedKey } from '../../../pd/api.js'
+import type { ImportedKey, PdClient } from '../../../pd/api.js'
 import { metadataKeyspace } from '../../pd/metadata-store.js'
-import type { EtcdOptions } from '../etcd-access.js'
 import { revisionBytes } from '../store-copies.js'
+import type { CopyPorts } from '../store-copies.js'
 
 const chunkBytes = 512 << 10
 /**
@@ -21,7 +21,7 @@ export const importBytesMax = 192 << 20
  * Imports all keys, or none. Several members may run this at once: the first to finish counts.
  * @returns why nothing was imported
  */
-export async function importKeys({ env, pd, kept, etcd }: EtcdOptions): Promise<string | undefined> {
+export async function importKeys({ env, kept, etcd }: CopyPorts, pd: PdClient): Promise<string | undefined> {
   await etcd.sync()
   if (etcd.state.isImported) return undefined
   const chunks: ImportedKey[][] = [[]]
