@@ -6,7 +6,7 @@ import { regionId } from '../../src/common/ids.js'
 import { isJoint } from '../../src/common/cluster/region.js'
 import type { Region } from '../../src/common/cluster/region.js'
 import { LogStateKind } from '../../src/engine/api.js'
-import { campaignTransferContext, message as raftMessage } from '../../src/raft/message.js'
+import { message as raftMessage } from '../../src/raft/message.js'
 import { MessageType } from '../../src/raft/types.js'
 import { decodeLogRecord } from '../../src/store/apply/state-records.js'
 import type { RaftEnvelope } from '../../src/wire/messages.js'
@@ -88,9 +88,9 @@ t.test('a child that gets Raft messages before its split, and again after its re
   t.end()
 })
 
-t.test('a removal notice may repeat the vote of a transfer; a merge notice that names no region is dropped', t => {
+t.test('a removal notice may repeat a vote; a merge notice that names no region is dropped', t => {
   const words = [
-    [MessageType.Vote, campaignTransferContext, true],
+    [MessageType.Vote, new Uint8Array(0), true],
     [MessageType.Heartbeat, new Uint8Array(8), false],
     [MessageType.Heartbeat, new Uint8Array(3), false],
   ] as const
