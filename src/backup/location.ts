@@ -26,7 +26,7 @@ async function newestByCluster(
   return newest
 }
 
-/** Several clusters may have written to a location before it had a `location.json`. Then the newest backup may be that of a new, empty cluster. */
+/** Several clusters may have written to a location without a `location.json`. Then the newest backup may be a new, empty cluster's. */
 export async function checkOneCluster(storage: BackupStorage): Promise<void> {
   const newest = await newestByCluster(storage)
   if (newest.size <= 1) return

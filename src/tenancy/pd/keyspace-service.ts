@@ -32,7 +32,7 @@ const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 const restoringText = 'a restore is unfinished: finish or abandon it before you remove a keyspace'
 
-/** Refuses a step of a removal that comes too late. A restore since the removal began is noticed only if the request names its incarnation. */
+/** Refuses a step of a removal that comes too late. It notices a restore in between only if the request names an incarnation. */
 function lateRefusal(
   { action, name, id, incarnation }: Change,
   registry: Registry,
