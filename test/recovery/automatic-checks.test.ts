@@ -5,8 +5,6 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { storedValue } from '../../src/rawkv/codec.js'
-import { automaticChecks } from '../../src/recovery/automatic-checks.js'
-import type { AutomaticChecksPorts } from '../../src/recovery/automatic-checks.js'
 import { engineKey, play } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 
