@@ -11,8 +11,8 @@ import { peersPerStore, quickMoves, regionsOf, splitAndBalance } from './placeme
 const storesPerNode = 8
 /** A turn begins by waking the idle regions, so its window begins later. */
 const leadSeconds = 2
-/** The most that this tree may take, as a share of what the other checkout takes. */
-const required = { frames: 0.5, cpu: 0.85 }
+/** The most that this tree may take, as a share of what the previous release takes. */
+const required = { frames: 1.05, cpu: 1.05 }
 
 export interface Side {
   readonly name: string

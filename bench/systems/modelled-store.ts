@@ -107,7 +107,6 @@ export class ModelledStore {
       onStores: nothing,
       onShortOfSpace: nothing,
       onSafePoint: nothing,
-      onFeatures: nothing,
       onNewStore: nothing,
       onRefused: error => {
         throw error
@@ -243,7 +242,7 @@ export class ModelledStore {
         incarnation,
         revision: task?.revision ?? 0n,
         startTs: tsZero,
-        ...(isNews ? reportOf({ flush: number, spans: this.#flushedSpans(), head }, this.#log) : noFlush),
+        ...(isNews ? reportOf({ flush: number, spans: this.#flushedSpans(), head }) : noFlush),
         storedTs: this.#log?.writesCheckpoint === true ? (task?.checkpointTs ?? tsZero) : tsZero,
         storedRegistryTs: tsZero,
         wantedTs: tsZero,

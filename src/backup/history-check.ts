@@ -2,11 +2,7 @@ import { gapAt, gapsOfBounds } from '../meta/tso-gaps.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import type { PdClient } from '../pd/api.js'
-import type { Responses } from '../wire/messages.js'
 import type { Manifest } from './format.js'
-
-/** PD's log backup task and its record of breaks. */
-export const logBackupStatus = (pd: PdClient): Promise<Responses['ControlLogBackup']> => pd.controlLogBackup({})
 
 /**
  * Whether the cluster has left the history of a backup's timestamp, by an unsafe recovery or a start from a copy of its folders. The

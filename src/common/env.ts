@@ -97,7 +97,7 @@ export interface Connection {
   pause?(isPaused: boolean): void
   /** Allows full-size messages, once the remote side has completed the handshake. */
   admit?(isPeer: boolean): void
-  /** Sends each frame as one message, however large, for a remote version that cannot reassemble frames. */
+  /** Sends each frame as one message, however large. Only simulated connections have it, for the simulator's gRPC calls. */
   sendWhole?(): void
   close(reason: string): void
 }

@@ -97,7 +97,6 @@ export function pdMetrics(node: PdNode): Record<string, number> {
       pd_ids_given: node.state.idBound,
       ...memberMetrics(node, leadership),
       pd_regions_unconfirmed: leadership.routes.unconfirmed,
-      pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs,
       pd_tso_clock_ahead_seconds: leadership.tso.forwardJumpMs / 1_000,
       ...regionMetrics(leadership),
       ...storeMetrics(node, leadership),

@@ -406,7 +406,6 @@ export class PdNode implements MemberNode, RegistrySource {
     if (command.kind === 'enableFeatures') this.#checkFeatures()
     if (command.kind === 'changeRegistry') this.#announceRegistry()
     if (sequence === undefined) return
-    this.etcd.onOwnCommand(sequence)
     const pending = this.#pending.get(sequence)
     this.#pending.delete(sequence)
     pending?.done(result)

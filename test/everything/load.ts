@@ -1,6 +1,5 @@
 /** Everything that runs beside the steps: transfers, the rota, audits, index builds, feeds, GC and the continuous backup. */
 import { join } from 'node:path'
-import { logBackupStatus } from '../../src/backup/history-check.js'
 import { ts as toTs } from '../../src/common/ids.js'
 import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -161,7 +160,7 @@ export class Load {
     const { pd } = this.site.admin
     const ts = await pd.tso(1)
     const poll = async (): Promise<true> => {
-      const { task, problems } = (await logBackupStatus(pd))!
+      const { task, problems } = await pd.controlLogBackup({})
       if (task !== undefined && task.storedTs >= ts) return true
       throw new Error(`it is at ${task?.storedTs}: ${problems.join('; ')}`)
     }

@@ -51,9 +51,6 @@ const boundedLabels = [
   'to',
 ]
 
-/** A release exported this name, so PD keeps it beside karst_pd_tso_clock_ahead_seconds, although promtool rejects the `_ms` suffix. */
-const acceptedFinding = 'exit 3: karst_pd_tso_clock_ahead_ms metric names should not contain abbreviated units\n'
-
 /**
  * With TLS, which adds series. Until the pages have all that ops/ names: some series begin with their first event, and a slow score needs
  * seconds of writes.
@@ -111,7 +108,7 @@ t.test('promtool accepts the pages of client, stores and PD, and ops/ names only
   t.same(missingIn(pages), [])
   t.same(
     pages.map(page => promtool(['check', 'metrics'], page)).filter(findings => findings !== ''),
-    [acceptedFinding],
+    [],
   )
   const all = pages.join('\n')
   t.same(all.match(/.*Not described yet.*/g), null)

@@ -138,7 +138,6 @@ t.test('GC resolves the locks of a disabled keyspace, whose owner cannot keep th
 t.test("with a TiDB in a keyspace, GC keeps what TiDB's running statements read", t =>
   play(t, { ...small, pd: { gcLifeTimeMs: 5_000 } }, async c => {
     const node = c.members.get('pd-1')!
-    await c.until('the etcd store', () => node.etcd.isEnabled)
     const startTs = await c.pd.tso(1)
     const lease = 7n
     await node.etcd.propose({ kind: 'grant', id: lease, ttlSeconds: 600 })
@@ -311,7 +310,6 @@ t.test('the event history says who disabled and removed a keyspace', t =>
 t.test("PD reports TiDB's shared DDL owner, and its rules without a keyspace's prefix", t =>
   play(t, small, async c => {
     const { etcd, state } = c.members.get('pd-1')!
-    await c.until('the etcd store', () => etcd.isEnabled)
     const kinds = (): string[] =>
       tidbKeyspaceProblems(state.etcd.history, state.placement.rules.values()).map(({ kind }) => kind)
     const startTidb = async (keyspace: number, id: string): Promise<void> => {

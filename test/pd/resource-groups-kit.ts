@@ -17,7 +17,6 @@ export async function putGroup(
 ): Promise<void> {
   const ruSettings = { ru: { settings: { fillRate: BigInt(rate), burstLimit } } }
   const value = groupCodec.encode({ ...defaultGroup, name, ruSettings, backgroundSettings: jobTypes && { jobTypes } })
-  await c.until('the etcd store', () => leaderOf(c).etcd.isEnabled)
   const { etcd } = leaderOf(c)
   if (!etcd.state.isImported) await etcd.propose({ kind: 'import', keys: [], revision: 0n, isLast: true })
   await putKey(etcd, { key: utf8(groupKeyPrefix + name), value })

@@ -39,7 +39,6 @@ for (const count of [3, 30]) {
       onStores: stores => (known = stores),
       onShortOfSpace: nothing,
       onSafePoint: nothing,
-      onFeatures: nothing,
       onRefused: nothing,
       onNewStore: nothing,
     })

@@ -12,26 +12,23 @@ const isTidbBoundary = (key: Uint8Array): boolean =>
   key[0] === 0x6d || key[0] === 0x74 || (key.length === 1 && (key[0] === 0x6e || key[0] === 0x75))
 
 /** Strips any timestamp from a row's key. @returns the engine key, or undefined if it is not a valid region boundary */
-export function boundaryOf(row: Uint8Array, allowsTidb = false): Uint8Array | undefined {
+export function boundaryOf(row: Uint8Array): Uint8Array | undefined {
   const key = row.subarray(0, decodeBytes(row)?.taken ?? 0)
-  return validateBoundary(key, allowsTidb) === undefined ? key : undefined
+  return validateBoundary(key) === undefined ? key : undefined
 }
 
 /**
  * Validates a region boundary. Clients decode boundaries and continue from them, so each must encode a valid key or the start
  * of a keyspace. An invalid boundary would stay forever.
- * @param allowsTidb  whether the cluster feature `tidbBoundaries` is enabled
  * @returns the reason if it is invalid
  */
-export function validateBoundary(engineKey: Uint8Array, allowsTidb = false): string | undefined {
+export function validateBoundary(engineKey: Uint8Array): string | undefined {
   const decoded = decodeBytes(engineKey)
   if (decoded === undefined || decoded.taken !== engineKey.length)
     return 'it is not memcomparable, as region boundaries are'
   const { plain } = decoded
-  if (!(allowsTidb && isTidbBoundary(plain)) && (!modes.has(plain[0] ?? 0) || plain.length < prefixBytes)) {
-    const upgrade = isTidbBoundary(plain) ? ", and not all nodes support TiDB's boundaries yet" : ''
-    return `it does not start with \`r\` or \`x\` and a keyspace of 3 bytes${upgrade}`
-  }
+  if (!isTidbBoundary(plain) && (!modes.has(plain[0] ?? 0) || plain.length < prefixBytes))
+    return 'it does not start with `r` or `x` and a keyspace of 3 bytes'
   if (plain.length > prefixBytes + limits.keyBytesMax)
     return `it is longer than a key may be (${limits.keyBytesMax} bytes)`
   return undefined

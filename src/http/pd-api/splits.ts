@@ -22,7 +22,7 @@ const pauseMs = 100
 export function splitKeys(call: Call, input: Input): readonly string[] {
   const keys = input.list(call.leader.config.splitCountMax).map(one => {
     const key = call.keys.engineKey(one.hex())
-    const mistake = validateBoundary(key, true) ?? call.leader.validateKey(key)
+    const mistake = validateBoundary(key) ?? call.leader.validateKey(key)
     if (mistake !== undefined) throw invalid(`cannot split at ${one.name}: ${mistake}`)
     return keyText(key)
   })

@@ -40,7 +40,7 @@ type FlushReport = Pick<Requests['SyncLogBackup'], 'flush' | 'spans' | 'head' | 
 export const noFlush: FlushReport = { flush: 0, spans: [], head: '' }
 
 /** A flush with its spans packed, as PD takes it. */
-export const reportOf = ({ flush, spans, head }: FlushReport, _last?: unknown): FlushReport => ({
+export const reportOf = ({ flush, spans, head }: FlushReport): FlushReport => ({
   ...noFlush,
   head,
   packedFlush: flush,

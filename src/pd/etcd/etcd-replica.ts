@@ -2,7 +2,6 @@ import type { Env } from '../../common/env.js'
 import { ok } from '../../common/result.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
-import { hasFeature } from '../../wire/features.js'
 import type { ClusterState } from '../core/cluster-state.js'
 import type { EtcdProposal, PdCommand } from '../core/commands.js'
 import type { EtcdResult, EtcdState, Lease } from '../core/etcd/etcd-state.js'
@@ -34,10 +33,7 @@ export interface EtcdPorts {
 }
 
 /** The part of a replica that the etcd store's users see. */
-export type EtcdMember = Omit<
-  EtcdReplica,
-  'apply' | 'onOwnCommand' | 'onRestore' | 'onLeaderChange' | 'onTick' | 'close'
->
+export type EtcdMember = Omit<EtcdReplica, 'apply' | 'onRestore' | 'onLeaderChange' | 'onTick' | 'close'>
 
 const expiryCheckMs = 250
 
@@ -66,10 +62,6 @@ export class EtcdReplica {
     })
   }
 
-  /** Whether the etcd store is enabled, which requires that every node of the cluster supports it. */
-  get isEnabled(): boolean {
-    return hasFeature(this.#ports.state().features, 'etcd')
-  }
   /** The etcd state as applied on this member. Do not keep it: a Raft snapshot replaces it. */
   get state(): Pick<EtcdState, 'history' | 'leases' | 'isImported'> {
     return this.#ports.state().etcd
@@ -158,11 +150,6 @@ export class EtcdReplica {
       this.#notify()
     }
     if (sequence !== undefined) this.#applied(sequence, result)
-  }
-
-  /** Called when a non-etcd command of this member is applied. */
-  onOwnCommand(sequence: number): void {
-    this.#applied(sequence, ok({ revision: this.state.history.revision }))
   }
 
   #applied(sequence: number, result: EtcdResult): void {

@@ -320,8 +320,6 @@ const sentences: Readonly<Record<string, string>> = {
   transport_unread_bytes: 'Size of responses that were sent but not yet read by the client.',
   transport_waiting_connections: 'Connections with queued requests.',
   transport_waiting_reads: 'Large reads waiting for response buffer space.',
-  pd_tso_clock_ahead_ms:
-    'The value of karst_pd_tso_clock_ahead_seconds in milliseconds. Kept for compatibility; prefer that metric.',
   transport_strangers: 'Connections that have not completed the handshake.',
   transport_clients: 'Open client connections.',
   transport_peers: 'Authenticated connections from stores and PD members.',

@@ -22,6 +22,7 @@ export class ClusterView {
   }
 
   learn(response: Responses['StoreHeartbeat']): void {
+    this.features = response.features
     // A PD that was rebuilt without this store may report an earlier time.
     this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
     this.rewinds = { tsoGaps: gapsOfBounds(response.tsoGapsMs), rewoundMs: response.rewoundMs ?? 0 }

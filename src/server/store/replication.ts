@@ -132,9 +132,6 @@ function openHeartbeats(
     onSafePoint: safePoint => {
       running()?.store.onSafePoint(safePoint)
     },
-    onFeatures: features => {
-      cluster.features = features
-    },
     onRefused: error => {
       onRefused(storeId, error)
     },
@@ -192,10 +189,10 @@ function openStore(
     versions: versionedRows,
     config,
     onFatal,
-    validateBoundary: key => validateBoundary(key, true),
+    validateBoundary: key => validateBoundary(key),
     validateSplitKey: key => (v1.exist ? validateTxnBoundary(key) : undefined),
     boundaryOf: row => {
-      const key = boundaryOf(row, true)
+      const key = boundaryOf(row)
       return key !== undefined && v1.exist ? txnBoundaryOf(key) : key
     },
     diskTimes: latencies,

@@ -47,8 +47,6 @@ export interface StorePdOptions {
   readonly onShortOfSpace: (full: readonly StoreId[], low: readonly StoreId[]) => void
   /** Called after each store heartbeat with the GC safe point. */
   readonly onSafePoint: (safePoint: Ts) => void
-  /** Called after each store heartbeat with the cluster's enabled features. */
-  readonly onFeatures: (features: bigint) => void
   /** Called when PD refuses a store heartbeat, e.g. because the store is a tombstone. */
   readonly onRefused: (error: PdRefusedError) => void
   /** Called when a store has joined. PD may now have an operator for any region, but sends it only in a response. */
@@ -133,7 +131,7 @@ export class StorePdAdapter implements StorePd {
   }
 
   announceRecovery(done: (now: Ts | undefined) => void): void {
-    // Before its first heartbeat, the store does not know whether it may record the recovery in the new regions.
+    // The last step repeats a heartbeat, so PD must have responded to one.
     if (this.#tsoBound === undefined) return done(undefined)
     this.#request(
       'ControlLogBackup',
@@ -292,7 +290,6 @@ export class StorePdAdapter implements StorePd {
           this.#learn(response.stores)
           this.#options.onShortOfSpace(response.fullStoreIds, response.lowStoreIds)
           this.#options.onSafePoint(response.safePoint)
-          this.#options.onFeatures(response.features)
           if (v1Transactions !== undefined) v1Transactions.isInCluster = response.hasV1Transactions === true
           this.#poll(response.pollMs)
         }

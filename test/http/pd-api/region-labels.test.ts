@@ -24,7 +24,6 @@ const [noMerge, noSchedule] = [
 
 t.test('rules survive a leader change, expire, and are checked', t =>
   play(t, { members: 3, stores: 1 }, async cluster => {
-    await cluster.until('the etcd store', () => [...cluster.members.values()].every(({ etcd }) => etcd.isEnabled))
     await set(cluster, rule('kept', noMerge))
     await set(cluster, rule('brief', { ...noSchedule, ttl: '0m20s' }))
     t.match((await http(cluster, 'GET config/region-label/rule/brief')).json, {

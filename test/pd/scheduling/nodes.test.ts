@@ -171,7 +171,7 @@ t.test('PD remembers that it has had three nodes, but writes that only with the 
   t.ok(survives(stateOf(features.nodes, three[0]!, {}, {})), 'a plain store beside a node is a node')
   t.notOk(survives(stateOf(features.nodes, {}, {}, {})))
   t.notOk(stateOf(features.nodes, ...three.map((one, at) => ({ ...one, host: `h${at >> 1}` }))).nodes.keepsVotersApart)
-  const upgrading = stateOf(features.gc, ...three)
+  const upgrading = stateOf(features.incarnations, ...three)
   t.ok(upgrading.nodes.keepsVotersApart)
   upgrading.apply({ kind: 'enableFeatures', features: features.nodes })
   t.ok(survives(upgrading))

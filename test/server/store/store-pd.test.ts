@@ -76,7 +76,6 @@ class ScriptedPd {
         this.learnt.push(stores)
       },
       onShortOfSpace: () => {},
-      onFeatures: () => {},
       onSafePoint: () => {},
       onRefused: error => {
         this.refused.push(error)

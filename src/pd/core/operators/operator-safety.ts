@@ -69,7 +69,7 @@ function splitRefusal(keys: readonly Uint8Array[], record: RegionRecord): Server
   let before = startKey
   for (const key of keys) {
     // Allow TiDB's boundaries here. The store that splits checks the cluster feature.
-    const mistake = validateBoundary(key, true)
+    const mistake = validateBoundary(key)
     if (mistake !== undefined) return invalid(`a split key is not a valid region boundary: ${mistake}`)
     if (!regionContains(region, key)) return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
     if (compareBytes(key, before) <= 0)

@@ -156,8 +156,7 @@ class Fields {
   key(key: string): string {
     const value = this.#value[key] ?? ''
     const bytes = typeof value === 'string' ? fromHex(value) : undefined
-    const mistake =
-      bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : validateBoundary(bytes, true)
+    const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : validateBoundary(bytes)
     if (mistake !== undefined)
       this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${describe(value)}: ${mistake}`)
     return bytes === undefined ? '' : keyText(bytes)
