@@ -238,7 +238,7 @@ interface Cluster {
 }
 
 /** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
-type StartupCode = 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused' | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb' | 'dataDirMissing' | 'storeFailed' | 'encryptionKey';
+type StartupCode = 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'clusterTooOld' | 'storeTombstone' | 'storeRefused' | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb' | 'dataDirMissing' | 'storeFailed' | 'encryptionKey';
 declare class StartupError extends Error {
     readonly code: StartupCode;
     readonly name = "StartupError";

@@ -173,10 +173,10 @@ declare class ClusterMismatchError extends KarstError {
     readonly name = "ClusterMismatchError";
     constructor(requested: string, actual: string);
 }
-/** The server is older than the client and does not support this request. */
+/** The server runs a release that is too old for this client, or does not support this request. */
 declare class UnsupportedError extends KarstError {
     readonly name = "UnsupportedError";
-    constructor(what: string);
+    constructor(what: string, message?: string);
 }
 /** The client is not allowed to make this request. */
 declare class PermissionDeniedError extends KarstError {
@@ -518,8 +518,8 @@ type DialRefusal =
  | 'NameRefused'
 /** The two sides have different cluster secrets. */
  | 'WrongSecret'
-/** The other side is too old to prove a cluster secret. */
- | 'NoSecret';
+/** The server runs a release that is too old to be used with this one. */
+ | 'TooOld';
 /** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 type RequestError = {
     readonly kind: 'LimitExceeded';
@@ -1306,10 +1306,7 @@ interface StoreStatus {
     /** Why it receives no leaders, or '' if it does. */
     readonly leaderBar: string;
     readonly progress: StoreProgress | undefined;
-    /**
-     * The time since its last heartbeat, or since the PD leader's election if that was later. A leader of release 0.4.0
-     * omits it.
-     */
+    /** The time since its last heartbeat, or since the PD leader's election if that was later. */
     readonly silentMs?: number | undefined;
     /** True if PD has recorded that the store's node is in maintenance. */
     readonly isInMaintenance?: boolean | undefined;
@@ -1320,7 +1317,7 @@ interface SchedulingStatus {
     readonly unknown: string;
     readonly schedulers: readonly SchedulerStatus[];
     readonly stores: readonly StoreStatus[];
-    /** The labels above `host` by which PD groups stores into nodes. A leader of release 0.4.0 omits them. */
+    /** The labels above `host` by which PD groups stores into nodes. */
     readonly hostParents?: readonly string[] | undefined;
 }
 interface SchedulingRequest {
@@ -1367,9 +1364,9 @@ interface Explanation {
     readonly facts: readonly string[];
     /** For a store: what would prevent draining it. */
     readonly obstacles: readonly string[];
-    /** For a node: the kind of each obstacle, which is `scheduling-paused`, `pd-quorum` or `other`. Releases up to 0.6.0 send none. */
+    /** For a node: the kind of each obstacle, which is `scheduling-paused`, `pd-quorum` or `other`. */
     readonly obstacleKinds?: readonly string[] | undefined;
-    /** For `node-stop`: the names of PD's voters on the node's host. Releases up to 0.7.0 send none. */
+    /** For `node-stop`: the names of PD's voters on the node's host. */
     readonly stoppedMembers?: readonly string[] | undefined;
     /** The decisions, newest first. */
     readonly decisions: readonly DecisionRecord[];
@@ -1426,7 +1423,7 @@ interface InRegion {
 interface WithKeyErrors {
     readonly errors: readonly KeyError[];
 }
-/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). Older stores ignore the field. */
+/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). */
 interface ObtainsTs {
     readonly obtainsTs?: boolean | undefined;
 }
@@ -1465,7 +1462,7 @@ interface SafeTsChange {
     readonly isOpen: boolean;
 }
 /** The queue for one key. `waiting` is its length, and `waiters` are its first entries, next lock holder first. */
-interface LockQueue$1 {
+interface LockQueue {
     readonly key: Uint8Array;
     readonly waiting: number;
     readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & {
@@ -1488,7 +1485,7 @@ interface TxnRequests {
         readonly keysOnly: boolean;
         readonly sampleStep: number;
     };
-    /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
+    /** `waitMs`: how long it may wait in the queue of a locked key. */
     KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & {
         readonly waitMs?: number | undefined;
     };
@@ -1664,7 +1661,7 @@ interface TxnResponses {
     };
     /** The lock queues, longest first. */
     ListLockWaits: {
-        readonly queues: readonly LockQueue$1[];
+        readonly queues: readonly LockQueue[];
     };
     /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
     KvReadIndex: WithReadTs & {
@@ -3108,7 +3105,7 @@ interface ListLockWaitsRequest {
     readonly waitersMax: number;
 }
 interface ListLockWaitsResponse {
-    readonly queues: readonly (LockQueue$1)[];
+    readonly queues: readonly (LockQueue)[];
 }
 interface SurveyLocksRequest {
     readonly maxTs: bigint;
@@ -3231,7 +3228,7 @@ interface Member {
     readonly clientUrls: readonly string[];
     readonly peerUrls: readonly string[];
     readonly isLeader: boolean;
-    /** The member's role: voter, learner, awaited or leaving. Older versions omit it. */
+    /** The member's role: voter, learner, awaited or leaving. */
     readonly role?: string | undefined;
     /** The available member with the highest priority leads. Absent: 0. */
     readonly leaderPriority?: number | undefined;
@@ -3395,7 +3392,7 @@ declare const EntryType: {
 };
 type EntryType = (typeof EntryType)[keyof typeof EntryType];
 /** `data` is opaque to raft. For ConfChange and ConfChangeV2 it is encodeConfChange / encodeConfChangeV2. */
-interface Entry$2 {
+interface Entry$1 {
     readonly term: Term;
     readonly index: LogIndex;
     readonly type: EntryType;
@@ -3461,7 +3458,7 @@ interface Message {
     /** Append: term of the entry before `entries`. Vote: last log term. AppendResponse with reject: hint's term. */
     readonly logTerm: Term;
     readonly index: LogIndex;
-    readonly entries: readonly Entry$2[];
+    readonly entries: readonly Entry$1[];
     readonly commit: LogIndex;
     readonly vote: NodeId;
     readonly reject: boolean;
@@ -3621,7 +3618,7 @@ interface ExportTarget {
     readonly token: string;
     /**
      * How long the command waits for the response. The context's timeout then limits only the time without progress.
-     * Release 0.4.0 omits it, and waits for that timeout.
+     * Absent: it waits for that timeout.
      */
     readonly waitMs?: number | undefined;
 }
@@ -3824,7 +3821,7 @@ interface LogTask {
     readonly fromTs: Ts;
     /** The checkpoint that a store has last written to the storage, as far as this PD leader knows. */
     readonly storedTs: Ts;
-    /** The last `.meta` file of each store, as of the checkpoint. For `br log`, stores up to 0.6.0 report none. */
+    /** The last `.meta` file of each store, as of the checkpoint. */
     readonly heads: readonly string[];
     /** Why the task has ended for good. It is then paused too, and stores do not get it. */
     readonly endReason?: string | undefined;
@@ -3832,7 +3829,7 @@ interface LogTask {
     readonly bases?: readonly string[] | undefined;
     /** The newest base whose manifest is written; 0 if there is none. */
     readonly baseTs?: Ts | undefined;
-    /** `recovery`, or `copy` if another cluster has continued the log. Release 0.6.0 does not record it. */
+    /** `recovery`, or `copy` if another cluster has continued the log. Absent: the task's record has no cause. */
     readonly endCause?: string | undefined;
     /** The timestamp of the last logged change of keyspaces or grants, or 0. Absent: they are not logged. */
     readonly registryTs?: Ts | undefined;
@@ -3865,7 +3862,7 @@ interface LogBackupRequests {
         readonly flushIntervalMs?: number | undefined;
         /** The `registryTs` of the last checkpoint that this store has written. */
         readonly storedRegistryTs?: Ts | undefined;
-        /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). An older PD finds no flush in such a request. */
+        /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). */
         readonly packedFlush?: number | undefined;
         readonly packedSpans?: Uint8Array | undefined;
     };
@@ -4037,7 +4034,7 @@ interface RequestLatencies extends Latencies {
     readonly kind: string;
     /** How many of `count` returned a ServerError. */
     readonly errors: number;
-    /** The requests of `buckets` that failed, with a ServerError or a key error. Absent from version 0.1.0. */
+    /** The requests of `buckets` that failed, with a ServerError or a key error. */
     readonly failedBuckets?: readonly number[] | undefined;
 }
 interface ProcessLoad {
@@ -4154,7 +4151,7 @@ interface StalledReplica {
     /** The cause, and what an operator can do. Both are for people. */
     readonly reason: string;
     readonly advice: string;
-    /** Where the cause lies: `disk` (the store's disk or engine), or `replica`. Releases up to 0.6.0 do not send it. */
+    /** Where the cause lies: `disk` (the store's disk or engine), or `replica`. */
     readonly source?: string | undefined;
 }
 interface StoreStats {
@@ -4287,9 +4284,9 @@ interface HealthProblem {
     readonly text: string;
     /** What an operator should do, if the text does not say it. */
     readonly advice?: string | undefined;
-    /** The stores that it is about: the subject itself, or those of a region's affected replicas. Not sent up to release 0.6.0. */
+    /** The stores that it is about: the subject itself, or those of a region's affected replicas. */
     readonly storeIds?: readonly number[] | undefined;
-    /** The name of the PD member that it is about. Not sent up to release 0.6.0. */
+    /** The name of the PD member that it is about. */
     readonly member?: string | undefined;
 }
 /** The cluster's current problems, as the PD leader sees them. */
@@ -4420,7 +4417,7 @@ interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests,
         readonly context: RequestContext;
         readonly toStoreId: StoreId;
     };
-    /** Region 0: all replicas, unless a filter is set. A store of 0.6.0 or earlier ignores the filters. */
+    /** Region 0: all replicas, unless a filter is set. */
     ListPeers: {
         readonly regionId: RegionId;
         /** Only the replicas of these regions. */
@@ -4453,7 +4450,7 @@ interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests,
         readonly position?: PdPosition | undefined;
     };
     /** `allowsFollower`: a member that does not lead responds from its own copy. */
-    /** storeId: only this store. A leader of 0.6.0 or earlier returns all. */
+    /** storeId: only this store. */
     GetStores: {
         readonly allowsFollower?: boolean | undefined;
         readonly storeId?: number | undefined;
@@ -4866,7 +4863,7 @@ interface PdPath {
     readonly roundTripMs: number | undefined;
     /** Why the leader has refused a request for overload in the last seconds; undefined if it has not. */
     readonly overload?: string | undefined;
-    /** The leader's last `history_mark`, which changes with every restore or rewind. Undefined if it is older than 0.7.0. */
+    /** The leader's last `history_mark`, which changes with every restore or rewind. */
     readonly historyMark?: number | undefined;
     /** Why PD refuses this client's certificate; undefined if a member has responded since. */
     readonly certificateRefusal?: string | undefined;
@@ -4896,7 +4893,7 @@ interface PdClient {
     /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
     putStore(store: StoreMeta, force?: boolean, instance?: StoreIncarnation): Promise<void>;
     getStores(): Promise<readonly StoreMeta[]>;
-    /** One store, if it exists. A leader of 0.6.0 or earlier returns all stores, and no other field. */
+    /** One store, if it exists. */
     getStore(storeId: number): Promise<Responses['GetStores']>;
     /**
      * @param incarnation  the one that the store registered with
@@ -5490,6 +5487,12 @@ interface StorePoolOptions {
     /** The client's location, most general label first. */
     readonly labels?: Labels;
 }
+/** Why the client cannot use a store until an operator acts: the store refuses its certificate, or is too old. */
+interface StoreRefusal {
+    readonly code: DialRefusal;
+    readonly address: string;
+    readonly reason: string;
+}
 /** One channel per store. Addresses are fetched from PD at the start, and again when a store is unknown or has moved. */
 declare class StorePool {
     /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
@@ -5516,9 +5519,8 @@ declare class StorePool {
     connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void;
     /** Like `connect`, for a caller that needs this very store. It also waits while the store's name is being resolved. */
     reach(storeId: StoreId): Promise<RpcChannel | undefined>;
-    /** Why a store refuses the client's certificate, as after the withdrawal of its last grant. */
-    certificateRefusalOf(storeId: StoreId): string | undefined;
-    /** Why PD refuses it. */
+    refusalOf(storeId: StoreId): StoreRefusal | undefined;
+    /** Why PD refuses the client's certificate, as after the withdrawal of its last grant. */
     get pdRefusal(): string | undefined;
     /** Records that the connection broke or that the store does not respond. */
     lost(storeId: StoreId): void;
@@ -5816,8 +5818,6 @@ type WithValues$1 = ScanOptions & {
  */
 declare class RawClient {
     constructor(router: Router, keyspace: number, timeoutMs: number, warnings?: Warnings);
-    /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
-    static overSharedSpace(raw: RawClient): RawClient;
     /** @returns undefined if the key does not exist or has expired */
     get(key: Plain<RawKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
     get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
@@ -5876,6 +5876,47 @@ declare class RawClient {
      * non-empty bound; `{ prefix: '' }` deletes all raw keys of the keyspace.
      */
     deleteRange(range: KeyRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void>;
+}
+
+/** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
+interface Fence {
+    readonly name: string;
+    /** A string is the token in decimal digits, as in `JSON.stringify(lock)`. */
+    readonly token: bigint | string;
+}
+interface FenceOption {
+    /**
+     * Commit only while these locks are held with these tokens, and else fail with LockLostError. Up to 16. Such a transaction always
+     * commits in two phases. It does not conflict with renewals, or with other transactions that have the same fence.
+     */
+    readonly fence?: Fence | readonly Fence[];
+}
+
+/**
+ * A distributed lock that this process has acquired. The client renews it until `release`.
+ *
+ * A process can be paused for longer than any lease, and then acts before it learns that it has lost the lock. So pass the lock as the
+ * `fence` of each transaction that needs it: `client.transact(body, { fence: lock })`.
+ */
+declare class Lock implements Fence {
+    readonly name: string;
+    /** The fencing token. Each holder of a lock has a higher one than all earlier holders. */
+    readonly token: bigint;
+    /**
+     * Aborts when the lock is released or may be lost, with a LockLostError as its reason. If renewals fail, it aborts a fifth of `ttlMs`
+     * before another client can take the lock, provided that this process is running.
+     */
+    get signal(): AbortSignal;
+    /** Whether the lease is still running, by this process's monotonic clock. It may end before the next statement. */
+    get isHeld(): boolean;
+    /** Aborts `signal`, and passes the lock to the next waiter. Idempotent, and never rejects: a lock that cannot be released expires. */
+    release(): Promise<void>;
+    [Symbol.asyncDispose](): Promise<void>;
+    /** A `fence` for another process. */
+    toJSON(): {
+        readonly name: string;
+        readonly token: string;
+    };
 }
 
 /**
@@ -5989,8 +6030,6 @@ type Bounds = Awaited<ReturnType<PdClient['getHistory']>>;
 interface History extends Bounds {
     readonly clusterId: bigint;
     readonly keyspace: number;
-    /** False if PD is older than 0.7.0, and does not say when the history began. */
-    readonly isKnown: boolean;
 }
 
 type TxnRpc = keyof TxnRequests;
@@ -6304,7 +6343,7 @@ declare class ScanStarts {
 
 type Mutation = Requests['KvPrewrite']['mutations'][number];
 /** A transaction's state for one key: its pending write, and what its lock returned. */
-interface Entry$1 {
+interface Entry {
     readonly key: Uint8Array;
     /** Undefined if the key only has a pessimistic lock. */
     readonly op: Mutation['op'] | undefined;
@@ -6328,9 +6367,9 @@ interface TakenLock {
 /** A transaction's buffered writes and locks, which reads see on top of the snapshot. */
 declare class WriteBuffer {
     get scanStarts(): ScanStarts;
-    get(key: Uint8Array): Entry$1 | undefined;
+    get(key: Uint8Array): Entry | undefined;
     /** All entries, in insertion order. */
-    all(): Entry$1[];
+    all(): Entry[];
     get isEmpty(): boolean;
     get bytes(): number;
     put(key: Uint8Array, value: Uint8Array): void;
@@ -6401,8 +6440,6 @@ interface ReadAccess {
     /** Keeps a transaction from counting as idle while a page is fetched. */
     pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>;
 }
-/** Reads at a transaction's commit timestamp, and throws to roll the transaction back. */
-type CommitCheck = (reads: SnapshotReads, deadline: Deadline) => Promise<void>;
 type ReadAt = Requests['KvGet']['at'];
 interface Page {
     readonly rows: Row[];
@@ -6432,20 +6469,6 @@ declare class SnapshotReads implements Passes {
 declare class StaleTime {
     constructor(calls: TxnCalls);
     ago(agoMs: number, deadline: Deadline): Promise<Ts>;
-}
-
-/** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
-interface Fence {
-    readonly name: string;
-    /** A string is the token in decimal digits, as in `JSON.stringify(lock)`. */
-    readonly token: bigint | string;
-}
-interface FenceOption {
-    /**
-     * Commit only while these locks are held with these tokens, and else fail with LockLostError. Up to 16. Such a transaction always
-     * commits in two phases. It does not conflict with renewals, or with other transactions that have the same fence.
-     */
-    readonly fence?: Fence | readonly Fence[];
 }
 
 /**
@@ -6664,12 +6687,6 @@ declare class Transaction {
     /** @param options  validated, and not shared with the caller */
     constructor(services: TxnServices, options: TxnOptions, attempt?: Attempt);
     static accessOf(txn: Transaction): ReadAccess;
-    /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
-    static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T>;
-    /** @internal Makes the commit depend on what `check` reads at the commit timestamp. It must not read a key that `txn` writes. */
-    static checkAtCommit(txn: Transaction, check: CommitCheck): void;
-    /** @internal Waits for the calls that were not awaited, as `commit` does. @returns undefined if there is nothing to wait for */
-    static finishWork(txn: Transaction): Promise<void> | undefined;
     /** The start timestamp. undefined before the first read, lock or commit. */
     get startTs(): bigint | undefined;
     get isOpen(): boolean;
@@ -6851,9 +6868,6 @@ interface WatchTransactionsOptions {
     readonly bytesMax?: number;
 }
 
-/** Converts a change for the consumer. undefined skips the change, and an exception ends the watch. */
-type ChangeDecoder<C> = (change: Change) => C | undefined | Promise<C | undefined>;
-
 interface WatchOptions {
     /** Watch the keys with this prefix. Alternatives: the range [`start`, `end`), or a single `key`. Default: all keys. */
     readonly prefix?: TxnKeyInput;
@@ -6870,7 +6884,7 @@ interface WatchOptions {
      * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
      */
     readonly withState?: boolean;
-    /** Give each change its `oldValue`, which the store has to read. A store of 0.4.0 causes an UnsupportedError. */
+    /** Give each change its `oldValue`, which the store has to read. */
     readonly withOldValues?: boolean;
     /**
      * Gets the watch's `position` every 5 s, also while nothing changes. Save it, because GC passes the position of the last change. It is
@@ -6900,8 +6914,6 @@ declare class WatchFeeds {
     join(range: KeyRange, from: Ts, withOldValues: boolean): Listener | undefined;
     closeAll(): void;
 }
-/** Rejects if a watch cannot start at this timestamp. */
-type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>;
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
@@ -6910,8 +6922,6 @@ type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>;
  */
 declare class Watch<C = Change> implements AsyncIterable<C> {
     constructor(feeds: WatchFeeds, options: WatchOptions);
-    /** @internal Makes a watch that has not been iterated deliver what `decode` returns for each change. */
-    static decoding<T>(watch: Watch, decode: ChangeDecoder<T>, checkStart?: StartCheck): Watch<T>;
     /** Everything committed up to this timestamp has been delivered, so a new watch can resume from it. 0: nothing yet. */
     get resolvedTs(): bigint;
     /**
@@ -6932,154 +6942,6 @@ declare class Watch<C = Change> implements AsyncIterable<C> {
     [Symbol.dispose](): void;
 }
 
-/**
- * The places that one client may take in a lock's queue.
- *
- * An entry in the queue costs a transaction for each renewal, and every waiting client receives it. So only a few calls of a client have
- * one. The others wait here, in order and without a request, and then join at the end of the queue. That also keeps a burst of one
- * process from delaying another process by more than these few grants.
- */
-
-declare class Places {
-    constructor(env: Env);
-    /** @returns false if no place was free within `waitMs`, or the call has left. @throws LimitExceededError */
-    take(call: object, waitMs: number): Promise<boolean>;
-    /** Ends the call's wait, or passes its place on. */
-    leave(call: object): void;
-}
-
-interface Holder {
-    readonly ticket: bigint;
-    readonly token: bigint;
-    /** What the leader of an election has announced. Empty for a plain lock. */
-    readonly value: string;
-}
-interface Entry {
-    /** The start timestamp of the transaction that wrote the entry, so it differs with each renewal. */
-    readonly beat: bigint;
-    readonly ttlMs: number;
-    /** For how long other clients have seen this beat, at least. They add it to the entry. Clients of 0.6.0 ignore it. */
-    readonly silentMs?: number;
-}
-
-/** A lock's records in one snapshot. */
-interface QueueState {
-    readonly ts: bigint;
-    readonly holder: Holder | undefined;
-    readonly entries: ReadonlyMap<bigint, Entry>;
-}
-declare class QueueView {
-    /** The view includes the commits up to this timestamp. 0: nothing was read yet. */
-    ts: bigint;
-    holder: Holder | undefined;
-    /** The holder, unless it is known to be dead. */
-    get leader(): Holder | undefined;
-    get tickets(): Iterable<bigint>;
-    /**
-     * The ticket at which a scan can begin. Below it lie the deleted entries of earlier contenders, which stay until GC. An entry that
-     * appears there later is overtaken until a watch reports it, which affects only the order.
-     */
-    get floor(): bigint;
-    /** When the next entry expires or becomes suspect, in monotonic time. A holder without an entry has expired. */
-    get dueAtMs(): number;
-    load({ ts, holder, entries }: QueueState, nowMs: number): void;
-    set(ticket: bigint, entry: Entry | undefined, nowMs: number): void;
-    isSuspect(ticket: bigint, { beat }: Entry, nowMs: number): boolean;
-    /** The time until an entry expires, unless it is renewed. */
-    leftMs(ticket: bigint, nowMs: number): number;
-    /** For a client that may not write: records that the entries which had expired at `atMs` are dead, although they remain. */
-    markDead(atMs: number): void;
-    /** Whether this version of an entry may be deleted. */
-    hasExpired(ticket: bigint, { beat }: Entry, nowMs: number): boolean;
-    /**
-     * Whether an entry is probably dead. It makes a caller stay to find out, and never expires anything.
-     * @param aboutTs  an estimate of PD's time
-     */
-    isOverdue(ticket: bigint, nowMs: number, aboutTs: bigint): boolean;
-}
-
-declare class LockQueue {
-    readonly name: string;
-    readonly services: TxnServices;
-    readonly view: QueueView;
-    readonly places: Places;
-    constructor(services: TxnServices, feeds: WatchFeeds, name: string);
-    get nowMs(): number;
-    enter(ticket: bigint): void;
-    exit(ticket: bigint): void;
-    /** Whether the lock seems free for one of this client's tickets. */
-    isTurn(ticket: bigint): boolean;
-    isOverdue(ticket: bigint): boolean;
-    /** For the error of a call that leaves now: what it has been waiting for, if the holder is probably dead. */
-    get expiryText(): string | undefined;
-    /** Whether the holder and all waiters before `ticket` are probably dead. */
-    isAbandoned(ticket: bigint): boolean;
-    /** Dead contenders do not count, or nobody could join to evict them. @throws LimitExceededError */
-    checkLength(ticket: bigint): void;
-    /** Runs one attempt of a transaction on the lock's keys. */
-    attempt<T>(withinMs: number, signal: AbortSignal | undefined, body: (txn: Transaction) => Promise<T>): Promise<T>;
-    readHolder(txn: Transaction): Promise<Holder | undefined>;
-    /** Reads the holder and the entries, and updates the view. */
-    read(txn: Transaction): Promise<QueueState>;
-    /** Resolves when `isDue` holds after a change, at the monotonic time `atMs`, or when `signal` aborts. @throws the queue's failure */
-    until(isDue: () => boolean, atMs: number, signal: AbortSignal): Promise<void>;
-    /** Resolves after `ms`, or when `signal` aborts or the client's connections close. */
-    sleep(ms: number, signal?: AbortSignal): Promise<void>;
-    /** Keeps the view current and evicts expired entries, until the returned function is called. The view must have been read. */
-    follow(): () => void;
-    readonly stop: () => void;
-}
-
-declare class Contender {
-    /** 0 until the lock is granted. */
-    token: bigint;
-    /** @param onEnd  called once, when the contender has stopped */
-    constructor(queue: LockQueue, ttlMs: number, value: string, onEnd: () => void);
-    get name(): string;
-    get value(): string;
-    /** Checks the clock first, because the timer is late after a pause. */
-    get signal(): AbortSignal;
-    /** @returns false if living contenders are still ahead after `waitMs` */
-    acquire(waitMs: number): Promise<boolean>;
-    /** Replaces the announced value, after earlier calls. It retries until it succeeds or the lock is lost. @throws LockLostError */
-    proclaim(value: string): Promise<void>;
-    /** Ends a wait with `error`, or a tenure with `reason`. */
-    interrupt(error: Error, reason: string): void;
-    /** Stops, and deletes the records. Never rejects: what cannot be deleted expires. */
-    leave(): Promise<void>;
-    /** Like `leave`, for a call that is about to reject. Its process may exit then, and a remaining entry would block the queue. */
-    withdraw(): Promise<void>;
-}
-
-/**
- * A distributed lock that this process has acquired. The client renews it until `release`.
- *
- * A process can be paused for longer than any lease, and then acts before it learns that it has lost the lock. So pass the lock as the
- * `fence` of each transaction that needs it: `client.transact(body, { fence: lock })`.
- */
-declare class Lock implements Fence {
-    readonly name: string;
-    /** The fencing token. Each holder of a lock has a higher one than all earlier holders. */
-    readonly token: bigint;
-    /** @internal */
-    constructor(contender: Contender);
-    /**
-     * Aborts when the lock is released or may be lost, with a LockLostError as its reason. If renewals fail, it aborts a fifth of `ttlMs`
-     * before another client can take the lock, provided that this process is running.
-     */
-    get signal(): AbortSignal;
-    /** Whether the lease is still running, by this process's monotonic clock. It may end before the next statement. */
-    get isHeld(): boolean;
-    /** Aborts `signal`, and passes the lock to the next waiter. Idempotent, and never rejects: a lock that cannot be released expires. */
-    release(): Promise<void>;
-    [Symbol.asyncDispose](): Promise<void>;
-    /** A `fence` for another process. */
-    toJSON(): {
-        readonly name: string;
-        readonly token: string;
-    };
-}
-
 interface TryLockOptions {
     /** How long the lock outlives a holder that has died, from 1 s to 1 h. Default 10 s. The client renews it four times as often. */
     readonly ttlMs?: number;
@@ -7093,27 +6955,6 @@ interface AcquireOptions extends TryLockOptions {
      */
     readonly waitMs?: number;
 }
-declare class Locks {
-    readonly services: TxnServices;
-    constructor(services: TxnServices, feeds: WatchFeeds);
-    lock(name: string, options?: AcquireOptions): Promise<Lock>;
-    tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined>;
-    withLock<T>(name: string, body: (lock: Lock) => Promise<T> | T, options?: AcquireOptions): Promise<T>;
-    /** @param call  the public method, for warnings */
-    acquire(call: string, name: string, options: AcquireOptions, value: string): Promise<Contender>;
-    /**
-     * Returns a lock's queue for use until `end` is called, once.
-     * @param interrupt  called if `signal` aborts or the client is closed before that
-     * @throws ClosedError, AbortedError, InvalidArgumentError
-     */
-    use(name: string, signal: AbortSignal | undefined, interrupt: (error: Error) => void): {
-        readonly queue: LockQueue;
-        readonly end: () => void;
-        readonly ignoreSignal: () => void;
-    };
-    /** Ends the waits and observations, and starts to release the locks as background work. */
-    close(): void;
-}
 
 /** The leader of an election, as others see it. As a `fence`, it requires that this leader is still in office. */
 interface Leader extends Fence {
@@ -7123,8 +6964,6 @@ interface Leader extends Fence {
 }
 /** The lock that the winner of an election holds. */
 declare class Leadership extends Lock {
-    /** @internal */
-    constructor(contender: Contender);
     /** The announced value. */
     get value(): string;
     /** Announces another value, and keeps the token. It retries until it succeeds, or rejects with LockLostError. */
@@ -7145,8 +6984,6 @@ interface LeaderWatch extends AsyncIterableIterator<Leader | undefined> {
 /** A leader election. It shares its name, its queue and its tokens with the lock of that name. */
 declare class Election {
     readonly name: string;
-    /** @internal */
-    constructor(locks: Locks, name: string);
     /**
      * Waits until this candidate is the leader. Candidates win in order, as the waiters of a lock do.
      * @param value  what observers see, such as this process's address; at most 4 KiB
@@ -7244,43 +7081,20 @@ interface ClientOptions {
     /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
     readonly labels?: Labels;
 }
-/** The dependencies of a client. The simulator and tests supply their own. */
-interface ClientParts {
-    readonly env: Env;
-    /** The PD client, which is closed with the client. */
-    readonly pd: PdClient;
-    readonly openChannel: (address: string) => RpcChannel;
-    /** Lets the client reach a store through another one. Default: it does not. */
-    readonly openTunnel?: OpenTunnel;
-    /** For the simulator: stores obtain timestamps even where that saves no time. */
-    readonly prefersStoreTimestamps?: boolean;
-    /** The AbortWatch that the client's channels use. Default: a new one. */
-    readonly aborts?: AbortWatch;
-    /** Called once, as the last step of `close`, to release resources that were opened for this client. */
-    readonly onClose?: () => void;
-    /** Receives each warning about the program's mistakes once. Default: they are dropped. */
-    readonly onWarning?: WarningSink | undefined;
-    /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
-    readonly hasV1Ttl?: () => Promise<boolean>;
-    /** The name by which the keyspace was found. The client checks it again after each restore or rewind. */
-    readonly keyspaceName?: string | undefined;
-    /** Where requests and transactions are published. Default: nowhere. */
-    readonly tracing?: Tracing | undefined;
+/** What a program may request from PD directly. */
+interface ClientPd {
+    /**
+     * Allocates `count` consecutive timestamps, from 1 to 10,000, and returns the first. Concurrent calls are batched. Rejects with
+     * PdUnavailableError if PD does not respond in time, or if the client is closed.
+     */
+    tso(count: number): Promise<Ts>;
 }
-/**
- * A `Promise<void>` that never rejects. `close` returned `void` up to 0.7.0, and only `any` fits both the programs that return its
- * result as `void` and the test doubles that return nothing.
- */
-type Closing = any;
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 declare class KarstClient {
     /** The key-value API without transactions. */
     readonly raw: RawClient;
-    /** Direct access to PD: timestamps, region routes and administration. */
-    readonly pd: PdClient;
-    constructor(parts: ClientParts, options?: ClientOptions);
-    /** @internal `destroyRange` with any bounds, for those that TiKV's clients send. */
-    static destroyUnchecked(client: KarstClient, range: KeyRange, timeoutMs: number): Promise<void>;
+    /** Direct access to PD, for timestamps. */
+    readonly pd: ClientPd;
     /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
     begin(options?: TxnOptions): Transaction;
     /** Starts a transaction whose writes need not fit into memory, for bulk loads and migrations. */
@@ -7361,9 +7175,10 @@ declare class KarstClient {
      * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
      * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
      *
-     * @returns a promise that resolves once the client has released its locks, or given up. Await it before the process exits
+     * @returns a promise that resolves once the client has released its locks, or given up. It never rejects. Await it before
+     * the process exits
      */
-    close(): Closing;
+    close(): Promise<void>;
     /** For `using`: calls `close`. */
     [Symbol.dispose](): void;
     /** For `await using`: calls `close`, and waits for the commits and rollbacks that it lets finish. */
@@ -7371,4 +7186,4 @@ declare class KarstClient {
 }
 
 export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
-export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$2 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };

@@ -114,8 +114,9 @@ interface ConnectOptions {
 }
 /**
  * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
- * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
- * malformed, the TLS files cannot be used, or the keyspace does not exist, is not enabled or holds the keys of API V1 clients.
+ * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, with UnsupportedError if PD's release is too old, and
+ * with InvalidArgumentError if an address is malformed, the TLS files cannot be used, or the keyspace does not exist, is not enabled or
+ * holds the keys of API V1 clients.
  * @param pd  the same as the option `pd`
  */
 declare function connect(pd: ConnectOptions['pd'], options?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient>;
@@ -170,7 +171,7 @@ interface TableDefinition<Columns extends ColumnSpecs = ColumnSpecs, Key extends
     readonly indexes?: Readonly<Record<string, IndexDefinition<keyof Columns & string>>>;
     /**
      * Create the table so that its indexes can be added and dropped, and it can be dropped itself. Its transactions read its definition
-     * and always commit in two phases, and clients of 0.5.0 cannot open it. Default false.
+     * and always commit in two phases. Default false.
      */
     readonly alterable?: boolean;
 }
@@ -244,7 +245,7 @@ interface StoredTable {
     readonly lastIndexId: number;
     /** The ids of dropped indexes whose keys have not all been deleted yet. */
     readonly droppedIndexIds: readonly number[];
-    /** The latest complete indexes that were dropped, which definitions may still declare. Clients of 0.6.0 only keep the list. */
+    /** The latest complete indexes that were dropped, which definitions may still declare. A drop by 0.6.0 added none. */
     readonly formerIndexes?: readonly StoredIndex[];
     /** The table was dropped. Its record is deleted after its keys. */
     readonly isDropped: boolean;
