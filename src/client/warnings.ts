@@ -13,7 +13,6 @@ import { InvalidArgumentError } from './errors.js'
 export type WarningCode =
   | 'KARST_UNKNOWN_OPTION'
   | 'KARST_DROPPED_CONDITION'
-  | 'KARST_LOST_UPDATE'
   | 'KARST_V1_KEYSPACE'
   | 'KARST_MISSING_INDEX'
   | 'KARST_GETTER_NOT_STORED'

@@ -26,7 +26,7 @@ interface Place {
 const idleMs = 30 * 60_000
 
 const help = `
-begin [pessimistic]        commit        rollback
+begin [pessimistic] [snapshot]        commit        rollback
 get KEY                    put KEY VALUE        insert KEY VALUE        del KEY
 lock KEY...                getForUpdate KEY     (reads the latest value and locks the key)
 scan [PREFIX] [LIMIT]      quit
@@ -151,9 +151,11 @@ class TxnSession {
         return printLine(help)
       case 'begin': {
         if (this.#txn !== undefined) throw usageError('a transaction is open: commit or rollback')
-        const kind = rest.map(one => one.text.toLowerCase()).join(' ')
-        if (kind !== '' && kind !== 'pessimistic') throw usageError('expected "begin" or "begin pessimistic"')
-        this.#txn = this.#client.begin({ pessimistic: kind !== '', idleMs })
+        const words = rest.map(one => one.text.toLowerCase())
+        if (words.some(one => one !== 'pessimistic' && one !== 'snapshot'))
+          throw usageError('expected "begin", optionally followed by "pessimistic" and "snapshot"')
+        const isolation = words.includes('snapshot') ? 'snapshot' : 'serializable'
+        this.#txn = this.#client.begin({ pessimistic: words.includes('pessimistic'), isolation, idleMs })
         return
       }
       case 'commit':

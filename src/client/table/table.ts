@@ -9,8 +9,8 @@ import { Snapshot } from '../txn/snapshot.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import type { LockOptions } from '../txn/transaction.js'
-import { lockFields, transactFields } from '../txn/txn-options.js'
-import type { TransactOptions } from '../txn/txn-options.js'
+import { lockFields, transactFields, txnReadFields } from '../txn/txn-options.js'
+import type { TransactOptions, TxnReadOptions } from '../txn/txn-options.js'
 import type { Watch } from '../txn/watch.js'
 import { optionNames, writeOptionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
@@ -39,7 +39,7 @@ const names = {
   open: optionNames<TransactOptions>('openTable', transactFields),
   insert: writeOptionNames<LockOptions>('table.insert', lockFields),
   upsert: writeOptionNames<LockOptions>('table.upsert', lockFields),
-  get: optionNames<ReadOptions>('table.get', readFields),
+  get: optionNames<TxnReadOptions>('table.get', txnReadFields),
   getForUpdate: optionNames<LockOptions>('table.getForUpdate', lockFields),
   update: writeOptionNames<LockOptions>('table.update', lockFields),
   delete: writeOptionNames<LockOptions>('table.delete', lockFields),
@@ -174,7 +174,7 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   /** @returns undefined if no row has this primary key */
-  async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: ReadOptions): Promise<Row | undefined> {
+  async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: TxnReadOptions): Promise<Row | undefined> {
     const [access, known] = [this.#accessOf(source), this.#warningsOf(source).knownOptions(names.get, options)]
     const stored = await source.get(this.#keyOf(key), known)
     if (this.#versions.mayHaveChanged) await tracked(source, () => this.#versions.forReads(access, known))
