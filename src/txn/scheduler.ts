@@ -273,6 +273,7 @@ export class Scheduler {
           return this.#begin(command, reads, held)
         }
         held.memoryLocks = decision.memoryLocks
+        const { precondition } = command.action
         if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
         else if (
           this.#deletes.count(viewed.value.region.regionId) === deletes &&
@@ -281,7 +282,19 @@ export class Scheduler {
           this.#notifyReleased(decision)
           this.#end(command, held, ok(decision.outcome))
           this.#saveSoon()
-        } else this.#carryOut(command, decision, held, viewed.value, deletes)
+        } else if (precondition === undefined || !decision.outcome.ok)
+          this.#carryOut(command, decision, held, viewed.value, deletes)
+        else
+          precondition.check(adapted.value, decision.outcome.value, holds => {
+            try {
+              if (holds) return this.#carryOut(command, decision, held, viewed.value, deletes)
+              for (const lock of held.memoryLocks) concurrency.unlock(lock)
+              held.memoryLocks = []
+              this.#begin({ ...command, action: precondition.otherwise }, reads, held)
+            } catch (thrown) {
+              this.#end(command, held, err(failed(reportException(this.#ports.env, thrown))))
+            }
+          })
       })
     })
   }

@@ -11,6 +11,7 @@ import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { ReadAt } from '../mvcc/read.js'
 import { horizonLeadMsMax } from '../store/api.js'
 import type { PdTime, RegionObserver } from '../store/api.js'
+import type { RpcHandlerContext } from '../transport/api.js'
 
 /** Requests a fresh timestamp from PD. The result is undefined if PD is unreachable. */
 export type RequestTimestamp = (done: (ts: Ts | undefined) => void) => void
@@ -73,6 +74,8 @@ export class Timestamps implements PdTime, RegionObserver {
   #issuedToAny = tsZero
   /** The time of the latest of those that max_ts has reached. */
   #issuedMs = 0
+  /** The latest one that a trusted client says it has from PD. */
+  #vouched = tsZero
   #movedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(env: Env, requestTimestamp: RequestTimestamp, concurrency: ConcurrencyManager) {
@@ -205,6 +208,20 @@ export class Timestamps implements PdTime, RegionObserver {
         this.whenReached(awaited, untilMs, then)
       })
     })
+  }
+
+  /**
+   * Records a client's statement that PD has issued a timestamp, once the store has accepted it. The statements of tenants and of TiKV's
+   * clients do not count.
+   */
+  vouch(issued: Ts, { identity, protocol }: RpcHandlerContext): void {
+    if (protocol === 'kvproto' || identity?.standing === 'tenant') return
+    if (issued > this.#vouched && issued <= this.#accepted) this.#vouched = issued
+  }
+
+  /** Whether PD is known to have reached `ts`, also by the word of a client. max_ts is no proof of that. */
+  isReached(ts: Ts): boolean {
+    return ts <= this.#vouched || ts <= this.#issuedToAny
   }
 
   #accepts(latest: Ts): boolean {

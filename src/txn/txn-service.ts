@@ -6,6 +6,7 @@ import { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { RegionObserver, RegionStore } from '../store/api.js'
 import type { Responses } from '../wire/messages.js'
 import type { RangeReads } from './api.js'
+import { CheckedPrewrites } from './commit/checked-prewrites.js'
 import { Commits } from './commit/commits.js'
 import type { IngestGuards } from './ingest/ingest-files.js'
 import { IngestRecorder } from './ingest/ingest-recorder.js'
@@ -154,9 +155,10 @@ export function openTxns(ports: TxnPorts): Txns {
 
   const checks = new TxnChecks(calls)
   const commands = new CommandRunner({ timestamps, delayed, scheduler })
+  const checked = new CheckedPrewrites({ timestamps, obtained, delayed, readChecks })
   const requests: KeyRequests = {
     read: new ReadRequests({ timestamps, delayed, reads, fresh, replicaReads, readWaits, readChecks }),
-    write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits, guards }),
+    write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits, checked, guards }),
     resolve: new ResolveRequests({ env, commands, reads, locks, retries: commits.retries, timestamps, checks }),
     ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, subscriptions, recorder }),
   }
@@ -164,7 +166,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const handlers: TxnHandlers = {
     ...resolvedTsHandlers({ timestamps, delayed, hub, safe, subscriptions }),
     ...lockWaitHandlers(waits, detector),
-    ...keyHandlers(requests, reads),
+    ...keyHandlers(requests, reads, timestamps),
   }
   return {
     handlers,
@@ -192,6 +194,7 @@ export function openTxns(ports: TxnPorts): Txns {
       ...subscriptions.metrics(),
       ...obtained.metrics(),
       ...delayed.metrics(),
+      ...checked.metrics(),
       txn_lock_waiters: waits.count,
       txn_oldest_blocker_seconds: rounds.secondsSince(waits.oldestHolder ?? tsZero),
     }),

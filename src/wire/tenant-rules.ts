@@ -75,6 +75,13 @@ const rangeOf =
   }
 const txnRange = rangeOf('txn')
 
+/** The handlers refuse bounds that are empty or out of order, so the first and the last enclose all ranges. */
+function boundsRefusal(bounds: readonly Uint8Array[] | undefined, tenant: Tenant): string | undefined {
+  if (bounds === undefined || bounds.length === 0) return undefined
+  const range = tenant.range(bounds[0]!, bounds.at(-1)!, 'txn')
+  return typeof range === 'string' ? range : undefined
+}
+
 const lockTtlMax = BigInt(tenantLimits.lockTtlMsMax)
 
 const locking = <Request extends Requests['KvPrewrite' | 'KvPessimisticLock' | 'KvFlush']>(
@@ -114,7 +121,9 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
 
   KvGet: { admit: txnKeys },
   KvScan: { admit: txnRange },
-  KvPrewrite: { admit: locking },
+  KvPrewrite: {
+    admit: (request, tenant, name) => boundsRefusal(request.readBounds, tenant) ?? locking(request, tenant, name),
+  },
   KvPessimisticLock: { admit: locking },
   KvFlush: { admit: locking },
   KvTxnHeartBeat: {
@@ -139,13 +148,8 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
   },
   KvResolveLock: { admit: txnKeys },
   KvBufferGet: { admit: txnKeys },
-  // The handler refuses bounds that are empty or out of order, so the first and the last enclose all ranges.
   KvCheckReads: {
-    admit: (request, tenant, name) => {
-      const { bounds } = request
-      const range = bounds.length === 0 ? undefined : tenant.range(bounds[0]!, bounds.at(-1)!, 'txn')
-      return typeof range === 'string' ? range : txnKeys(request, tenant, name)
-    },
+    admit: (request, tenant, name) => boundsRefusal(request.bounds, tenant) ?? txnKeys(request, tenant, name),
   },
   KvWatch: {
     admit: txnRange,

@@ -33,6 +33,13 @@ interface WithKeyErrors {
 interface ObtainsTs {
   readonly obtainsTs?: boolean | undefined
 }
+/** The reads of a serializable transaction, for the leader to check and commit in one phase (docs/design/serializable.md). */
+export interface CarriedReads {
+  readonly readTs?: Ts | undefined
+  readonly readKeys?: readonly Uint8Array[] | undefined
+  /** The start and end of each range, in engine keys. */
+  readonly readBounds?: readonly Uint8Array[] | undefined
+}
 /** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
 interface WithReadTs {
   readonly readTs?: Ts | undefined
@@ -96,7 +103,7 @@ export interface TxnRequests {
       readonly sampleStep: number
     }
   /** `waitMs`: how long it may wait in the queue of a locked key. */
-  KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & { readonly waitMs?: number | undefined }
+  KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & CarriedReads & { readonly waitMs?: number | undefined }
   /** Only the gateway sets `tag`, and it is not part of the frame. */
   KvPessimisticLock: InRegion &
     AcquirePessimisticLockRequest &

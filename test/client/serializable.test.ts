@@ -200,7 +200,8 @@ test('a key that was read and then locked, added to, or inserted and deleted is 
   t.equal(await outcomeOf(txn.commit()), conflict)
 })
 
-test('only a transaction with a read that it does not write has more requests', async t => {
+test('only a transaction with a read in another region has more requests', async t => {
+  await world.split('trip')
   const requestsOf = async (options: TxnOptions, body: (txn: Transaction) => Promise<unknown>): Promise<string> => {
     const sent = new Set<string>()
     await world.client(name => (sent.add(name), 'served')).transact(body, options)
@@ -215,7 +216,7 @@ test('only a transaction with a read that it does not write has more requests', 
     await requestsOf({ pessimistic: true }, locked),
   )
   t.equal(await requestsOf({}, update('trip/b')), 'KvGet,KvPrewrite')
-  t.equal(await requestsOf(serializable, update('trip/b')), 'KvGet,KvPrewrite,KvCheckReads,KvCommit')
+  t.equal(await requestsOf(serializable, update('a/far')), 'KvGet,KvPrewrite,KvCheckReads,KvCommit')
 })
 
 test("a rival's lock passes only if the rival commits outside the transaction's time", async t => {
@@ -265,7 +266,9 @@ test("a rival's lock passes only if the rival commits outside the transaction's 
 
 test('a commit that was pushed checks its reads again', async t => {
   let isFirst = true
-  const txn = clientWith(name => (name === 'KvCommit' && isFirst ? ((isFirst = false), 'deaf') : 'served')).begin()
+  const txn = clientWith(name => (name === 'KvCommit' && isFirst ? ((isFirst = false), 'deaf') : 'served')).begin({
+    onePc: false,
+  })
   await txn.get('push/in')
   txn.put('push/out', '')
   const outcome = outcomeOf(txn.commit())
@@ -372,7 +375,7 @@ test('what cannot be serializable is refused', async t => {
     /snapshot, serializable or committed/,
   )
 
-  const txn = clientWith(name => (name === 'KvCheckReads' ? 'unknown' : 'served')).begin()
+  const txn = clientWith(name => (name === 'KvCheckReads' ? 'unknown' : 'served')).begin({ onePc: false })
   await txn.get('old/in')
   txn.put('old/out', '')
   await t.rejects(txn.commit(), { name: 'UnsupportedError', message: /does not support KvCheckReads/ })

@@ -15,9 +15,9 @@ import type { SimClusterOptions } from './sim-cluster.js'
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it
  * was carried out, `broken`: before; `twice`: the network makes a copy that comes late;
- * `denied`: the client's role does not allow it; `unknown`: the store is too old for it.
+ * `denied`: the client's role does not allow it; `unknown`: the store is too old for it; `older`: it ignores a prewrite's reads.
  */
-export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'denied' | 'unknown'
+export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'denied' | 'unknown' | 'older'
 export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
@@ -81,6 +81,13 @@ class MeddlingChannel implements RpcChannel {
       this.env.defer(() => {
         done({ answered: true, result: err({ kind: 'Unimplemented', what: name }) })
       })
+    else if (fate === 'older')
+      this.inner.send(
+        name,
+        { ...request, readTs: undefined, readKeys: undefined, readBounds: undefined },
+        options,
+        done,
+      )
     else if (fate === 'broken')
       this.env.defer(() => {
         fail('ConnectionLost')

@@ -157,6 +157,7 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
   KvPrewrite: [
     { ...prewrite, obtainsTs: true },
     { ...prewrite, secondaries: [], obtainsTs: false },
+    { ...prewrite, obtainsTs: false, readTs: commitTs, readKeys: [key], readBounds: [key, primary] },
     { ...prewrite, mutations: [], secondaries: undefined, tryOnePc: false, assertionLevel: 'Off', obtainsTs: false },
   ],
   KvPessimisticLock: [

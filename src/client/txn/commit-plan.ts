@@ -6,7 +6,8 @@ import type { Deadline } from './calls.js'
 import type { CommitPlan } from './committer.js'
 import { KeyExistsError, userKey } from './errors.js'
 import type { PrimaryLock } from './primary-lock.js'
-import { readCheck } from './read-check.js'
+import { carriedReads, readCheck } from './read-check.js'
+import type { ReadsToCheck } from './read-check.js'
 import type { ReadSet } from './read-set.js'
 import type { TxnContext } from './snapshot.js'
 import type { CommitCheck } from './snapshot-reads.js'
@@ -41,7 +42,8 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
   const { asyncCommit = true, onePc = true, causal = false } = options
   // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
   const isKnown = (txn.isFresh || causal) && options.isolation !== 'committed'
-  const checks = txn.readSet === undefined ? txn.checks : withReadCheck(context, txn, txn.readSet)
+  const reads = txn.readSet && readsToCheck(txn, txn.readSet)
+  const checks = reads === undefined ? txn.checks : [...(txn.checks ?? []), readCheck(context, reads)]
   return {
     startTs,
     startedAtMs,
@@ -53,16 +55,16 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
     minCommitTs: isKnown ? tsNext(laterTs(startTs, timestamps.readTs ?? tsZero)) : undefined,
     onPrimaryLocked: atMs => primaryLock.keepPrewritten(startTs, primary, atMs),
     checkAt: checks && (ts => Promise.all(checks.map(check => check(timestamps.readsAt(ts), deadline)))),
+    carried: reads && txn.checks === undefined ? carriedReads(context.calls.router, reads, mutations) : undefined,
     forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
   }
 }
 
-/** The checks of a serializable commit. It needs none for its reads if its prewrites cover them all. */
-function withReadCheck(context: TxnContext, txn: Committing, readSet: ReadSet): Committing['checks'] {
-  const { startTs, checks } = txn
+/** The reads that a serializable commit must check; undefined if its prewrites cover them all. */
+function readsToCheck(txn: Committing, readSet: ReadSet): ReadsToCheck | undefined {
+  const { startTs } = txn
   const readTs = txn.timestamps.readTs ?? startTs
   const reads = readSet.unprotected(txn.buffer, readTs)
   txn.attempt.checked = reads.keys.filter(key => !readSet.isShared(key))
-  if (reads.keys.length + reads.ranges.length === 0) return checks
-  return [...(checks ?? []), readCheck(context, { ...reads, startTs, readTs })]
+  return reads.keys.length + reads.ranges.length === 0 ? undefined : { ...reads, startTs, readTs }
 }

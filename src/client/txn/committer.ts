@@ -7,6 +7,7 @@ import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { noExtras } from '../../wire/context.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
+import type { CarriedReads } from '../../wire/txn-messages.js'
 import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
@@ -33,10 +34,12 @@ export interface CommitPlan {
   /** Called whenever the primary key's prewrite may have left a lock, with the time from which its TTL counts at the earliest. */
   readonly onPrimaryLocked: (atMs: number) => void
   /**
-   * Runs after all prewrites, and throws if the transaction must not commit at this timestamp. It forces two phases, because with async
-   * or one-phase commit a prewrite already decides the transaction.
+   * Runs after all prewrites, and throws if the transaction must not commit at this timestamp. Without `carried` it forces two phases,
+   * because with async or one-phase commit a prewrite already decides the transaction.
    */
   readonly checkAt?: ((commitTs: Ts) => Promise<unknown>) | undefined
+  /** All that `checkAt` checks, if the leader of the written keys can do that instead. */
+  readonly carried?: CarriedReads | undefined
 }
 
 export interface CommitParts {
@@ -85,8 +88,11 @@ export class Committer {
   #onePcCommitTs = tsZero
   #asyncCommitTs = tsZero
   #isAsync: boolean
-  /** The region split after a one-phase request was sent. That request may have committed although its response was lost. */
-  #isCut = false
+  /**
+   * A one-phase request may have committed although its response was lost, and the next response need not say so: the region has split,
+   * or the store does not know carried reads.
+   */
+  #mayHaveCommitted = false
   #triedOnePc = false
   #primarySentAtMs = Infinity
   /** Set once a prewrite has met a lock. */
@@ -103,10 +109,13 @@ export class Committer {
       this.#locking.reduce((sum, key) => sum + key.length, 0) <= asyncKeyBytesMax
     // CheckNotExists leaves no lock or record. A resolver would commit an async commit whose check failed, and a repeated one-phase
     // prewrite could fail the check after its first copy has committed.
-    const mayDecideEarly = isSmall && this.#locking.length === plan.mutations.length && plan.checkAt === undefined
+    const mayDecideEarly = isSmall && this.#locking.length === plan.mutations.length
     this.#isAsync =
-      plan.asyncCommit && mayDecideEarly && plan.mutations.every(({ value }) => value.length <= asyncValueBytesMax)
-    this.#tryOnePc = plan.onePc && mayDecideEarly
+      plan.asyncCommit &&
+      mayDecideEarly &&
+      plan.checkAt === undefined &&
+      plan.mutations.every(({ value }) => value.length <= asyncValueBytesMax)
+    this.#tryOnePc = plan.onePc && mayDecideEarly && (plan.checkAt === undefined || plan.carried !== undefined)
     this.#secondaries = this.#isAsync ? this.#locking.filter(key => !equalBytes(key, plan.primary)) : undefined
   }
 
@@ -114,7 +123,7 @@ export class Committer {
   async run(deadline: Deadline): Promise<Ts> {
     const { mutations, primary, forUpdateTs } = this.#plan
     // A single one-phase write needs no lock, and `put` has checked its size.
-    if (mutations.length > 1 || !this.#tryOnePc) {
+    if (mutations.length > 1 || !this.#tryOnePc || this.#plan.carried !== undefined) {
       const kind = forUpdateTs === tsZero ? 'optimistic' : 'pessimistic'
       for (const { key, value } of mutations) checkLockedPut(key, value.length, primary, kind)
     }
@@ -246,9 +255,12 @@ export class Committer {
 
   #request(context: RequestContext, mutations: readonly Mutation[], deadline: Deadline): Requests['KvPrewrite'] {
     const { startTs, startedAtMs, ttlMs, primary, forUpdateTs } = this.#plan
-    const tryOnePc = this.#isOnePhase(mutations)
-    if (tryOnePc) this.#triedOnePc = true
-    else if (this.#triedOnePc) this.#isCut = true
+    const isOnePhase = this.#isOnePhase(mutations)
+    const carried = isOnePhase ? this.#plan.carried : undefined
+    // A store that ignores the carried reads must not commit.
+    const tryOnePc = isOnePhase && carried === undefined
+    this.#mayHaveCommitted ||= this.#triedOnePc && !tryOnePc
+    this.#triedOnePc ||= isOnePhase
     const hasPrimary = mutations.some(({ key }) => equalBytes(key, primary))
     if (hasPrimary) this.#primarySentAtMs = Math.min(this.#primarySentAtMs, this.#calls.nowMs)
     return {
@@ -270,6 +282,9 @@ export class Committer {
       txnSource: 0n,
       waitMs: (this.#hotKeys?.size ?? 0) > 0 ? queueMsWithin(deadline, this.#calls.nowMs) : undefined,
       secondaries: tryOnePc || this.#secondaries === undefined ? undefined : hasPrimary ? this.#secondaries : [],
+      readTs: carried?.readTs,
+      readKeys: carried?.readKeys,
+      readBounds: carried?.readBounds,
     }
   }
 
@@ -327,7 +342,7 @@ export class Committer {
 
   /** @returns the commit timestamp if an earlier one-phase request has already committed the transaction */
   async #committedInOnePhase(deadline: Deadline): Promise<Ts | undefined> {
-    if (!this.#isCut) return undefined
+    if (!this.#mayHaveCommitted) return undefined
     const { startTs, primary } = this.#plan
     const { commitTs } = await this.#calls
       .ask(

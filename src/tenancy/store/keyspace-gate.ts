@@ -72,7 +72,7 @@ function finderOf(name: RpcName): ((request: Requests[RpcName], closed: Closed) 
   if (hasClosedKey === undefined) return undefined
   const [boundsField] = keyFieldsOf(name, 'engineBounds')
   return (request, closed) => {
-    const bounds = boundsField === undefined ? [] : (request as Readonly<Record<string, Uint8Array[]>>)[boundsField]!
+    const bounds = (request as Readonly<Record<string, Uint8Array[] | undefined>>)[boundsField ?? ''] ?? []
     const inBounds = bounds.length === 0 ? undefined : closedInRange(closed, bounds[0]!, bounds.at(-1)!)
     if (inBounds !== undefined) return inBounds
     search.closed = closed

@@ -30,6 +30,13 @@ export interface Action<Request, Value> {
   readonly commitsAbove?: (request: Request) => Ts
   /** For commands that create locks: the client may rely on the response without a prewrite. */
   readonly isCheck?: (request: Request) => boolean
+  /** A condition on more than the command's own keys. */
+  readonly precondition?: {
+    /** Runs between the decision and its write, while the latches and memory locks are held. It calls `done` once. */
+    readonly check: (request: Request, value: Value, done: (holds: boolean) => void) => void
+    /** Decides again, under the same latches, if the condition does not hold. It has the same `reads`. */
+    readonly otherwise: Action<Request, Value>
+  }
   readonly run: (
     request: Request,
     keys: readonly KeyView[],
@@ -39,8 +46,10 @@ export interface Action<Request, Value> {
 }
 
 /** The highest timestamp of a request. */
-export const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
-  laterTs(latestTs(request), readTs?.(request) ?? tsZero)
+export const latestTsOf = <Request>(
+  { latestTs, readTs }: Pick<Action<Request, unknown>, 'latestTs' | 'readTs'>,
+  request: Request,
+): Ts => laterTs(latestTs(request), readTs?.(request) ?? tsZero)
 
 /** A command's result. If there are several errors, all are of kind Locked. */
 export type Outcome<Value> = Result<Value, readonly KeyError[]>

@@ -1,4 +1,5 @@
 import { assert } from '../../common/assert.js'
+import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { KeyError } from '../../common/keys/key-error.js'
@@ -69,6 +70,12 @@ export const prewrite: Action<Guardable<PrewriteRequest>, PrewriteOutcome> = {
 
 export const isAsyncCommit = ({ secondaries, tryOnePc }: PrewriteRequest): boolean =>
   secondaries !== undefined && !tryOnePc
+
+/** Forces the fallback to two-phase commit with a maxCommitTs that is too low. The result of an earlier duplicate is still reported. */
+export const inTwoPhases = <Request extends PrewriteRequest>(request: Request): Request => ({
+  ...request,
+  maxCommitTs: ts(1n),
+})
 
 /** The latest timestamp in the async-commit locks that earlier attempts wrote. The client does not learn it from a fallback. */
 const earlierCommitTs = (checked: readonly Prewritable[]): Ts =>

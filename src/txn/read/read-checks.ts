@@ -77,9 +77,12 @@ export class ReadChecks {
     this.limits = knobValues(knobs, given)
   }
 
-  /** @param ranges  from `checkedRanges` */
-  check(request: Request, ranges: readonly KeyRange[], respond: Respond): void {
-    new ReadCheck(this, request, ranges, respond).start()
+  /**
+   * @param ranges  from `checkedRanges`
+   * @param issuedTs  the timestamp that max_ts is raised to. PD must have reached it
+   */
+  check(request: Request, ranges: readonly KeyRange[], respond: Respond, issuedTs = request.commitTs): void {
+    new ReadCheck(this, request, ranges, respond, issuedTs).start()
   }
 }
 
@@ -93,6 +96,7 @@ class ReadCheck {
     readonly request: Request,
     readonly ranges: readonly KeyRange[],
     readonly respond: Respond,
+    readonly issuedTs: Ts,
   ) {
     this.#pagesLeft = parts.limits.pagesMax
     this.#reader = new Reader({
@@ -165,7 +169,7 @@ class ReadCheck {
     const { context, commitTs } = this.request
     this.parts.store.readAt(context, range, { ts: commitTs }, viewed => {
       if (!viewed.ok) this.respond(viewed)
-      else if (!this.parts.concurrency.raiseMaxTs(commitTs)) this.#end([isAhead(commitTs, emptyBytes)])
+      else if (!this.parts.concurrency.raiseMaxTs(this.issuedTs)) this.#end([isAhead(commitTs, emptyBytes)])
       else then(viewed.value)
     })
   }

@@ -26,16 +26,18 @@ export interface KeyRequests {
   readonly ingest: IngestRequests
 }
 
-export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads: TxnReads) {
+export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads: TxnReads, timestamps: Timestamps) {
   return handlersOf({
     KvReadIndex: (request, respond) => {
       read.readIndex(request, respond)
     },
     KvGet: (request, respond, rpc) => {
       read.get(request, respond, rpc)
+      if (request.at.isIssued === true) timestamps.vouch(request.at.ts, rpc)
     },
-    KvScan: (request, respond) => {
+    KvScan: (request, respond, rpc) => {
       read.scan(request, respond)
+      if (request.at.isIssued === true) timestamps.vouch(request.at.ts, rpc)
     },
     KvScanLock: (request, respond) => {
       read.scanLock(request, respond)

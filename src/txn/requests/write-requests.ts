@@ -1,5 +1,4 @@
 import type { ServerError } from '../../common/errors.js'
-import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { err, ok } from '../../common/result.js'
@@ -15,8 +14,10 @@ import { commit } from '../actions/commit.js'
 import type { Action } from '../actions/decide.js'
 import { flush } from '../actions/flush.js'
 import { abort } from '../actions/key-errors.js'
-import { isAsyncCommit, prewrite } from '../actions/prewrite.js'
+import { inTwoPhases, isAsyncCommit, prewrite } from '../actions/prewrite.js'
 import type { PrewriteOutcome } from '../actions/prewrite.js'
+import { carriesReads } from '../commit/checked-prewrites.js'
+import type { CheckedPrewrites } from '../commit/checked-prewrites.js'
 import type { Commits } from '../commit/commits.js'
 import { checkKeys } from '../limits.js'
 import type { LockRequests } from '../lock-wait/lock-requests.js'
@@ -43,6 +44,7 @@ export interface WriteRequestPorts {
   readonly obtained: ObtainedTimestamps
   readonly locks: LockRequests
   readonly commits: Commits
+  readonly checked: CheckedPrewrites
   readonly guards: Guards
 }
 
@@ -57,6 +59,7 @@ export class WriteRequests {
   readonly #obtained: ObtainedTimestamps
   readonly #locks: LockRequests
   readonly #commits: Commits
+  readonly #checked: CheckedPrewrites
   readonly #guards: Guards
 
   constructor(ports: WriteRequestPorts) {
@@ -66,11 +69,25 @@ export class WriteRequests {
     this.#obtained = ports.obtained
     this.#locks = ports.locks
     this.#commits = ports.commits
+    this.#checked = ports.checked
     this.#guards = ports.guards
   }
 
   prewrite(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
-    if (request.obtainsTs === true) return this.#prewriteFresh({ ...request, obtainsTs: false }, respond, rpc)
+    if (!carriesReads(request)) return this.#prewrite(prewrite, request, respond, rpc)
+    this.#checked.admit(request, rpc, admitted => {
+      if (admitted.ok) this.#prewrite(this.#checked.action, admitted.value, respond, rpc)
+      else respond(admitted)
+    })
+  }
+
+  #prewrite<Request extends Requests['KvPrewrite']>(
+    action: Action<NoInfer<Request>, PrewriteOutcome>,
+    request: Request,
+    respond: Respond<'KvPrewrite'>,
+    rpc: RpcHandlerContext,
+  ): void {
+    if (request.obtainsTs === true) return this.#prewriteFresh(action, { ...request, obtainsTs: false }, respond, rpc)
     const nothing = { minCommitTs: tsZero, onePcCommitTs: tsZero }
     const isCalculated = request.tryOnePc || request.secondaries !== undefined
     const adapt: Adapt<typeof request> = (current, { region, term }) => {
@@ -86,7 +103,7 @@ export class WriteRequests {
       return { minCommitTs, onePcCommitTs }
     })
     const decided = this.#hasTenantSecondary(request) ? inTwoPhases(request) : request
-    this.#write(prewrite, decided, rpc, this.#afterPd(request, rpc, done), isCalculated ? adapt : undefined)
+    this.#write(action, decided, rpc, this.#afterPd(request, rpc, done), isCalculated ? adapt : undefined)
   }
 
   /** Any key can decide an async commit. One that a tenant can write must not do so for another keyspace, whose locks have no floors. */
@@ -128,9 +145,19 @@ export class WriteRequests {
    * Prewrites after obtaining a timestamp from PD, which takes effect through max_ts. As `minCommitTs` it would give a repeated
    * async-commit prewrite a higher commit timestamp than the one in its locks.
    */
-  #prewriteFresh(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
+  #prewriteFresh<Request extends Requests['KvPrewrite']>(
+    action: Action<NoInfer<Request>, PrewriteOutcome>,
+    request: Request,
+    respond: Respond<'KvPrewrite'>,
+    rpc: RpcHandlerContext,
+  ): void {
     this.#obtained.obtain(now => {
-      this.prewrite(now === undefined ? inTwoPhases(request) : { ...request, maxCommitTs: tsZero }, respond, rpc)
+      this.#prewrite(
+        action,
+        now === undefined ? inTwoPhases(request) : { ...request, maxCommitTs: tsZero },
+        respond,
+        rpc,
+      )
     })
   }
 
@@ -240,12 +267,6 @@ export class WriteRequests {
     )
   }
 }
-
-/** Forces the fallback to two-phase commit with a maxCommitTs that is too low. The result of an earlier duplicate is still reported. */
-const inTwoPhases = <Request extends PrewriteRequest>(request: Request): Request => ({
-  ...request,
-  maxCommitTs: ts(1n),
-})
 
 const lockedKey = ({
   exists,

@@ -4886,27 +4886,33 @@ export function readKvScanResponse(r: BodyReader, t: number): Responses['KvScan'
 
 export function writeKvPrewriteRequest(w: FrameWriter, v: Requests['KvPrewrite']): number {
   const t = w.table(layouts.kvPrewriteRequestLayout)
-  w.link(t + 68, writeRequestContext(w, v.context))
-  txnBlocks.writeMutations(w, t + 72, v.mutations)
-  w.bytes(t + 76, v.primary)
+  w.link(t + 76, writeRequestContext(w, v.context))
+  txnBlocks.writeMutations(w, t + 80, v.mutations)
+  w.bytes(t + 84, v.primary)
   w.setBig(t + 4, v.startTs)
   w.setBig(t + 12, v.forUpdateTs)
-  w.setU8(t + 88, v.skipConstraintCheck ? 1 : 0)
-  w.setU8(t + 89, v.isRetryRequest ? 1 : 0)
-  w.setU8(t + 90, layouts.assertionLevelNumbers[v.assertionLevel])
+  w.setU8(t + 104, v.skipConstraintCheck ? 1 : 0)
+  w.setU8(t + 105, v.isRetryRequest ? 1 : 0)
+  w.setU8(t + 106, layouts.assertionLevelNumbers[v.assertionLevel])
   w.setBig(t + 20, v.generation)
   w.setBig(t + 28, v.lockTtl)
   w.setBig(t + 36, v.txnSize)
   w.setBig(t + 44, v.minCommitTs)
   w.setBig(t + 52, v.maxCommitTs)
   if (v.secondaries === undefined) w.absent(t, 30)
-  else blocks.writeKeys(w, t + 80, v.secondaries)
-  w.setU8(t + 91, v.tryOnePc ? 1 : 0)
+  else blocks.writeKeys(w, t + 88, v.secondaries)
+  w.setU8(t + 107, v.tryOnePc ? 1 : 0)
   w.setBig(t + 60, v.txnSource)
   if (v.waitMs === undefined) w.absent(t, 36)
-  else w.setU32(t + 84, v.waitMs)
+  else w.setU32(t + 92, v.waitMs)
   if (v.obtainsTs === undefined) w.absent(t, 38)
-  else w.setU8(t + 92, v.obtainsTs ? 1 : 0)
+  else w.setU8(t + 108, v.obtainsTs ? 1 : 0)
+  if (v.readTs === undefined) w.absent(t, 40)
+  else w.setBig(t + 68, v.readTs)
+  if (v.readKeys === undefined) w.absent(t, 42)
+  else blocks.writeKeys(w, t + 96, v.readKeys)
+  if (v.readBounds === undefined) w.absent(t, 44)
+  else blocks.writeKeys(w, t + 100, v.readBounds)
   return t
 }
 
@@ -4931,6 +4937,9 @@ export function readKvPrewriteRequest(r: BodyReader, t: number): Requests['KvPre
     txnSource: r.fieldBig(t, vt, 34) as never,
     waitMs: r.fieldU32OrNone(t, vt, 36),
     obtainsTs: r.fieldU8(t, vt, 38) !== 0,
+    readTs: r.fieldBigOrNone(t, vt, 40) as never,
+    readKeys: blocks.readKeys(r, r.target(t, vt, 42)),
+    readBounds: blocks.readKeys(r, r.target(t, vt, 44)),
   }
 }
 

@@ -2562,7 +2562,7 @@ export const kvScanResponseLayout: Layout = {
 }
 
 export const kvPrewriteRequestLayout: Layout = {
-  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 96, vtable: [40, 96, 68, 72, 76, 4, 12, 88, 89, 90, 20, 28, 36, 44, 52, 80, 91, 60, 84, 92],
+  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 112, vtable: [46, 112, 76, 80, 84, 4, 12, 104, 105, 106, 20, 28, 36, 44, 52, 88, 107, 60, 92, 108, 68, 96, 100],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'mutations', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -2582,6 +2582,9 @@ export const kvPrewriteRequestLayout: Layout = {
     { path: 'txnSource', slot: 34, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitMs', slot: 36, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'obtainsTs', slot: 38, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'readTs', slot: 40, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'readKeys', slot: 42, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'readBounds', slot: 44, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1262,6 +1262,9 @@ export interface KvPrewriteRequest {
   readonly txnSource: bigint
   readonly waitMs?: number | undefined
   readonly obtainsTs?: boolean | undefined
+  readonly readTs?: bigint | undefined
+  readonly readKeys?: readonly Uint8Array[] | undefined
+  readonly readBounds?: readonly Uint8Array[] | undefined
 }
 export interface KvPrewriteResponse {
   readonly errors: readonly (KeyError)[]
