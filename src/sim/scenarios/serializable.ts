@@ -1,7 +1,7 @@
 /**
  * Serializable and snapshot transactions use the same few keys and rows, amid splits, merges, GC and machines that freeze with their
  * clocks. In half of the seeds the clients are tenants. Afterwards all transactions are replayed in the order of their commit timestamps,
- * and each serializable one must read what it did.
+ * and each serializable one must read what it did. Those that share a timestamp must do so in some order.
  */
 import assert from 'node:assert/strict'
 import type { KarstClient } from '../../client/client.js'
@@ -35,6 +35,8 @@ interface Attempt {
   readonly writes: Map<string, string | undefined>
   /** Set if its client has learnt that it committed. */
   commitTs?: bigint
+  /** `transact` has run the body again. */
+  isRetried?: boolean
 }
 
 interface State {
@@ -65,6 +67,7 @@ function application({ count }: ScenarioTools): Act<State> {
       const isSerializable = random.chance(0.7)
       let last: Attempt | undefined
       const body = async (txn: Transaction): Promise<void> => {
+        if (last !== undefined) last.isRetried = true
         const attempt: Attempt = (last = { txn, isSerializable, steps, results: [], writes: new Map() })
         state.attempts.push(attempt)
         for (const step of steps)
@@ -138,6 +141,40 @@ function commitsIn({ book }: ClusterWorld): Map<bigint, bigint> {
   return commits
 }
 
+interface Committed extends Attempt {
+  readonly ts: bigint
+  /** Without a commit record it has only read, and `ts` is its snapshot's. */
+  readonly hasRecord: boolean
+}
+
+function applyWrites(model: Model, { writes }: Attempt): Model {
+  for (const write of writes) applyTo(model)(...write)
+  return model
+}
+
+const textOf = ({ txn, ts, steps }: Committed): string =>
+  `${txn.startTs} committed at ${ts}: ${steps.map(({ text }) => text).join('; ')}`
+
+/** What a serializable transaction reads differently if it runs on `model`; undefined if nothing. */
+function misreadOf(one: Committed, model: Model): string | undefined {
+  if (!one.isSerializable) return undefined
+  const own = new Map(model)
+  const [seen, replayed] = [one.results, one.steps.map(step => step.replay(own))].map(all => JSON.stringify(all))
+  return seen === replayed ? undefined : `${textOf(one)} read ${seen}, not ${replayed}`
+}
+
+/** Whether transactions with one commit timestamp can run one after another. Each client has at most a few of them. */
+const hasSerialOrder = (tied: readonly Committed[], model: Model): boolean =>
+  tied.length === 0 ||
+  tied.some(
+    first =>
+      misreadOf(first, model) === undefined &&
+      hasSerialOrder(
+        tied.filter(other => other !== first),
+        applyWrites(new Map(model), first),
+      ),
+  )
+
 function checker({ count, world }: ScenarioTools): Act<State> {
   return async function check({ client, state }) {
     // These reads also resolve the locks of commits whose clients gave up.
@@ -146,32 +183,48 @@ function checker({ count, world }: ScenarioTools): Act<State> {
     const rows = await (await openTable(client, definition)).query(snapshot).toArray()
     const commits = commitsIn(world())
     const committed = state.attempts
-      .flatMap(attempt => {
-        const ts = commits.get(attempt.txn.startTs ?? 0n) ?? attempt.commitTs
+      .flatMap((attempt): Committed[] => {
+        const recordTs = commits.get(attempt.txn.startTs ?? 0n)
+        const ts = recordTs ?? attempt.commitTs
         assert.equal(attempt.commitTs ?? ts, ts, 'a commit returns its timestamp')
-        return ts === undefined ? [] : [{ ...attempt, ts }]
+        assert.ok(
+          ts === undefined || attempt.isRetried !== true,
+          'transact does not repeat a transaction that has committed',
+        )
+        return ts === undefined ? [] : [{ ...attempt, ts, hasRecord: recordTs !== undefined }]
       })
       .sort((left, right) => Number(left.ts - right.ts))
-    const modelAt = (ts: bigint, without?: Transaction): Model => {
-      const model: Model = new Map()
-      for (const other of committed)
-        if (other.ts <= ts && other.txn !== without) for (const write of other.writes) applyTo(model)(...write)
-      return model
-    }
-    for (const { txn, ts, isSerializable, steps, results } of committed) {
-      count(isSerializable ? 'serializable commits' : 'snapshot commits')
-      if (!isSerializable) continue
-      const model = modelAt(ts, txn)
-      const [seen, replayed] = [results, steps.map(step => step.replay(model))].map(all => JSON.stringify(all))
-      const what = `${txn.startTs} committed at ${ts}: ${steps.map(({ text }) => text).join('; ')}`
-      assert.ok(
-        seen === replayed,
-        `a serializable transaction reads the same at its commit: ${what} read ${seen}, not ${replayed}`,
+    const model: Model = new Map()
+    for (const ts of new Set(committed.map(one => one.ts))) {
+      const tied = committed.filter(one => one.ts === ts)
+      const writers = tied.filter(({ hasRecord }) => hasRecord)
+      const before = new Map(model)
+      for (const writer of writers) applyWrites(model, writer)
+      if (writers.length > 1) count('ties')
+      const misreads = (among: readonly Committed[], at: Model): string =>
+        among.flatMap(one => misreadOf(one, at) ?? []).join(' and ')
+      const rule = 'a serializable transaction reads the same at its commit'
+      if (!hasSerialOrder(writers, before))
+        assert.fail(
+          `${rule}: ${misreads(writers, before) || `${writers.map(textOf).join(' and ')} have no serial order`}`,
+        )
+      if (
+        writers.some(one =>
+          writers.some(other => other !== one && misreadOf(one, applyWrites(new Map(before), other)) !== undefined),
+        )
       )
+        count('ties whose order matters')
+      // A snapshot has all commits at its timestamp.
+      const misread = misreads(
+        tied.filter(({ hasRecord }) => !hasRecord),
+        model,
+      )
+      assert.ok(misread === '', `${rule}: ${misread}`)
+      for (const { isSerializable } of tied) count(isSerializable ? 'serializable commits' : 'snapshot commits')
     }
     const final: Model = new Map(stored.map(({ key, value }) => [fromUtf8(key), fromUtf8(value)]))
     for (const row of rows) final.set(`row/${row.id}`, JSON.stringify(row))
-    assert.deepEqual(final, modelAt(snapshot.ts!), 'the replay ends with the stored data')
+    assert.deepEqual(final, model, 'the replay ends with the stored data')
     count('merges', world().logged.get('merge.grown') ?? 0)
     if (world().latestSafePoint() > (committed[0]?.ts ?? 0n)) count('seeds in which GC passed a commit')
   }
