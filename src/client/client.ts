@@ -25,12 +25,15 @@ import type { ReadOptions } from './raw-client.js'
 import { openRouter } from './routing/router.js'
 import type { Router } from './routing/router.js'
 import type { StorePool } from './routing/store-pool.js'
+import { limitArguments } from './surplus-arguments.js'
 import type { Tracing } from './tracing.js'
 import type { CommitTsOption, Committed } from './txn/get-options.js'
-import type { LargeTransaction } from './txn/large-transaction.js'
+import { LargeTransaction } from './txn/large-transaction.js'
 import type { TxnTicket, TxnTicketJson } from './txn/errors.js'
-import type { Snapshot, SnapshotOptions } from './txn/snapshot.js'
-import type { Transaction, TxnOptions } from './txn/transaction.js'
+import { Snapshot } from './txn/snapshot.js'
+import type { SnapshotOptions } from './txn/snapshot.js'
+import { Transaction } from './txn/transaction.js'
+import type { TxnOptions } from './txn/transaction.js'
 import type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from './txn/watch.js'
 import { TxnClient } from './txn/txn-client.js'
 import type { AddOptions, BeginLargeOptions, TransactOptions, TxnFate } from './txn/txn-client.js'
@@ -81,7 +84,7 @@ export interface ClientParts {
   readonly aborts?: AbortWatch
   /** Called once, as the last step of `close`, to release resources that were opened for this client. */
   readonly onClose?: () => void
-  /** Receives each warning about the program's mistakes once. Default: they are dropped. */
+  /** Receives each warning once. Default: they are dropped. */
   readonly onWarning?: WarningSink | undefined
   /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
   readonly hasV1Ttl?: () => Promise<boolean>
@@ -352,3 +355,28 @@ export class KarstClient {
     this.#onClose?.()
   }
 }
+
+limitArguments(KarstClient, 'throws', {
+  begin: 1,
+  beginLarge: 1,
+  snapshot: 2,
+  watch: [1, 'put the range and the options into one object'],
+  election: [1, 'pass the options to campaign'],
+})
+limitArguments(KarstClient, 'rejects', {
+  transact: 2,
+  add: 3,
+  lock: 2,
+  tryLock: 2,
+  withLock: 3,
+  fateOf: 2,
+  destroyKeys: 2,
+  destroyRange: 2,
+})
+for (const reader of [Snapshot, Transaction, LargeTransaction]) {
+  limitArguments<Record<'scan' | 'reverseScan', unknown>>(reader, 'throws', { scan: 2, reverseScan: 2 })
+  limitArguments<Record<'get' | 'batchGet', unknown>>(reader, 'rejects', { get: 2, batchGet: 2 })
+}
+limitArguments(Transaction, 'throws', { put: 3, insert: 3 })
+limitArguments(Transaction, 'rejects', { add: 3, getForUpdate: 2, lock: 2 })
+limitArguments(LargeTransaction, 'rejects', { put: 3 })

@@ -26,6 +26,7 @@ import { RawScan, outcomeError, ownValue, upper } from './raw-scan.js'
 import { withTimeLeft } from './routing/region-call.js'
 import type { Build, CallKind, CallSettings, Outcome } from './routing/region-call.js'
 import type { Router } from './routing/router.js'
+import { hasSurplus, limitArguments } from './surplus-arguments.js'
 import { withBytes } from './flow/store-window.js'
 import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './values/typed-values.js'
 import { familyOf, familyOfRange } from './values/value-keys.js'
@@ -100,7 +101,6 @@ const names = {
     value: true,
     ttlSeconds: true,
   }),
-  tuple: optionNames<object>('a [key, value] pair of raw.batchPut', {}),
   batchDelete: writeOptionNames<WriteOptions>('raw.batchDelete', writeFields),
   scan: optionNames<ScanOptions>('a raw scan', { ...readFields, limit: true, keysOnly: true, pageRows: true }),
   deleteRange: writeOptionNames<WriteOptions>('raw.deleteRange', writeFields),
@@ -196,6 +196,7 @@ export class RawClient {
   }
 
   async #putValue(key: RawKeyInput, value: unknown, options: PutOptions | undefined): Promise<unknown> {
+    this.#warnings.checkOptions(names.put, options)
     checkOptions(options)
     const [ownKey, ownOptions] = [toBytes(key, 'a key'), { ...options }]
     const { bytes, checking } = encodeValue(key, value, this.#warnings)!
@@ -431,6 +432,12 @@ export class RawClient {
     } catch (error) {
       return Promise.reject(error as Error)
     }
+    // `#cas` would delete the key.
+    if (value === undefined && familyOf(key) === undefined) {
+      return Promise.reject(
+        new InvalidArgumentError(`${known.owner} needs a value: to delete a key, use compareAndDelete`),
+      )
+    }
     if (familyOf(key) !== undefined) return inCaller(this.#swapValue(key, expected, value, options))
     return this.#cas(key, expected as Bytes | undefined, value === noValue ? undefined : (value as Bytes), options)
   }
@@ -518,8 +525,12 @@ export class RawClient {
     if (typeof pair !== 'object' || (pair as object | null) === null) {
       throw new InvalidArgumentError('a pair must be [key, value] or { key, value }')
     }
-    if (isTuple(pair)) this.#warnings.checkOptions(names.tuple, (pair as readonly unknown[])[2])
-    else this.#warnings.checkOptions(names.pair, pair)
+    if (!isTuple(pair)) this.#warnings.checkOptions(names.pair, pair)
+    else if (hasSurplus(pair, 2)) {
+      throw new InvalidArgumentError(
+        `a pair must be [key, value], not ${pair.length} elements: for an expiry, write { key, value, ttlSeconds }`,
+      )
+    }
     const {
       key,
       value,
@@ -548,6 +559,21 @@ export class RawClient {
     return { kind, timeoutMs: toTimeoutMs(timeoutMs), signal }
   }
 }
+
+limitArguments(RawClient, 'throws', { scan: 2, reverseScan: 2 })
+limitArguments(RawClient, 'rejects', {
+  get: 2,
+  put: 3,
+  delete: 2,
+  getTtl: 2,
+  compareAndSwap: 4,
+  putIfAbsent: 3,
+  compareAndDelete: 3,
+  batchGet: 2,
+  batchPut: 2,
+  batchDelete: 2,
+  deleteRange: 2,
+})
 
 const isTuple = (pair: PutPair): pair is Extract<PutPair, readonly unknown[]> => Array.isArray(pair)
 

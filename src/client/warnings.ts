@@ -1,17 +1,14 @@
 /**
- * Warnings about a program's mistakes.
+ * The check of options objects, and the client's few warnings.
  *
- * Some mistakes, such as a misspelt option, cannot be errors, because released programs contain them and must keep running. The client
- * reports each of them once. It does not emit process warnings itself: it also runs in the simulator, which must see no real I/O, so
- * the code that creates the client supplies the function that emits them.
- *
- * The exception is a `fence` that a call would ignore. The program relies on it to protect its data, so the call is refused.
+ * An option that a call would ignore is refused: the program relies on it for an expiry, a unique index or a fence. The client does not
+ * emit process warnings itself. It also runs in the simulator, which must see no real I/O, so its creator supplies that function.
  */
 import { nearestName } from '../common/did-you-mean.js'
+import { checkOptions } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 
 export type WarningCode =
-  | 'KARST_UNKNOWN_OPTION'
   | 'KARST_DROPPED_CONDITION'
   | 'KARST_V1_KEYSPACE'
   | 'KARST_MISSING_INDEX'
@@ -22,11 +19,13 @@ export type WarningSink = (code: WarningCode, text: string) => void
 
 /** The fields that an options object may have. */
 export interface OptionNames {
-  /** What takes the options, for the warning: `raw.put`. */
+  /** What takes the options, for the error: `raw.put`. */
   readonly owner: string
   readonly names: ReadonlySet<string>
-  /** The call must not fail, and has nothing to protect. */
-  readonly ignoresFence?: boolean
+  /** The call never fails, and takes no option on which a program could rely. */
+  readonly ignoresAll?: boolean
+  /** `keys.forEach(method)` passes an index in place of the options. */
+  readonly ignoresIndex?: boolean
   /** A lock in place of these options is meant as a fence, and not only as the source of a `signal`. */
   readonly writes?: boolean
 }
@@ -45,19 +44,54 @@ export const writeOptionNames = <T>(owner: string, fields: FieldsOf<T>): OptionN
   writes: true,
 })
 
-/** The most warnings with one code. It bounds the memory and the output of a program that passes data as options. */
-export const warningsMax = 256
+/** The most warnings with one code. */
+const warningsMax = 256
 const nameCharsMax = 64
 
-export function unknownOptionText({ owner, names }: OptionNames, name: string): string {
-  const meant = nearestName(name, [...names])
-  const advice =
-    meant !== undefined
-      ? `did you mean "${meant}"?`
-      : names.size === 0
-        ? 'it takes no options'
-        : `it takes ${[...names].join(', ')}`
-  return `${owner} ignores the unknown option ${JSON.stringify(name)}: ${advice}`
+/** Options that programs pass to the wrong call, each with its right place. */
+const places: readonly (readonly [name: RegExp, advice: string])[] = [
+  [/^(ttl(Seconds)?$|expir)/, 'only raw keys expire, as in client.raw.put(key, value, { ttlSeconds })'],
+  [/^(isolation|pessimistic)$/, 'pass it to transact or begin'],
+  [/^(keyspace|tls)$/, 'pass it to connect'],
+]
+
+function adviceFor({ names }: OptionNames, name: string): string {
+  const hasTtl = names.has('ttlSeconds') || names.has('ttlMs')
+  const place = hasTtl && /^(ttl|expir)/.test(name) ? undefined : places.find(([pattern]) => pattern.test(name))
+  if (place !== undefined) return place[1]
+  const [firstWord] = /^[a-z]{3,}/.exec(name) ?? []
+  const meant = nearestName(name, [...names]) ?? [...names].find(one => firstWord && one.startsWith(firstWord))
+  if (meant !== undefined) return `did you mean "${meant}"?`
+  return names.size === 0 ? 'it takes no options' : `it takes ${[...names].join(', ')}`
+}
+
+function unknownOption(known: OptionNames, field: string): InvalidArgumentError {
+  const name = field.slice(0, nameCharsMax)
+  return new InvalidArgumentError(`${known.owner} has no option ${JSON.stringify(name)}: ${adviceFor(known, name)}`)
+}
+
+/** The fields and getters that an object inherits, except those of `Object.prototype`. A class's methods are not among them. */
+function inheritedFields(options: object): string[] {
+  const prototype = Object.getPrototypeOf(options) as object | null
+  if (prototype === null || (Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'hasOwnProperty')))
+    return []
+  const fields = Object.entries(Object.getOwnPropertyDescriptors(prototype))
+    .filter(([, { enumerable, value }]) => enumerable === true || typeof value !== 'function')
+    .map(([name]) => name)
+  return [...fields, ...inheritedFields(prototype)].filter(name => !Object.hasOwn(options, name))
+}
+
+/** Calls copy their options, and a copy has only the object's own fields. @throws InvalidArgumentError */
+function checkInherited(known: OptionNames, options: Fields): void {
+  const kind = Object.prototype.toString.call(options).slice('[object '.length, -1)
+  if (kind !== 'Object' && kind !== 'Module') {
+    const advice = kind === 'AbortSignal' ? ': pass { signal }' : ''
+    throw new InvalidArgumentError(`${known.owner} takes its options as a plain object, and got this: ${kind}${advice}`)
+  }
+  const field = inheritedFields(options).find(name => options[name] !== undefined)
+  if (field === undefined) return
+  if (!known.names.has(field)) throw unknownOption(known, field)
+  throw new InvalidArgumentError(`${known.owner} got an inherited option "${field}": copy it into a plain object`)
 }
 
 type Fields = Readonly<Record<string, unknown>>
@@ -88,8 +122,8 @@ function hasFences(enforced: unknown, given: unknown): boolean {
   return wanted.length > 0 && wanted.every(one => [enforced].flat().some(own => isSameFence(own, one)))
 }
 
-function requireEnforced({ owner, names, ignoresFence }: OptionNames, enforced: unknown, given: unknown): void {
-  if (ignoresFence === true || hasFences(enforced, given)) return
+function requireEnforced({ owner, names }: OptionNames, enforced: unknown, given: unknown): void {
+  if (hasFences(enforced, given)) return
   if (names.has('fence'))
     throw new InvalidArgumentError(`${owner} got a lock outside its option fence: pass { fence: lock }`)
   throw new InvalidArgumentError(
@@ -124,42 +158,56 @@ export class Warnings {
     if (this.#isNew(code, text)) this.#sink(code, text)
   }
 
-  /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. @throws InvalidArgumentError */
-  // Hot path: valid options cost one set lookup per field, and no allocation.
+  /**
+   * Refuses options that the call would ignore. An unknown field whose value is undefined sets nothing, so it passes.
+   * Hot path: valid options cost one set lookup per field, and no allocation.
+   * @throws InvalidArgumentError
+   */
   checkOptions(known: OptionNames, options: unknown): void {
-    if (typeof options !== 'object' || ArrayBuffer.isView(options)) return
-    if (Array.isArray(options)) {
-      if (looksLikeFences(options)) requireEnforced(known, this.#fences, options)
-      return
+    if (options === undefined || options === null || known.ignoresAll === true) return
+    if (typeof options !== 'object') {
+      if (typeof options === 'number' && known.ignoresIndex === true) return
+      if (known.names.size === 0) throw new InvalidArgumentError(`${known.owner} got an argument too many: remove it`)
+      return checkOptions(options as never)
     }
-    for (const field in options) {
-      if (known.names.has(field)) continue
-      this.#checkFence(known, field, options as Fields)
-      const name = field.slice(0, nameCharsMax)
-      if (this.#isNew('KARST_UNKNOWN_OPTION', `${known.owner} ${name}`))
-        this.#sink('KARST_UNKNOWN_OPTION', unknownOptionText(known, name))
+    if (Object.getPrototypeOf(options) !== Object.prototype) {
+      if (Array.isArray(options) && looksLikeFences(options)) return requireEnforced(known, this.#fences, options)
+      if (looksLikeFence(options)) return this.#checkLock(known, options as Fields)
+      checkInherited(known, options as Fields)
     }
+    for (const field in options) if (!known.names.has(field)) this.#checkUnknown(known, field, options as Fields)
   }
 
-  /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields, so that no other call reports them */
+  /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields */
   knownOptions<T extends object | undefined>(known: OptionNames, options: T): T {
-    if (typeof options !== 'object' || (options as object | null) === null) return options
     this.checkOptions(known, options)
+    if (typeof options !== 'object' || (options as object | null) === null) return options
     const given = options as Readonly<Record<string, unknown>>
     return Object.fromEntries([...known.names].filter(name => name in given).map(name => [name, given[name]])) as T
   }
 
-  /** Refuses an unknown field that is meant as a fence. */
-  #checkFence(known: OptionNames, field: string, options: Fields): void {
-    const takesFence = known.names.has('fence')
-    const enforced = takesFence ? options['fence'] : this.#fences
+  /** An unknown field passes only if it sets nothing, or repeats a fence that the call enforces anyway. */
+  #checkUnknown(known: OptionNames, field: string, options: Fields): void {
     const value = options[field]
-    if (field === 'fence' || looksLikeFences(value)) requireEnforced(known, enforced, value)
-    if (field !== 'token') return
-    // A Lock is a valid `{ signal }`, and released programs may pass it as that to a call that writes nothing.
-    const isSignal = !takesFence && known.writes !== true && known.names.has('signal') && 'signal' in options
-    if ((looksLikeFence(options) && !isSignal) || (takesFence && typeof value === 'bigint'))
-      requireEnforced(known, enforced, options)
+    // `fence: undefined` is what a failed `tryLock` leads to.
+    if (field === 'fence' || looksLikeFences(value))
+      return requireEnforced(known, this.#enforced(known, options), value)
+    if (value === undefined || !Object.hasOwn(options, field)) return
+    const isToken = field === 'token' && known.names.has('fence') && typeof value === 'bigint'
+    if (isToken || ((field === 'name' || field === 'token') && looksLikeFence(options)))
+      return this.#checkLock(known, options)
+    throw unknownOption(known, field)
+  }
+
+  /** A Lock in place of the options is a valid `{ signal }` for a call that writes nothing. Any other call takes it as a fence. */
+  #checkLock(known: OptionNames, lock: Fields): void {
+    const isRead = !known.names.has('fence') && known.writes !== true
+    if (!(isRead && known.names.has('signal') && 'signal' in lock))
+      requireEnforced(known, this.#enforced(known, lock), lock)
+  }
+
+  #enforced(known: OptionNames, options: Fields): unknown {
+    return known.names.has('fence') ? options['fence'] : this.#fences
   }
 
   #isNew(code: WarningCode, key: string): boolean {

@@ -260,7 +260,7 @@ test('a fence in any other form is refused, unless the call is fenced', async t 
     await t.rejects(client.transact(write, { fence: lock, ...second } as never), refusedFence)
   await t.resolves(client.transact(write, { fence: [lock.toJSON()], lock } as never))
   await t.resolves(client.transact(write, { fence: lock, token } as never))
-  await t.resolves(client.transact(write, { user: { name, token: '123456' } } as never))
+  await t.rejects(client.transact(write, { user: { name, token: '123456' } } as never), /has no option "user"/)
   await t.resolves(client.snapshot().get('forms', lock), 'a lock still passes its signal')
 })
 

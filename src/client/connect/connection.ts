@@ -45,7 +45,7 @@ export interface ConnectionOptions {
   /** The name by which `keyspace` was found. */
   readonly keyspaceName?: string
   readonly allowV1Keys?: boolean
-  /** Receives the warnings about the program's mistakes. Default: they are process warnings. */
+  /** Receives the client's warnings. Default: they are process warnings. */
   readonly onWarning?: WarningSink
   readonly readFrom?: ReadFrom
   readonly isolation?: Isolation
@@ -208,11 +208,17 @@ const warnOfForgotten: LogSink = (_, __, event, fields) => {
 }
 
 /** @throws InvalidArgumentError */
-function toPdAddresses(pd: unknown): string[] {
+function toPdAddresses({ pd, tls }: { readonly pd: unknown; readonly tls?: unknown }): string[] {
   const given: unknown = typeof pd === 'string' ? pd.split(',') : pd
   if (!Array.isArray(given) || !given.every(address => typeof address === 'string')) {
     throw new InvalidArgumentError(
       "connect needs the address of a PD member: connect('127.0.0.1:2379') or connect({ pd: ['127.0.0.1:2379'] })",
+    )
+  }
+  const secure = given.find(address => /^\s*https:/i.test(address))
+  if (secure !== undefined && !tls) {
+    throw new InvalidArgumentError(
+      `pd: "${secure}" asks for TLS, but connect has no option tls: pass tls: { caPath, certPath, keyPath }, or remove https://`,
     )
   }
   const addresses = given.map(address => withoutScheme(address.trim())).filter(address => address !== '')
@@ -237,9 +243,12 @@ export function connect(options: ConnectOptions): Promise<KarstClient>
 export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient> {
   const isAddresses = typeof first !== 'object' || first === null || Array.isArray(first)
   if (isAddresses) checkOptions(rest)
+  processWarnings.checkOptions(connectNames, rest)
+  if (rest !== undefined && (!isAddresses || (rest as Partial<ConnectOptions>).pd !== undefined))
+    throw new InvalidArgumentError('connect takes (addresses, options) or ({ pd, ...options }): give each option once')
   const options = (isAddresses ? { ...rest, pd: first } : first) as ConnectOptions
   processWarnings.checkOptions(connectNames, options)
-  const pdAddresses = toPdAddresses(options.pd)
+  const pdAddresses = toPdAddresses(options)
   const { keyspace, allowV1Keys, readFrom, isolation, labels, signal, timeoutMs = defaultTimeoutMs } = options
   checkSignal(signal)
   if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })

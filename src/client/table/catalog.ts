@@ -46,7 +46,7 @@ export function checkCount<T>(items: T[], limit: 'columnsMax' | 'indexesMax' | '
 
 /** @returns a validated copy @throws InvalidArgumentError, LimitExceededError */
 export function checkDefinition(definition: TableDefinition, warnings?: Warnings): Declared {
-  warnings?.checkOptions(tableNames, definition)
+  if (isRecord(definition)) warnings?.checkOptions(tableNames, definition)
   if (!isRecord(definition) || !isRecord(definition.columns) || !isRecord(definition.indexes ?? {})) {
     throw new InvalidArgumentError(
       'a table definition is an object with a name, columns, a primaryKey and optionally indexes',
@@ -92,11 +92,14 @@ export function checkIndex(
   given: IndexDefinition,
   warnings: Warnings | undefined,
 ): DeclaredIndex {
-  warnings?.checkOptions(indexNames, given)
+  if (isRecord(given)) warnings?.checkOptions(indexNames, given)
   if (checkName(name, 'an index') === 'primary')
     throw new InvalidArgumentError('the index name primary is reserved for the primary key')
   const columns = checkKey(isRecord(given) && given.columns, `index ${name} of table ${table.name}`, table.columns)
-  return [name, columns, Boolean(given.unique)]
+  const { unique = false } = given
+  if (typeof unique !== 'boolean')
+    throw new InvalidArgumentError(`unique of index ${name} must be true or false, not ${describe(unique)}`)
+  return [name, columns, unique]
 }
 
 /** Creates the table, or checks the definition against the stored one and adds its new nullable columns. */

@@ -1,6 +1,7 @@
 /** The typed expressions that `where`, `select` and `aggregate` build. */
 import { shareClasses } from '../copies.js'
 import { InvalidArgumentError } from '../errors.js'
+import { hasSurplus, limitArguments } from '../surplus-arguments.js'
 import type { BuiltConditions } from './built-conditions.js'
 import { prefixEnd } from './keys.js'
 import {
@@ -44,7 +45,12 @@ export class Aggregate<T> {
 }
 
 /** The number of rows. */
-export const count = (): Aggregate<number> => new Aggregate('count', constantTerm('integer', 1))
+export function count(): Aggregate<number>
+export function count(...surplus: unknown[]): Aggregate<number> {
+  if (hasSurplus(surplus, 0))
+    throw new InvalidArgumentError('count takes no arguments: to count the values of a column, write row.price.count()')
+  return new Aggregate('count', constantTerm('integer', 1))
+}
 
 /** A value of type T that the stores compute for each row. */
 export class Expr<T> {
@@ -197,4 +203,30 @@ function computed(operator: string, operation: string, { term }: Numeric, other:
   return typedCall(operator, args[0]!.type, args)
 }
 
+limitArguments(Expr, 'throws', {
+  eq: [1, 'for several values, write in([a, b])'],
+  ne: [1, 'for several values, write in([a, b]).not()'],
+  lt: 1,
+  lte: 1,
+  gt: 1,
+  gte: 1,
+  between: 2,
+  in: [1, 'write in([a, b])'],
+  isNull: 0,
+  isNotNull: 0,
+  and: [1, 'write a.and(b).and(c)'],
+  or: [1, 'write a.or(b).or(c)'],
+  not: [0, 'write a.and(b.not())'],
+  startsWith: 1,
+  like: 1,
+  plus: 1,
+  minus: 1,
+  times: 1,
+  dividedBy: 1,
+  count: 0,
+  sum: 0,
+  avg: 0,
+  min: 0,
+  max: 0,
+})
 shareClasses({ Aggregate })

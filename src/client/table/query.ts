@@ -1,6 +1,7 @@
 /** The query builder. Each method returns a new query, so a query can be extended and run many times. */
 import { checkOptions } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
+import { hasSurplus, limitArguments } from '../surplus-arguments.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import type { Transaction } from '../txn/transaction.js'
 import { optionNames } from '../warnings.js'
@@ -150,6 +151,8 @@ export class Query<Row> extends QueryRows<Row> {
     build: (row: Fields<Row>) => Shape,
   ): Query<Computed<Shape>>
   select(...args: unknown[]): Query<never> {
+    if (typeof args[0] === 'function' && hasSurplus(args, 1))
+      throw new InvalidArgumentError('select takes names or one function: return all columns from that function')
     const fields =
       typeof args[0] !== 'function'
         ? this.#named(args)
@@ -180,7 +183,12 @@ export class Query<Row> extends QueryRows<Row> {
   groupBy<Name extends keyof Row & string>(...names: Name[]): Groups<Row, Picked<Row, Name>> {
     const keys = this.#named(names)
     for (const term of keys.values()) comparable(term, 'groupBy')
-    return { aggregate: build => this.#aggregated(keys, build) }
+    return {
+      aggregate: (build, ...surplus: unknown[]) => {
+        if (hasSurplus(surplus, 0)) throw new InvalidArgumentError(`aggregate takes one argument: ${oneFunction}`)
+        return this.#aggregated(keys, build)
+      },
+    }
   }
 
   /** Aggregates all rows. The result has exactly one row, even if the table has none. */
@@ -233,6 +241,17 @@ export class Query<Row> extends QueryRows<Row> {
     )
   }
 }
+
+const oneFunction = 'return all aggregates from one function'
+const oneOrder = [2, 'call orderBy once for each key'] as const
+limitArguments(QueryRows, 'throws', { limit: [1, 'there is no offset, so continue with a condition'], forUpdate: 1 })
+limitArguments(AggregateQuery, 'throws', { orderBy: oneOrder })
+limitArguments(Query, 'throws', {
+  where: [1, 'write where(a).where(b), or combine the conditions with .and()'],
+  orderBy: oneOrder,
+  useIndex: 1,
+  aggregate: [1, oneFunction],
+})
 
 /** The expressions in the result of a callback. */
 const termsIn = (result: unknown): Term[] =>

@@ -4,6 +4,7 @@ import { foreignFunction, shareFunction } from '../copies.js'
 import { InvalidArgumentError } from '../errors.js'
 import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
+import { limitArguments } from '../surplus-arguments.js'
 import { toTxnKey } from '../txn/keys.js'
 import { Snapshot } from '../txn/snapshot.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
@@ -388,6 +389,19 @@ export class Table<Row, Key extends keyof Row> {
     return namedValues(this.#layout.columns, row.get) as Row
   }
 }
+
+limitArguments(Table, 'throws', { query: 2, watch: 1 })
+limitArguments(Table, 'rejects', {
+  insert: [3, 'pass several rows as an array'],
+  upsert: [3, 'pass several rows as an array'],
+  get: 3,
+  getForUpdate: 3,
+  update: 4,
+  delete: 3,
+  addIndex: 3,
+  dropIndex: 2,
+  copyFrom: 2,
+})
 
 /** Reads a column's value, ignoring inherited properties, because a column may have a name such as `constructor`. */
 const ownValue = (values: Readonly<Record<string, unknown>>, name: string): unknown =>

@@ -110,11 +110,11 @@ export const txnNames = {
   batchGet: optionNames<TxnReadOptions>('batchGet', txnReadFields),
   put: optionNames<object>('txn.put', {}),
   insert: optionNames<object>('txn.insert', {}),
-  delete: optionNames<object>('txn.delete', {}),
+  delete: { ...optionNames<object>('txn.delete', {}), ignoresIndex: true },
   getForUpdate: optionNames<LockOptions>('txn.getForUpdate', lockFields),
   lock: optionNames<LockOptions>('txn.lock', lockFields),
   commit: writeOptionNames<ReadOptions>('txn.commit', readFields),
-  rollback: { ...optionNames<object>('txn.rollback', {}), ignoresFence: true },
+  rollback: { ...optionNames<object>('txn.rollback', {}), ignoresAll: true },
 } as const
 
 const lockTtlMsMin = 1_000

@@ -1,6 +1,7 @@
 import { concatBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { RawKey, TxnKey } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
+import { limitArguments } from '../surplus-arguments.js'
 import { text } from './key-elements.js'
 import type { KeyElement } from './key-elements.js'
 import type { KeyCursor } from './tuple-encoding.js'
@@ -99,6 +100,8 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
     return values as unknown as T
   }
 }
+
+limitArguments(TypedKeys, 'throws', { withValues: [1, 'pass a schema and its options to codecs.json'] })
 
 /** Defines typed keys for `client.raw`. The compiler rejects them in transactions. */
 export function rawKeys<T extends readonly unknown[]>(name: string, ...elements: Elements<T>): TypedKeys<RawKey, T> {

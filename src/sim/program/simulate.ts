@@ -59,7 +59,7 @@ export async function simulate<S = undefined>(
 ): Promise<SimulationReport> {
   const settings = toSettings(options, seedFromOutside())
   processWarnings.checkOptions(clientNames, settings.client)
-  processWarnings.checkOptions(scenarioNames, scenario)
+  if (typeof scenario === 'object') processWarnings.checkOptions(scenarioNames, scenario)
   // A simulated cluster starts empty and has no clients of API V1, so there is nothing to refuse.
   if (settings.client.keyspace === v1Keyspace && settings.client.allowV1Keys !== true)
     processWarnings.warn('KARST_V1_KEYSPACE', v1KeyspaceWarning)

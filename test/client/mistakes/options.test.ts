@@ -1,10 +1,9 @@
 import t from 'tap'
-import { warningsMax } from '../../../src/client/warnings.js'
-import { connect, openTable, startCluster } from '../../../src/index.js'
+import { codecs, connect, count, openTable, rawKeys, startCluster } from '../../../src/index.js'
 import { simulate } from '../../../src/sim/program/simulate.js'
 import type { Stage } from '../../../src/sim/program/simulate.js'
 import { useSteadyClock } from '../../steady-clock.js'
-import { oneStore, orderOf, ordersDefinition, processWarningsOf, text, warnedClient } from './warned-client.js'
+import { oneStore, orderOf, ordersDefinition, warnedClient } from './warned-client.js'
 
 useSteadyClock()
 const cluster = await oneStore()
@@ -13,8 +12,8 @@ const wrong = (options: object) => options as never
 const call = <T>(target: T, method: keyof T, ...args: unknown[]): unknown =>
   Reflect.apply(target[method] as () => unknown, target, args)
 
-await t.test('every call reports an unknown field once and still runs, but none ignores a fence', async t => {
-  const { client, warnings } = warnedClient(cluster)
+await t.test('every call refuses an unknown field, also an inherited one, unless it is undefined', async t => {
+  const { client } = warnedClient(cluster)
   const { raw } = client
   const orders = await openTable(client, ordersDefinition)
   const [txn, large, snapshot] = [client.begin(), client.beginLarge(), client.snapshot()]
@@ -29,8 +28,8 @@ await t.test('every call reports an unknown field once and still runs, but none 
     options => raw.compareAndDelete('k', 'v', options),
     options => raw.batchGet(['k'], options),
     options => raw.batchPut([['k', 'v']], options),
-    options => raw.batchPut([{ key: 'k', value: 'v', ...(options as object) }]),
-    options => raw.batchPut([wrong(['k', 'v', options])]),
+    options => raw.batchPut([Object.assign(options, { key: 'k', value: 'v' })]),
+    options => raw.put(rawKeys('k').withValues(codecs.text).key(), 'v', options),
     options => raw.batchDelete(['k'], options),
     options => raw.deleteRange({ prefix: 'k' }, options),
     options => raw.scan({}, options).toArray(),
@@ -58,9 +57,9 @@ await t.test('every call reports an unknown field once and still runs, but none 
     options => txn.lock(['k'], options),
     options => client.begin().commit(options),
     options => client.beginLarge().commit(options),
-    options => call(client.begin(), 'rollback', options),
+    options => client.add('counter', 1, options),
     options => openTable(client, ordersDefinition, options),
-    options => openTable(client, { ...ordersDefinition, ...(options as object) }),
+    options => openTable(client, Object.assign(options as object, ordersDefinition)),
     options => orders.insert(txn, orderOf(id++), options),
     options => orders.get(txn, { id: 2 }, options),
     options => orders.getForUpdate(txn, { id: 2 }, options),
@@ -71,10 +70,17 @@ await t.test('every call reports an unknown field once and still runs, but none 
     options => orders.query(txn).first(options),
     options => orders.query(snapshot).count(options),
   ]
-  for (const [at, run] of calls.entries()) {
-    for (let round = 0; round < 2; round++) await run(wrong({ [`field${at}`]: 1 }))
-    t.match(warnings.splice(0), { length: 1, 0: new RegExp(`unknown option "field${at}"`) }, String(run))
-    if (String(run).includes('rollback')) continue
+  class WithGetter {
+    get colour(): number {
+      return 1
+    }
+  }
+  for (const run of calls) {
+    for (const options of [{ colour: 1 }, Object.create({ colour: 1 }) as object, new WithGetter()]) {
+      const refusal = { code: 'InvalidArgument', message: /has no option "colour"/ }
+      await t.rejects(async () => await run(wrong(options)), refusal, String(run))
+    }
+    await run(wrong({ colour: undefined }))
     await t.rejects(async () => await run(wrong({ fence: undefined })), { message: /fence/ }, String(run))
   }
   await Promise.all([txn.rollback(), large.rollback()])
@@ -108,24 +114,95 @@ await t.test('a write under a released lock rejects, and a call may repeat the f
   t.equal(await orders.query().count(), 1)
 })
 
-await t.test('the warning names the nearest valid field', async t => {
-  const { client, warnings } = warnedClient(cluster)
-  await client.raw.put('k', 'v', wrong({ ttl: 5, timeout: 1, singal: undefined, colour: 1 }))
-  t.equal(text(await client.raw.get('k')), 'v')
-  call(client.begin(), 'put', 'k', 'v', { ttlSeconds: 5 })
-  const indexes = { byId: wrong({ columns: ['id'], isUnique: true }) }
-  await openTable(client, { name: 'other', columns: { id: 'integer' }, primaryKey: ['id'], indexes })
-  t.same(warnings, [
-    'raw.put ignores the unknown option "ttl": did you mean "ttlSeconds"?',
-    'raw.put ignores the unknown option "timeout": did you mean "timeoutMs"?',
-    'raw.put ignores the unknown option "singal": did you mean "signal"?',
-    'raw.put ignores the unknown option "colour": it takes timeoutMs, signal, retryUndetermined, ttlSeconds, explain',
-    'txn.put ignores the unknown option "ttlSeconds": it takes no options',
-    'an index definition ignores the unknown option "isUnique": did you mean "unique"?',
-  ])
+await t.test('the error names the nearest valid form, and nothing is written', async t => {
+  const { client } = warnedClient(cluster)
+  const { raw } = client
+  const pd = cluster.pdAddresses
+  const table = { name: 'other', columns: { id: 'integer' }, primaryKey: ['id'] } as const
+  const withIndex = (index: object) =>
+    openTable(client, { ...table, indexes: { byId: wrong({ columns: ['id'], ...index }) } })
+  const mistakes: [() => unknown, RegExp][] = [
+    [() => raw.put('new', 'v', wrong({ ttl: 60 })), /^raw.put has no option "ttl": did you mean "ttlSeconds"\?$/],
+    [() => raw.put('new', 'v', wrong({ colour: 1 })), /it takes timeoutMs, signal, retryUndetermined/],
+    [() => raw.put('new', 'v', wrong({ ['x'.repeat(10_000)]: 1 })), /^.{0,300}$/],
+    [() => raw.put('new', 'v', wrong(new Map([['ttlSeconds', 60]]))), /plain object/],
+    [() => raw.put('new', 'v', wrong(new AbortController().signal)), /pass \{ signal \}/],
+    [() => client.transact(txn => call(txn, 'put', 'new', 'v', { ttlSeconds: 60 })), /only raw keys expire/],
+    [() => client.transact(txn => txn.put('new', 'v'), wrong({ isolationLevel: 'snapshot' })), /mean "isolation"/],
+    [() => client.transact(txn => txn.put('new', 'v'), Object.create({ pessimistic: true }) as object), /inherited/],
+    [() => client.begin().get('new', wrong({ isolation: 'snapshot' })), /pass it to transact or begin/],
+    [() => client.lock('new', wrong({ ttl: 5_000 })), /mean "ttlMs"/],
+    [() => withIndex({ uniqe: true }), /mean "unique"/],
+    [() => withIndex({ unique: 'false' }), /true or false/],
+    [() => openTable(client, wrong({ ...table, indices: {} })), /mean "indexes"/],
+    [() => openTable(client, wrong({ ...table, columns: { id: { type: 'integer', unique: true } } })), /use integer/],
+    [() => connect(wrong({ pd, keySpace: 1 })), /mean "keyspace"/],
+    [() => connect(pd, wrong({ ssl: {} })), /mean "tls"/],
+    [() => connect({ pd, tls: wrong({ caFile: 'ca.pem' }) }), /"caFile"/],
+    [() => connect(`https://${pd[0]}`), /asks for TLS/],
+    [() => connect(wrong({ pd }), { keyspace: 1 }), /give each option once/],
+    [() => cluster.client(wrong({ keySpace: 1 })), /mean "keyspace"/],
+    [() => startCluster(wrong({ stores: 0, datadir: 'x' })), /mean "dataDir"/],
+    [() => startCluster(wrong({ stores: 0, ports: { store: [] } })), /mean "stores"/],
+    [() => raw.compareAndSwap('new', undefined, undefined as never), /use compareAndDelete/],
+  ]
+  for (const [run, message] of mistakes)
+    await t.rejects(async () => await run(), { code: 'InvalidArgument', message }, String(run))
+  t.strictSame([await raw.get('new'), await client.snapshot().get('new')], [undefined, undefined])
+  await t.resolves(withIndex({ unique: true }), 'no table was created with another index')
 })
 
-await t.test('options that the client passes on cause no warning', async t => {
+await t.test('a surplus argument or element is refused', async t => {
+  const { client } = warnedClient(cluster)
+  const orders = await openTable(client, ordersDefinition)
+  const query = orders.query()
+  const more = { timeoutMs: 1_000 }
+  const mistakes: [() => unknown, RegExp][] = [
+    [() => client.raw.batchPut([['surplus', 'v'], wrong(['k', 'v', 60])]), /\{ key, value, ttlSeconds \}/],
+    [() => call(client.raw, 'put', 'surplus', 'v', more, { ttlSeconds: 60 }), /at most 3 arguments, and got 4/],
+    [() => call(client.begin(), 'put', 'surplus', 'v', 60), /an argument too many/],
+    [() => call(client.begin(), 'delete', 'a', 'b'), /an argument too many/],
+    [() => call(client.begin(), 'delete', 'a', Buffer.from('b')), /plain object/],
+    [() => call(client.snapshot(), 'scan', {}, more, { limit: 1 }), /at most 2/],
+    [() => call(client, 'watch', { prefix: 'a' }, { withState: true }), /one object/],
+    [() => call(client, 'election', 'a', { ttlMs: 5_000 }), /campaign/],
+    [() => call(orders, 'insert', client.begin(), orderOf(1), orderOf(2)), /no option "id"/],
+    [() => call(rawKeys('k'), 'withValues', codecs.json(), { store: 'input' }), /codecs.json/],
+    [
+      () =>
+        call(
+          query,
+          'where',
+          () => 1,
+          () => 2,
+        ),
+      /where\(a\).where\(b\)/,
+    ],
+    [() => call(query, 'select', () => ({}), 'id'), /one function/],
+    [() => call(query, 'orderBy', 'id', 'asc', 'code'), /once for each key/],
+    [() => call(query, 'limit', 10, 20), /no offset/],
+    [
+      () =>
+        call(
+          query.groupBy('id'),
+          'aggregate',
+          () => ({}),
+          () => ({}),
+        ),
+      /one function/,
+    ],
+    [() => query.where(row => call(row.id, 'eq', 1, 2) as never), /in\(\[a, b\]\)/],
+    [() => query.where(row => call(row.old, 'or', row.old, row.old) as never), /a.or\(b\).or\(c\)/],
+    [() => query.where(row => call(row.code, 'isNull', false) as never), /no arguments/],
+    [() => query.aggregate(row => ({ codes: call({ count }, 'count', row.code) as never })), /price.count/],
+  ]
+  for (const [run, message] of mistakes)
+    await t.rejects(async () => await run(), { code: 'InvalidArgument', message }, String(run))
+  t.equal(await client.raw.get('surplus'), undefined)
+  await t.resolves(call(client.begin(), 'rollback', new Error('from a catch')) as Promise<void>)
+})
+
+await t.test('options that the client passes on are accepted', async t => {
   const { client, warnings } = warnedClient(cluster)
   const read = { timeoutMs: 60_000, signal: new AbortController().signal }
   const orders = await openTable(client, ordersDefinition, read)
@@ -144,45 +221,11 @@ await t.test('options that the client passes on cause no warning', async t => {
   t.same(warnings, [])
 })
 
-await t.test('the warnings are bounded, and do not crowd out other kinds', async t => {
-  const { client, warnings } = warnedClient(cluster)
-  for (let at = 0; at < 2 * warningsMax; at++) client.begin(wrong({ [String(at).padEnd(10_000)]: 1 }))
-  t.equal(warnings.length, warningsMax)
-  t.ok(warnings.every(({ length }) => length < 300))
-  await client.transact(async txn => txn.put('k', (await txn.get('k')) ?? ''), { pessimistic: true })
-  t.match(warnings.at(-1), /getForUpdate/)
-})
-
-await t.test('connect and startCluster emit process warnings, once per process', async t => {
-  const warnings = await processWarningsOf(async () => {
-    for (let round = 0; round < 2; round++) {
-      const client = await connect(wrong({ pd: cluster.pdAddresses, keySpace: 1 }))
-      await client.raw.get('k', wrong({ explains: true }))
-      client.close()
-      await cluster.client(wrong({ label: {} })).raw.get('k', wrong({ explains: true }))
-    }
-    await t.rejects(connect({ pd: cluster.pdAddresses, tls: wrong({ caFile: 'ca.pem' }) }), { code: 'InvalidArgument' })
-    await (await startCluster(wrong({ stores: 0, datadir: 'x', ports: { store: [] } }))).close()
-  })
-  t.match(warnings, {
-    length: 6,
-    0: /^connect .*"keySpace": did you mean "keyspace"/,
-    1: /^raw.get .*"explains": did you mean "explain"/,
-    2: /^cluster.client .*"label": did you mean "labels"/,
-    3: /^tls .*"caFile"/,
-    4: /^startCluster .*"datadir": did you mean "dataDir"/,
-    5: /^ports of startCluster .*"store": did you mean "stores"/,
-  })
-})
-
-await t.test('so does a simulation, without failing its seed', async t => {
+await t.test('a simulation refuses them too', async t => {
   const actor = ({ client }: Stage) => client.raw.put('k', 'v', wrong({ ttlSecs: 1 }))
-  const warnings = await processWarningsOf(() =>
-    simulate(
-      { seeds: 1, faults: false, client: wrong({ timeout: 1 }) },
-      wrong({ actors: [actor, actor], checks: actor }),
-    ),
-  )
-  t.match(warnings, { length: 3, 0: /"timeout": did you mean "timeoutMs"/, 1: /did you mean "check"/, 2: /"ttlSecs"/ })
+  const options = { seeds: 1, faults: false }
+  await t.rejects(simulate({ ...options, client: wrong({ timeout: 1 }) }, actor), /did you mean "timeoutMs"/)
+  await t.rejects(simulate(options, wrong({ actors: [actor], checks: actor })), /did you mean "check"/)
+  await t.rejects(simulate(options, actor), /did you mean "ttlSeconds"/)
   await t.rejects(simulate(wrong({ fault: false }), actor), /Did you mean "faults"/)
 })
