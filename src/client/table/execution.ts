@@ -4,6 +4,8 @@ import { checkOptions, checkSignal } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { AbortedError } from '../errors.js'
 import { newProgress } from '../progress.js'
+import { isSnapshotRead } from '../txn/get-options.js'
+import type { SnapshotReadOption } from '../txn/get-options.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
@@ -19,7 +21,7 @@ import { resultPlan } from './store-plan.js'
 import { toValue, whole } from './values.js'
 import type { Cell, Value } from './values.js'
 
-export interface QueryOptions {
+export interface QueryOptions extends SnapshotReadOption {
   /** The time limit for each request to a store, with its retries. Default: that of the transaction or the client. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
@@ -37,6 +39,7 @@ const queryNames = optionNames<QueryOptions>('a query', {
   concurrency: true,
   bufferRows: true,
   cache: true,
+  snapshot: true,
 })
 
 const concurrencyMax = 64
@@ -57,7 +60,8 @@ export async function* execute(
   const [access, left, { layout }] = [open(), new AbortController(), given]
   const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
   const each = { ...(timeoutMs !== undefined && { timeoutMs }), signal: either }
-  const { keyspace, warnings, plainReads, readSet } = access
+  const { keyspace, warnings, plainReads } = access
+  const readSet = isSnapshotRead(options) ? undefined : access.readSet
   warnings.checkOptions(queryNames, options)
   const own = access.ownWrites(
     wireKeyOf(keyspace, layout.rows.prefix),
@@ -85,9 +89,9 @@ export async function* execute(
     const search = (from: Sources): AsyncGenerator<Cell[][], void> =>
       readSet === undefined ? rowsFrom(from) : serializableRows(from, readSet, rowsFrom)
     let pages: AsyncIterable<Cell[][]>
-    if (aggregation !== undefined) pages = search(sources)
-    else if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search })
-    else pages = plainReads === undefined ? search(sources) : recordingReads(search(sources), sources, plainReads)
+    if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search })
+    else if (readSet !== undefined || plainReads === undefined) pages = search(sources)
+    else pages = recordingReads(search(sources), sources, plainReads)
     for await (const page of access.pages(typedPages(statement, pages))) {
       if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
       yield page

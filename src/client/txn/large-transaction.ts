@@ -36,6 +36,7 @@ import { deadlineOf, pageDeadlines } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { TxnServices } from './transaction.js'
 import { txnNames } from './txn-options.js'
+import type { TxnReadOptions } from './txn-options.js'
 import { valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, Mutation } from './write-buffer.js'
 
@@ -176,10 +177,10 @@ export class LargeTransaction {
 
   // ---- reads: the snapshot of its beginning, with its own writes on top ----
 
-  get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>
-  get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
-  get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
-  get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
+  get(key: UntypedKey, options?: TxnReadOptions): Promise<Uint8Array | undefined>
+  get<V>(key: ValueKey<TxnKey, V, never>, options?: TxnReadOptions): Promise<V | undefined>
+  get(key: Plain<TxnKeyInput>, options?: TxnReadOptions): Promise<Uint8Array | undefined>
+  get(key: TxnKeyInput, options?: TxnReadOptions): Promise<unknown> {
     return this.#use(async () => {
       this.#services.warnings.checkOptions(txnNames.largeGet, options)
       const wire = toTxnKey(this.#services.keyspace, key)
@@ -192,10 +193,10 @@ export class LargeTransaction {
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
-  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
+  batchGet(keys: readonly UntypedKey[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: TxnReadOptions): Promise<ValuesOf<K>>
+  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet(keys: readonly TxnKeyInput[], options?: TxnReadOptions): Promise<unknown> {
     return this.#use(async () => {
       this.#services.warnings.checkOptions(txnNames.batchGet, options)
       checkList(keys, 'keys')

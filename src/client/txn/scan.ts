@@ -10,10 +10,11 @@ import { decodeRows } from '../values/typed-values.js'
 import type { Erased, ValueFamily, ValueKey, ValueRow } from '../values/value-keys.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
+import type { SnapshotReadOption } from './get-options.js'
 
 export const pageRowsDefault = 1_024
 
-export interface TxnScanOptions {
+export interface TxnScanOptions extends SnapshotReadOption {
   /** The maximum number of rows. Default: all. */
   readonly limit?: number
   /** Return keys with empty values. */
@@ -31,6 +32,7 @@ const scanNames = optionNames<TxnScanOptions>('a scan', {
   pageRows: true,
   timeoutMs: true,
   signal: true,
+  snapshot: true,
 })
 
 export type ScanSettings = TxnScanOptions & Required<Pick<TxnScanOptions, 'limit' | 'keysOnly' | 'pageRows'>>

@@ -47,7 +47,7 @@ export interface SnapshotSource {
 export interface ReadAccess {
   readonly keyspace: number
   readonly warnings: Warnings
-  /** Undefined except in a pessimistic transaction. */
+  /** Records the reads that `readSet` does not. Undefined in a snapshot, and with read committed. */
   readonly plainReads: PlainReads | undefined
   /** Undefined except in a serializable transaction. A read through `reads` must add what it depends on. */
   readonly readSet: ReadSet | undefined

@@ -25,7 +25,7 @@ import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
 import type { StaleTime } from './stale-time.js'
 import { txnNames } from './txn-options.js'
-import type { Isolation } from './txn-options.js'
+import type { Isolation, TxnReadOptions } from './txn-options.js'
 import { staleMsMin } from './stale-time.js'
 
 /** What the transactions of one client share. */
@@ -130,14 +130,14 @@ export class Snapshot {
   }
 
   /** @returns undefined if the key does not exist */
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
-  get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>
-  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
-  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>
-  get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
-  get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
-  async get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
+  get(key: Plain<TxnKeyInput>, options: TxnReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: Plain<TxnKeyInput>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
+  get(key: UntypedKey, options?: TxnReadOptions): Promise<Uint8Array | undefined>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & ExplainOption): Promise<Explained<V | undefined>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<V>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options?: TxnReadOptions): Promise<V | undefined>
+  get(key: Plain<TxnKeyInput>, options?: TxnReadOptions): Promise<Uint8Array | undefined>
+  async get(key: TxnKeyInput, options?: TxnReadOptions): Promise<unknown> {
     this.#context.warnings.checkOptions(txnNames.get, options)
     const wire = toTxnKey(this.#context.keyspace, key)
     const deadline = deadlineOf(this.#context, options)
@@ -152,10 +152,10 @@ export class Snapshot {
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
-  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  async batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
+  batchGet(keys: readonly UntypedKey[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: TxnReadOptions): Promise<ValuesOf<K>>
+  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>
+  async batchGet(keys: readonly TxnKeyInput[], options?: TxnReadOptions): Promise<unknown> {
     this.#context.warnings.checkOptions(txnNames.batchGet, options)
     checkList(keys, 'keys')
     const wire = keys.map(key => toTxnKey(this.#context.keyspace, key))

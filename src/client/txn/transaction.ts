@@ -47,7 +47,7 @@ import { pageRange } from './snapshot-reads.js'
 import type { CommitCheck, ReadAccess } from './snapshot-reads.js'
 import { otherCallWaits, Timestamps } from './timestamps.js'
 import { isolationOf, txnNames, withTimeToWait } from './txn-options.js'
-import type { LockOptions, TxnOptions } from './txn-options.js'
+import type { LockOptions, TxnOptions, TxnReadOptions } from './txn-options.js'
 import { requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, TakenLock } from './write-buffer.js'
 
@@ -177,14 +177,14 @@ export class Transaction {
    * Reads a key from the snapshot, or the value that this transaction wrote or locked. A serializable commit checks it again.
    * @returns undefined if the key does not exist
    */
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
-  get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>
-  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
-  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>
-  get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
-  get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
-  get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
+  get(key: Plain<TxnKeyInput>, options: TxnReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: Plain<TxnKeyInput>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
+  get(key: UntypedKey, options?: TxnReadOptions): Promise<Uint8Array | undefined>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & ExplainOption): Promise<Explained<V | undefined>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<V>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options?: TxnReadOptions): Promise<V | undefined>
+  get(key: Plain<TxnKeyInput>, options?: TxnReadOptions): Promise<Uint8Array | undefined>
+  get(key: TxnKeyInput, options?: TxnReadOptions): Promise<unknown> {
     return this.#read(options, async deadline => {
       this.#services.warnings.checkOptions(txnNames.get, options)
       const extras = extrasOf(options)
@@ -212,10 +212,10 @@ export class Transaction {
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
-  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
+  batchGet(keys: readonly UntypedKey[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: TxnReadOptions): Promise<ValuesOf<K>>
+  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet(keys: readonly TxnKeyInput[], options?: TxnReadOptions): Promise<unknown> {
     return this.#read(options, async deadline => {
       this.#services.warnings.checkOptions(txnNames.batchGet, options)
       checkList(keys, 'keys')

@@ -62,7 +62,7 @@ const scan = fc.record({
   op: pick('scan', 'reverseScan'),
   range,
   consume: pick('toArray', 'pages', 'rows', 'first row'),
-  options: optionsOf<Own<ScanOptions & TxnScanOptions>>({
+  options: optionsOf<Own<ScanOptions & Omit<TxnScanOptions, 'snapshot'>>>({
     limit: rarely(pick(0, 1, 2), 2),
     keysOnly: rarely(pick(true), 4),
     pageRows: rarely(pick(1, 2), 2),
