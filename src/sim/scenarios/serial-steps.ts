@@ -126,7 +126,7 @@ const getRow: Draw = ({ random, items }) => {
   }
 }
 
-const put: Draw = ({ random, stamp }) => {
+export const put: Draw = ({ random, stamp }) => {
   const [key, value] = [random.pick(keys), random.chance(0.4) ? undefined : String(stamp)]
   return {
     text: `${key} = ${value}`,
@@ -178,3 +178,6 @@ export const stepKinds = {
   keys: { reads: [get, batchGet, scan, scan], writes: [put, put, put, put, add] },
   table: { reads: [query, query, query, getRow], writes: [putRow] },
 } as const
+
+/** The reads of keys that take no lock. */
+export const plainReads = [batchGet, scan] as const

@@ -20,11 +20,12 @@ import { channelsFrom } from '../cluster/connect-from.js'
 import type { ClusterWorld } from '../cluster/world.js'
 import type { Act, Stage } from '../program/scenario.js'
 import type { BuiltInScenario, ScenarioTools } from './api.js'
-import { applyTo, definition, stepKinds } from './serial-steps.js'
+import { applyTo, definition, plainReads, put, stepKinds } from './serial-steps.js'
 import type { Model, Step } from './serial-steps.js'
 
 const clients = 6
 const transactionsEach = 12
+const [roundsEach, roundMs] = [30, 60]
 
 /** One run of a transaction's body. */
 interface Attempt {
@@ -94,6 +95,30 @@ function application({ count }: ScenarioTools): Act<State> {
       if (committed !== undefined) last!.commitTs = committed.commitTs
     }
     state.running--
+  }
+}
+
+/** Reads keys and writes one in each round. It does not retry, because a retry locks what it has read. */
+function rival({ world }: ScenarioTools): Act<State> {
+  return async function rival({ client, state, random, sleep }) {
+    const items = await openTable(client, definition).catch(tolerate)
+    const untilMs = (offsetMs: number): number => roundMs - ((world().scheduler.now + roundMs - offsetMs) % roundMs)
+    for (let left = roundsEach; items !== undefined && left > 0; left--) {
+      await sleep(untilMs(0))
+      const steps = [random.pick(plainReads), put].map(draw => draw({ random, items, stamp: ++state.stamps }))
+      const txn = client.begin({ isolation: 'serializable', onePc: random.chance(0.9), lockTtlMs: 1_000 })
+      const attempt: Attempt = { txn, isSerializable: true, steps, results: [], writes: new Map() }
+      state.attempts.push(attempt)
+      try {
+        for (const step of steps)
+          attempt.results.push(await step.run(txn, (key, value) => attempt.writes.set(key, value)))
+        await sleep(untilMs(roundMs / 2) + random())
+        attempt.commitTs = await txn.commit({ timeoutMs: 3_000 })
+      } catch (error) {
+        tolerate(error)
+        await txn.rollback()
+      }
+    }
   }
 }
 
@@ -250,5 +275,15 @@ export const serializable: BuiltInScenario<State> = {
     },
     actors: [...Array.from({ length: clients }, () => application(tools)), freezer(tools)],
     check: checker(tools),
+  }),
+}
+
+/** The clients commit at the same instants, and mostly in one phase, so that many share a commit timestamp. */
+export const onePhase: BuiltInScenario<State> = {
+  ...serializable,
+  options: { stores: 3, faultsMs: 1_000 },
+  create: tools => ({
+    ...serializable.create(tools),
+    actors: Array.from({ length: clients }, () => rival(tools)),
   }),
 }

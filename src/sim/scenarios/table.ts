@@ -1,7 +1,7 @@
 import type { BuiltInScenario } from './api.js'
 import { indexes } from './indexes.js'
 import { locks } from './locks.js'
-import { serializable } from './serializable.js'
+import { onePhase, serializable } from './serializable.js'
 
 /** Hides the type of a scenario's state. */
 export const row = <S>(scenario: BuiltInScenario<S>): BuiltInScenario<unknown> => scenario as BuiltInScenario<unknown>
@@ -12,4 +12,5 @@ export const scenarios: Readonly<Record<string, BuiltInScenario<unknown>>> = {
   indexes: row(indexes),
   locks: row(locks),
   serializable: row(serializable),
+  'one-phase': row(onePhase),
 }
