@@ -36,7 +36,7 @@ export class EtcdTarget implements LoadTarget {
     if (operation.kind !== 'txn')
       throw new Error(`etcd's TypeScript client supports only transactions, not ${operation.kind}`)
     const { does, keys: names } = operation as TxnOperation
-    if (does === 'derive') throw new Error("etcd's client does not support derive-3")
+    if (does === 'derive') throw new Error("etcd's client does not support the derive workloads")
     const keys = names.map(name => utf8(name))
     const puts = (): Uint8Array[] =>
       keys.map(key => bytesField(2, message(bytesField(2, etcdPut(key, this.#makeValue())))))

@@ -99,7 +99,7 @@ export async function startGo(plan: GoPlan, leadIn: LeadIn, signal: AbortSignal)
 }
 
 export const goRunsTxns = ({ work, rate }: Cell): boolean =>
-  isTxn(work) && work.name !== 'txn-row' && work.name !== 'derive-3' && rate === 0
+  isTxn(work) && work.name !== 'txn-row' && !work.name.startsWith('derive-') && rate === 0
 
 export function drawOperations({ work }: Cell, settings: RunSettings): GoOperation[] {
   const { records, seconds } = settings

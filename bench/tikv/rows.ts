@@ -160,7 +160,9 @@ export const allTikvRows: readonly TikvRow[] = [
   ...workloads
     .filter(
       work =>
-        isTxn(work) && !['txn-row', 'derive-3'].includes(work.name) && !tikvRows.some(row => row.name === work.name),
+        isTxn(work) &&
+        !['txn-row', 'derive-3', 'derive-spread'].includes(work.name) &&
+        !tikvRows.some(row => row.name === work.name),
     )
     .map(goRow),
 ]

@@ -194,6 +194,7 @@ const txnWorkloads: readonly Workload[] = [
     about: 'transactions that read 2 adjacent keys and write a third; see --vs snapshot',
     ...txns('derive', neighbours(3)),
   },
+  { name: 'derive-spread', about: 'derive-3 with its keys spread over the regions', ...txns('derive', spread(3)) },
   { name: 'commit-1pc', about: 'txn-write-2 with one-phase commit', ...txns('write', neighbours(2)) },
   {
     name: 'commit-async',
