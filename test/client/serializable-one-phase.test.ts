@@ -121,3 +121,24 @@ test('reads that a split has moved to another region are checked there', async t
     await t.rejects(txn.commit(), { name: 'WriteConflictError' }, name)
   }
 })
+
+test('a commit is undetermined while an unanswered prewrite could still arrive and decide it', async t => {
+  const cases: Record<string, readonly [TxnOptions, string]> = {
+    serializable: [{}, 'CommitUndeterminedError'],
+    snapshot: [{ isolation: 'snapshot' }, 'CommitUndeterminedError'],
+    async: [{ isolation: 'snapshot', onePc: false }, 'CommitUndeterminedError'],
+    twoPhases: [{ onePc: false }, 'TimeoutError'],
+  }
+  for (const [name, [options, expected]] of Object.entries(cases)) {
+    const holder = rival.begin({ pessimistic: true })
+    await holder.lock([`doubt/${name}`])
+    let prewrites = 0
+    const txn = clientWith(request => (request === 'KvPrewrite' && ++prewrites === 1 ? 'broken' : 'served')).begin(
+      options,
+    )
+    await txn.get('doubt/in')
+    txn.put(`doubt/${name}`, '')
+    await t.rejects(txn.commit({ timeoutMs: 2_000 }), { name: expected }, name)
+    await holder.rollback()
+  }
+})

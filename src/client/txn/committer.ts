@@ -94,6 +94,10 @@ export class Committer {
    */
   #mayHaveCommitted = false
   #triedOnePc = false
+  /** The mutations of the prewrites that got no response, and may yet arrive. */
+  #unanswered: Set<Mutation> | undefined
+  /** The prewrite has met locks, but its unanswered copies would decide the transaction once those are gone. */
+  #isInDoubt = false
   #primarySentAtMs = Infinity
   /** Set once a prewrite has met a lock. */
   #hotKeys: HotKeys | undefined
@@ -152,9 +156,12 @@ export class Committer {
           this.#plan.minCommitTs ?? tsNext(this.#obtainsTs ? this.#plan.startTs : await this.#calls.timestamp(deadline))
       } else this.#minCommitTs = tsNext(this.#plan.startTs)
       const refusal = await this.#prewrite(deadline)
+      this.#isInDoubt = false
       if (refusal !== undefined) return await this.#giveUp(refusal, deadline)
     } catch (error) {
-      if (!(error instanceof CommitUndeterminedError)) this.#rollBack()
+      if (error instanceof CommitUndeterminedError) throw error
+      if (this.#isInDoubt && error instanceof KarstError) throw this.#undetermined(error)
+      this.#rollBack()
       throw error
     }
     if (this.#onePcCommitTs !== tsZero) return this.#onePcCommitTs
@@ -219,6 +226,7 @@ export class Committer {
         if (refusal === undefined) throw this.#lost(error, deadline)
       }
       if (refusal !== undefined) return refusal
+      this.#isInDoubt = (this.#isAsync || this.#triedOnePc) && left.every(one => this.#unanswered?.has(one) === true)
       const rival = this.#rivalIn(locks, granted.length > 0)
       // On the first encounter, only back off briefly.
       if (
@@ -294,6 +302,7 @@ export class Committer {
 
   /** The primary lock may exist, and must outlast the retries. A one-phase prewrite normally leaves none. */
   #onUndetermined(mutations: readonly Mutation[]): void {
+    for (const mutation of mutations) (this.#unanswered ??= new Set()).add(mutation)
     if (!this.#isOnePhase(mutations) && mutations.some(({ key }) => equalBytes(key, this.#plan.primary)))
       this.#plan.onPrimaryLocked(this.#primarySentAtMs)
   }
