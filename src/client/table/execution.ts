@@ -6,6 +6,7 @@ import { AbortedError } from '../errors.js'
 import { newProgress } from '../progress.js'
 import { isSnapshotRead } from '../txn/get-options.js'
 import type { SnapshotReadOption } from '../txn/get-options.js'
+import { ScanHold } from '../txn/scan-holds.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
@@ -51,6 +52,7 @@ export async function* execute(
   given: Statement,
   open: () => ReadAccess,
   options: QueryOptions = {},
+  hold = new ScanHold(),
 ): AsyncGenerator<Record<string, Value>[], void, undefined> {
   checkOptions(options)
   checkSignal(options.signal)
@@ -73,12 +75,14 @@ export async function* execute(
       reads: await access.reads(each),
       keyspace,
       deadline: () => {
+        hold.touch()
         const deadline = access.deadline(each)
         return deadline.progress === undefined ? { ...deadline, progress } : deadline
       },
       concurrency,
       skipsCache: !cache,
     }
+    hold.begin(run.reads)
     const current = given.versions.mayHaveChanged ? await given.versions.at(run.reads, run.deadline()) : layout
     const statement = { ...given, layout: current }
     if (statement.limit === 0) return
@@ -95,11 +99,28 @@ export async function* execute(
     for await (const page of access.pages(typedPages(statement, pages))) {
       if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
       yield page
+      hold.touch()
     }
   } catch (error) {
     throw withCallerStack(error)
   } finally {
+    hold.end()
     left.abort()
+  }
+}
+
+/** Like `execute`, row by row. Each row that the program takes shows that the query is still being read. */
+export async function* executeRows(
+  statement: Statement,
+  open: () => ReadAccess,
+  options?: QueryOptions,
+): AsyncGenerator<Record<string, Value>, void, undefined> {
+  const hold = new ScanHold()
+  for await (const page of execute(statement, open, options, hold)) {
+    for (const row of page) {
+      hold.touch()
+      yield row
+    }
   }
 }
 

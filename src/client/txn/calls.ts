@@ -32,7 +32,9 @@ import { HistoryCache } from '../history.js'
 import type { History } from '../history.js'
 import type { Router } from '../routing/router.js'
 import { tracePromise } from '../tracing.js'
+import { ScanHolds } from './scan-holds.js'
 import { Waits } from './waits.js'
+import { WatchBarrier } from './watch-barrier.js'
 
 export type TxnRpc = keyof TxnRequests
 
@@ -74,10 +76,12 @@ const kindOf = (name: TxnRpc): CallKind => (deciding.has(name) ? 'idempotentWrit
 export class TxnCalls {
   readonly env: Env
   readonly router: Router
+  readonly scanHolds: ScanHolds = new ScanHolds(this)
   readonly #parts: TxnParts
   readonly #waits: Waits
   readonly #history: HistoryCache
   readonly #responseTime = new ResponseTime()
+  #barrier: WatchBarrier | undefined
   #last = tsZero
   #lastAtMs = 0
 
@@ -91,6 +95,10 @@ export class TxnCalls {
 
   get nowMs(): number {
     return this.router.nowMs
+  }
+  /** The one GC barrier of the client's watches and slow scans. */
+  get barrier(): WatchBarrier {
+    return (this.#barrier ??= new WatchBarrier(this.env, this.#parts.pd))
   }
   get aborts(): AbortWatch {
     return this.#parts.aborts

@@ -11,6 +11,7 @@ import type { Erased, ValueFamily, ValueKey, ValueRow } from '../values/value-ke
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
 import type { SnapshotReadOption } from './get-options.js'
+import { ScanHold } from './scan-holds.js'
 
 export const pageRowsDefault = 1_024
 
@@ -55,9 +56,12 @@ export function toScanSettings(options: TxnScanOptions, warnings: Warnings): Sca
 export type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In> & Erased<V>, Value>>
 export type WithValues = TxnScanOptions & { readonly keysOnly?: false }
 
-/** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */
+/**
+ * The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again.
+ * A slow scan holds back GC, until nobody has read it for 1 h or its snapshot is 24 h old.
+ */
 export class TxnScan<R = Row> implements AsyncIterable<R> {
-  readonly #open: () => AsyncGenerator<Row[], void, undefined>
+  readonly #open: (hold: ScanHold) => AsyncGenerator<Row[], void, undefined>
   readonly #limit: number
   readonly #keysOnly: boolean
   readonly #family: ValueFamily | undefined
@@ -66,7 +70,7 @@ export class TxnScan<R = Row> implements AsyncIterable<R> {
 
   /** @param onRow  called for each row that an iterator returns */
   constructor(
-    open: () => AsyncGenerator<Row[], void, undefined>,
+    open: (hold: ScanHold) => AsyncGenerator<Row[], void, undefined>,
     warnings: Warnings,
     { limit, keysOnly }: ScanSettings,
     family: ValueFamily | undefined,
@@ -88,24 +92,35 @@ export class TxnScan<R = Row> implements AsyncIterable<R> {
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<R> {
-    return new RowIterator(this.pages(), this.#onRow)
+    const hold = new ScanHold()
+    return new RowIterator(this.#pages(hold) as AsyncGenerator<R[], void, undefined>, () => {
+      hold.touch()
+      this.#onRow?.()
+    })
   }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
   pages(): AsyncGenerator<R[], void, undefined>
-  async *pages(options?: unknown): AsyncGenerator<unknown[], void, undefined> {
+  pages(options?: unknown): AsyncGenerator<unknown[], void, undefined> {
+    return this.#pages(new ScanHold(), options)
+  }
+
+  async *#pages(hold: ScanHold, options?: unknown): AsyncGenerator<unknown[], void, undefined> {
     this.#warnings.checkOptions(scanResultNames, options)
     let left = this.#limit
     if (left === 0) return
     try {
-      for await (const rows of this.#open()) {
+      for await (const rows of this.#open(hold)) {
         const page = rows.length > left ? rows.slice(0, left) : rows
         yield this.#family === undefined ? page : await decodeRows(this.#family, page, this.#keysOnly, this.#warnings)
+        hold.touch()
         left -= rows.length
         if (left <= 0) return
       }
     } catch (error) {
       throw withCallerStack(error)
+    } finally {
+      hold.end()
     }
   }
 }

@@ -24,6 +24,7 @@ import type { LockResolver, Passes } from './lock-resolver.js'
 import type { OwnWrite } from './own-writes.js'
 import type { PlainReads } from './plain-reads.js'
 import type { ReadSet } from './read-set.js'
+import type { ScanHold } from './scan-holds.js'
 import { staleMsMin } from './stale-time.js'
 
 export interface PageRange {
@@ -33,6 +34,8 @@ export interface PageRange {
   readonly isReverse: boolean
   readonly keysOnly: boolean
   readonly pageRows: number
+  /** Holds back GC for a scan that the program reads at its own pace. */
+  readonly hold?: ScanHold | undefined
 }
 
 export interface SnapshotSource {
@@ -168,8 +171,10 @@ export class SnapshotReads implements Passes {
   /** Rows of a range, page by page; keys without their prefix. No page is empty. @param first  if it has been read already */
   async *pages(range: PageRange, deadline: () => Deadline, first?: Page): AsyncGenerator<Row[], void, undefined> {
     let { start, end } = range
+    range.hold?.begin(this)
     for (let page = first; compareBytes(start, end) < 0; page = undefined) {
       const { rows, resume, route } = page ?? (await this.#page({ ...range, start, end }, deadline()))
+      range.hold?.touch()
       const { startKey, endKey } = route.region
       if (range.isReverse) end = resume ?? (compareBytes(startKey, start) > 0 ? startKey : start)
       else start = resume ?? (endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end)
@@ -287,4 +292,5 @@ export const pageRange = (
   isReverse: boolean,
   keysOnly: boolean,
   pageRows: number,
-): PageRange => ({ start: engineKeyOf(start), end: engineKeyOf(end), isReverse, keysOnly, pageRows })
+  hold?: ScanHold,
+): PageRange => ({ start: engineKeyOf(start), end: engineKeyOf(end), isReverse, keysOnly, pageRows, hold })

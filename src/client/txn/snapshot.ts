@@ -21,6 +21,7 @@ import { toTxnKey, toTxnRange } from './keys.js'
 import type { LockResolver } from './lock-resolver.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
+import type { ScanHold } from './scan-holds.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
 import type { StaleTime } from './stale-time.js'
@@ -199,11 +200,11 @@ export class Snapshot {
       Math.min(limit, pageRows),
     )
     const deadline = (): Deadline => deadlineOf(this.#context, settings)
-    const open = async (first: Deadline): Promise<AsyncIterable<Row[]>> =>
-      (await this.#reader(first)).pages(requested, pageDeadlines(first, deadline))
+    const open = async (first: Deadline, hold: ScanHold): Promise<AsyncIterable<Row[]>> =>
+      (await this.#reader(first)).pages({ ...requested, hold }, pageDeadlines(first, deadline))
     return new TxnScan(
-      async function* pages() {
-        yield* await open(deadline())
+      async function* pages(hold) {
+        yield* await open(deadline(), hold)
       },
       this.#context.warnings,
       settings,
