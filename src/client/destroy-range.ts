@@ -26,6 +26,8 @@ interface Progress {
   readonly deadlineMs: number
   /** The number of regions emptied so far. */
   regions: number
+  /** Set for TiKV's UnsafeDestroyRange. */
+  readonly flags?: { readonly isUnsafe: true }
 }
 
 /** Concurrent requests. Each is cheap for its store, because the writes of one turn share a sync. */
@@ -52,6 +54,12 @@ function toRange(given: KeyRange): KeyRange {
  */
 export async function destroyRange(router: Router, pd: PdClient, given: KeyRange, timeoutMs: number): Promise<void> {
   await destroy(router, pd, [toRange(given)], { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
+}
+
+/** Like `destroyRange`, for TiKV's UnsafeDestroyRange: watches and transactions do not notice it, and equal requests share one Raft entry. */
+export async function destroyUnsafely(router: Router, pd: PdClient, given: KeyRange, timeoutMs: number): Promise<void> {
+  const progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0, flags: { isUnsafe: true } } as const
+  await destroy(router, pd, [toRange(given)], progress)
 }
 
 /** Like `destroyRange`, for a program's bounds. Rejects with InvalidArgumentError unless they are engine keys. */
@@ -138,7 +146,7 @@ async function destroyPart(
     const outcome = await router.call(
       'KvDeleteRange',
       { key: at, isBefore: false },
-      context => ({ context, start: at, end }),
+      context => ({ context, start: at, end, ...progress.flags }),
       { kind: 'idempotentWrite', timeoutMs: leftMs, givenMs: progress.timeoutMs, signal: undefined },
     )
     if (outcome.kind !== 'done') return outcomeError(outcome)

@@ -2,6 +2,7 @@ import { ByteSlab } from '../common/encoding/byte-slab.js'
 import { copyBytes, textKey, textKeyAt } from '../common/encoding/bytes.js'
 import { unlessBadRecord } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { laterTs, readTs, tsNext, tsPrevious, tsZero } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
 import { knob } from '../common/knobs.js'
@@ -95,6 +96,16 @@ export class LockIndex {
   }
   get large(): readonly OpenTxn[] {
     return this.#open.filter(({ isLarge }) => isLarge)
+  }
+
+  /** The engine keys in a range that the selected transactions have locked. Undefined if the index does not know all of them. */
+  keysIn({ start, end }: KeyRange, isSelected: (txn: OpenTxn) => boolean): Uint8Array[] | undefined {
+    if (!this.isComplete || this.large.some(isSelected)) return undefined
+    const range = { start: textKey(start), end: textKey(end) }
+    const keys: Uint8Array[] = []
+    for (const [name, txn] of this.#byKey)
+      if (isIn(range, name) && isSelected(txn)) keys.push(Uint8Array.from(name, char => char.charCodeAt(0)))
+    return keys
   }
 
   /**

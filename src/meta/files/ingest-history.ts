@@ -61,7 +61,7 @@ export const isEmptyHistory = ({ ranges, floorTs, gcPauseTs, deletes, floors }: 
 
 export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs === tsMax
 
-/** A range destruction is recorded as an ingest without versions, which no watch can miss. */
+/** A range destruction is recorded as an ingest without versions. It ends watches, but no change feed. */
 export const isDestruction = ({ oldestTs }: IngestedRange): boolean => oldestTs === tsMax
 
 /** The `oldestTs` that marks an unsafe recovery. */

@@ -77,6 +77,8 @@ const sentences: Readonly<Record<string, string>> = {
   txn_delayed_commit_groups_total: 'Commands that each ran the delayed commits of one region.',
   txn_one_phase_checks_total:
     'Prewrites whose reads the leader checked, by whether they passed or the transaction went on in two phases.',
+  txn_read_check_records_total:
+    'Commit records and index entries that the checks of serializable transactions examined in ranges.',
   txn_lock_waiters: 'Requests waiting for a lock held by another transaction.',
   txn_oldest_blocker_seconds: 'Age of the oldest transaction that blocks another one on this store.',
   pd_gc_hold_unmoved_seconds:

@@ -33,6 +33,7 @@ import { RecentRanges } from './recent-ranges.js'
 import { watchResponse, WatchResponses } from './watch-responses.js'
 import type { RespondToWatch, WatchResponse } from './watch-responses.js'
 import {
+  destructionRefusal,
   floorRefusal,
   historyRefusal,
   missedIngest,
@@ -155,8 +156,10 @@ export class WatchHub implements RegionObserver {
     const missed = historyRefusal(history, rewinds, range, position, timestamps) ?? floorRefusal(history, position)
     if (missed !== undefined) return respond(err(missed))
     if (this.#open >= openMax) return respond(overloaded)
-    this.#open++
     const ingestedTs = lastIngestTs(ingestsIn(history, range))
+    const destroyed = ingestedTs === tsMax ? undefined : destructionRefusal(history, range, position)
+    if (destroyed !== undefined) return respond(err(destroyed))
+    this.#open++
     if (ingestedTs === tsMax) return this.#awaitIngest(position, Math.min(waitMs, againMs), respond)
     const suspects = suspectsOf(history, range, position)
     if (suspects.length > 0) {

@@ -1,11 +1,12 @@
 /** Checks a watch's cursor against the region's ingest history. All functions are pure. */
+import { overlaps } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import type { Rewinds } from '../../meta/tso-gaps.js'
 import { concatBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { composeTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { ingestsIn, isMissed } from '../../meta/files/ingest-history.js'
+import { destructionsAfter, ingestsIn, isMissed } from '../../meta/files/ingest-history.js'
 import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
 import { laterTs, readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/keys/ts-codec.js'
 import { firstHistory } from '../../meta/histories.js'
@@ -83,6 +84,20 @@ export function historyRefusal(
 /** The error for a watch from before the ranges that the history has dropped. */
 export const floorRefusal = ({ floorTs }: IngestHistory, { cursor }: Position): ServerError | undefined =>
   neededTs(cursor) < floorTs ? { kind: 'BelowSafePoint', safeTs: floorTs } : undefined
+
+/** The error for a watch whose keys were destroyed after its position. Call it once no range is open. */
+export function destructionRefusal(
+  history: IngestHistory,
+  range: KeyRange,
+  { cursor }: Position,
+): ServerError | undefined {
+  const destruction = destructionsAfter(history, cursor.ts).find(one => overlaps(one, range))
+  if (destruction === undefined) return undefined
+  const reason =
+    `keys of the watched range were destroyed at ${destruction.ingestedTs}, after the watch's position ${cursor.ts}, and a watch ` +
+    "cannot report them: read the range again, and start a new watch from that read's timestamp"
+  return { kind: 'InvalidArgument', code: 'MissedIngest', reason }
+}
 
 /** The ingests that a watch may have missed. */
 export const suspectsOf = (history: IngestHistory, range: KeyRange, { cursor, seenTs }: Position): IngestedRange[] =>
