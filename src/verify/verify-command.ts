@@ -71,9 +71,9 @@ Examples:
   karst verify register --regions 1000 --keys 200           most regions are idle when their stores fail
   karst verify register --pd 127.0.0.1:2379                 an existing cluster, without faults
   karst verify register --history run.jsonl --json          save the history, and print JSON
-  karst verify append --seconds 60 --faults all             list-append transactions under all faults
-  karst verify append --isolation serializable              no cycle, not even write skew
-  karst verify append --expect serializable                 the same check fails under snapshot isolation
+  karst verify append --seconds 60 --faults all             no dependency cycle, under all faults
+  karst verify append --isolation snapshot                  snapshot isolation, beside an independent client
+  karst verify append --isolation snapshot --expect serializable    this fails: it finds write skew
   karst verify append --faults transfer --every 200         five leader transfers per second
   karst verify bank --faults none                           bank transfers without faults
   karst verify skew --faults all                            expect write skew, but no long forks
@@ -196,7 +196,7 @@ function registerAppend(verify: Command): void {
   workload(
     verify
       .command('append')
-      .description('check list-append transactions for strict snapshot isolation or serializability'),
+      .description('check list-append transactions for strict serializability or snapshot isolation'),
     defaultTxnFaults,
     64,
     512,

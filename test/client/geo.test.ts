@@ -114,7 +114,8 @@ t.test('one cluster, from healthy zones to cut and one-way links', async t => {
     })
     const client = await warm(new KarstClient({ env, pd, openChannel: asOld }))
     const txn = client.begin()
-    await txn.batchGet(['k1', 'z1'])
+    // Only a commit without a read check asks the store for its timestamp.
+    await txn.batchGet(['k1', 'z1'], { snapshot: true })
     txn.put('k1', 'k1')
     const floor = await home.pd.tso(10)
     t.ok((await txn.commit()) > floor + 9n)

@@ -97,7 +97,7 @@ test('a range is checked in all its regions, and the error names the key and the
   txn.put('wide', '')
   const error = (await txn.commit().catch((thrown: unknown) => thrown)) as WriteConflictError
   t.same([error.key, error.range], [utf8('wide/x'), { start: utf8('wide/a'), end: utf8('wide/z') }])
-  t.match(error.message, /"wide\/x" was changed.*from "wide\/a" to "wide\/z".*guard key/)
+  t.match(error.message, /"wide\/x" was changed.*from "wide\/a" to "wide\/z".*\{ snapshot: true \}/)
   t.equal(await client.snapshot().get('wide'), undefined)
 })
 

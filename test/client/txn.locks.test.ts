@@ -288,7 +288,7 @@ test('the priority of a transaction goes with its reads, locks and commit', asyn
       },
       { pessimistic: true, priority: 'low', onePc: false, asyncCommit: false },
     )
-  t.same([...sent], ['KvGet low', 'KvPessimisticLock low', 'KvPrewrite low', 'KvCommit low'])
+  t.same([...sent], ['KvGet low', 'KvPessimisticLock low', 'KvPrewrite low', 'KvCheckReads low', 'KvCommit low'])
   t.throws(() => begin({ priority: 'urgent' as 'high' }), /priority must be low, normal or high/)
 })
 

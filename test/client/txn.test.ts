@@ -70,9 +70,9 @@ test('the first writer wins, and the other gets a retryable conflict', async t =
   t.equal(await read('row'), 'first')
 })
 
-test('write skew: two that read what the other writes both commit, unless they lock it', async t => {
+test('write skew under snapshot isolation: two that read what the other writes both commit, unless they lock it', async t => {
   const both = async (isGuarded: boolean): Promise<unknown[]> => {
-    const txns = [client.begin(), client.begin()] as const
+    const txns = [client.begin({ isolation: 'snapshot' }), client.begin({ isolation: 'snapshot' })] as const
     for (const txn of txns)
       for (const key of ['left', 'right']) await (isGuarded ? txn.getForUpdate(key) : txn.get(key))
     txns[0].put('left', '0')

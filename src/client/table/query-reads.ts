@@ -4,7 +4,14 @@ import type { PlainReads } from '../txn/plain-reads.js'
 import { prefixEnd } from './keys.js'
 import { wireKeyOf } from './sources.js'
 import type { Sources } from './sources.js'
+import type { Statement } from './statement.js'
 import type { Cell } from './values.js'
+
+/** The number of all rows tells nothing about any one of them. */
+const countsAll = ({ aggregation, conditions, fields }: Statement): boolean =>
+  aggregation !== undefined &&
+  conditions.length + fields.size === 0 &&
+  [...aggregation.aggregates.values()].every(({ argument }) => argument.kind === 'constant')
 
 /**
  * A query has read the rows that it returns. If it scans the primary key to the end, it has also read that the other rows of its ranges
@@ -16,6 +23,7 @@ export async function* recordingReads(
   reads: PlainReads,
 ): AsyncGenerator<Cell[][], void> {
   const { primaryKey, rows: order } = statement.layout
+  if (countsAll(statement)) return yield* pages
   const isPrimary = path.order === order
   const recordRanges = (): void => {
     for (const { start, end } of isPrimary ? path.ranges : [{ start: order.prefix, end: prefixEnd(order.prefix) }])

@@ -22,6 +22,8 @@ export interface Attempt {
   commitTs?: bigint
   /** The wire keys of a commit that failed. */
   written?: readonly Uint8Array[]
+  /** A commit that failed held pessimistic locks. */
+  hadLocks?: boolean
   /** The wire keys that a serializable commit has checked one by one, and that a retry may lock. */
   checked?: readonly Uint8Array[]
 }

@@ -97,8 +97,9 @@ export class PlainReads {
       .map(({ key }) => key)
       .filter(key => this.#derived.has(textKey(key)))
     if (keys.length === 0) return
+    const now = await timestamps.latest(deadline, buffer.latestLockTs())
     try {
-      await readCheck(context, { keys, ranges: [], startTs, readTs })(await timestamps.latest(deadline), deadline)
+      await readCheck(context, { keys, ranges: [], startTs, readTs })(now, deadline)
     } catch (error) {
       // A StaleReadError advises a snapshot read, which would not help here.
       throw error instanceof StaleReadError ? new WriteConflictError(error.key, startTs, error.conflictCommitTs) : error

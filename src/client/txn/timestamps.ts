@@ -88,10 +88,14 @@ export class Timestamps {
     )
   }
 
-  /** Reads at a new timestamp, for a key that the transaction has locked. */
-  async latest(deadline: Deadline): Promise<SnapshotReads> {
+  /** Reads at a new timestamp, for a key that the transaction has locked. @param lockTs  which an async commit may have put ahead of PD */
+  async latest(deadline: Deadline, lockTs = 0n): Promise<SnapshotReads> {
     const { calls, resolver } = this.#context
-    return new SnapshotReads(calls, resolver, await calls.timestamp(deadline))
+    for (;;) {
+      const now = await calls.timestamp(deadline)
+      if (now >= lockTs) return new SnapshotReads(calls, resolver, now)
+      await calls.pause(1, deadline, 'PD has not reached the timestamp that a store calculated')
+    }
   }
 
   readsAt(ts: Ts): SnapshotReads {

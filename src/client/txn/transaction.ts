@@ -29,6 +29,7 @@ import { CommitUndeterminedError, DeadlockError, TxnEndedError, TxnLostError } f
 import type { TxnEnd } from './errors.js'
 import { extrasOf, isSnapshotRead, resultOf, valueOnly } from './get-options.js'
 import type { CommitTsOption, Found, Versioned } from './get-options.js'
+import { checkHeldReads } from './held-reads.js'
 import type { Keeper, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf, writesIn } from './own-writes.js'
@@ -563,15 +564,13 @@ export class Transaction {
       if (this.#work.needsDrain) await this.#waitForWork(deadline)
       this.#checkInterrupted()
       const written = this.#buffer.all().filter(entry => entry.op !== undefined)
-      // Values that came with locks may be newer than the snapshot. Committing the locks gives all reads one place in the serial order.
-      const needsCommit = this.#readSet !== undefined && this.#primary.key !== undefined
-      if (!needsCommit && written.every(({ op }) => op === 'Lock')) {
-        await this.#confirmLocks(written, deadline)
+      if (written.every(({ op }) => op === 'Lock')) {
+        const checkedTs = await this.#confirmLocks(written, deadline)
         if (this.#options.fence !== undefined) await checkFenceAt(this.#services, this.#options.fence, deadline)
-        this.#attempt.commitTs = this.#timestamps.startTs ?? tsZero
+        this.#attempt.commitTs = checkedTs ?? this.#timestamps.startTs ?? tsZero
         void this.#leave('committed')
         if (this.#locks !== undefined) await this.#services.calls.flushed()
-        return this.#timestamps.startTs ?? tsZero
+        return checkedTs ?? this.#timestamps.startTs ?? tsZero
       }
       if (this.#counters?.conflict !== undefined) throw this.#counters.conflict
       const isFresh = this.#timestamps.startTs === undefined && !this.#timestamps.hasRead
@@ -588,10 +587,8 @@ export class Transaction {
       return commitTs
     } catch (error) {
       const isUndetermined = (this.#attempt.mayBeCommitted = error instanceof CommitUndeterminedError)
-      this.#attempt.written = this.#buffer
-        .all()
-        .filter(entry => entry.op !== undefined)
-        .map(({ key }) => key)
+      this.#attempt.written = this.#buffer.keysWith('op')
+      this.#attempt.hadLocks = this.#primary.key !== undefined
       void this.#leave(isUndetermined ? 'undetermined' : 'rolled back', undefined, error)
       await this.#services.calls.flushed()
       throw error
@@ -620,12 +617,16 @@ export class Transaction {
   }
 
   /** The commit of a transaction without writes. No prewrite checks its locks, so they are checked here. */
-  async #confirmLocks(guarded: readonly Entry[], deadline: Deadline): Promise<void> {
-    const held = (this.#isPessimistic ? this.#buffer.all() : guarded).flatMap(({ key, forUpdateTs }) =>
+  async #confirmLocks(guarded: readonly Entry[], deadline: Deadline): Promise<Ts | undefined> {
+    const readSet = this.#primary.key && this.#readSet
+    const parts = { buffer: this.#buffer, timestamps: this.#timestamps, attempt: this.#attempt, deadline }
+    const checkedTs = readSet && (await checkHeldReads(this.#services, readSet, parts))
+    const held = (this.#isPessimistic || readSet ? this.#buffer.all() : guarded).flatMap(({ key, forUpdateTs }) =>
       forUpdateTs === undefined ? [] : [{ key, forUpdateTs }],
     )
     await this.#lockWritten(guarded, deadline)
     if (held.length > 0) await this.#locks!.confirm(held, this.#primary.key!, deadline)
+    return checkedTs
   }
 
   /** A key that was written without a lock must be unchanged since the snapshot, if there is one, so that no update is lost. */
@@ -684,13 +685,7 @@ export class Transaction {
     this.#primary.stopHeartbeats()
     const locks = this.#locks
     if (locks === undefined) return
-    const all =
-      held ??
-      this.#buffer
-        .all()
-        .filter(entry => entry.forUpdateTs !== undefined)
-        .map(({ key }) => key)
-    const keys = [...all, ...[...this.#requested].flat()]
+    const keys = [...(held ?? this.#buffer.keysWith('forUpdateTs')), ...[...this.#requested].flat()]
     if (keys.length > 0)
       await this.#services.background.run(() => locks.giveBack(keys, Math.max(releaseMsMin, this.#services.timeoutMs)))
   }

@@ -1,5 +1,6 @@
 import { compareBytes, copyBytes, emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { Requests } from '../../wire/messages.js'
 import { LimitExceededError } from '../errors.js'
 import { KeyExistsError, userKey } from './errors.js'
@@ -57,6 +58,14 @@ export class WriteBuffer {
   /** All entries, in insertion order. */
   all(): Entry[] {
     return [...this.#entries.values()]
+  }
+  /** The keys that the commit writes or guards, or those with a pessimistic lock. */
+  keysWith(field: 'op' | 'forUpdateTs'): Uint8Array[] {
+    return this.all().flatMap(entry => (entry[field] === undefined ? [] : [entry.key]))
+  }
+  /** The latest for-update timestamp of its pessimistic locks; 0 if it has none. */
+  latestLockTs(): Ts {
+    return this.all().reduce((latest, { forUpdateTs = tsZero }) => laterTs(latest, forUpdateTs), tsZero)
   }
   get isEmpty(): boolean {
     return this.#entries.size === 0
