@@ -215,7 +215,7 @@ test('only a transaction with a read in another region has more requests', async
     await requestsOf({ ...serializable, pessimistic: true }, locked),
     await requestsOf({ pessimistic: true }, locked),
   )
-  t.equal(await requestsOf({}, update('trip/b')), 'KvGet,KvPrewrite')
+  t.equal(await requestsOf({ isolation: 'snapshot' }, update('trip/b')), 'KvGet,KvPrewrite')
   t.equal(await requestsOf(serializable, update('a/far')), 'KvGet,KvPrewrite,KvCheckReads,KvCommit')
 })
 

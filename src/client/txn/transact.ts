@@ -25,7 +25,12 @@ type Body<T> = (txn: Transaction) => Promise<T> | T
 const transactMsDefault = 30_000
 /** An operation that runs into the deadline gets this long to report its own, more specific error. */
 const graceMs = 25
-/** After its first conflict, a transaction with more keys than this locks only the key that conflicted. */
+/**
+ * After its first conflict, a transaction that writes more keys than this locks only the key that conflicted. It then takes the others
+ * out of order, so rivals for all the same keys deadlock.
+ */
+const writtenMax = 256
+/** A serializable transaction that has read more keys than this locks only those that have conflicted. */
 const contendedMax = 16
 /** The keys of its ranges that a serializable transaction locks after they have caused conflicts. */
 const hotInRangesMax = 1_024
@@ -76,7 +81,7 @@ export async function transact<T>(
         if (error instanceof StaleReadError) hotReads = hotReadsAfter(error, conflict, attempt.checked ?? [], hotReads)
         // A body that locks its keys would deadlock with its rivals if one of them were locked out of order.
         const isFirstOfMany =
-          contended.length === 0 && attempt.hadLocks !== true && attempt.written.length > contendedMax
+          contended.length === 0 && attempt.hadLocks !== true && attempt.written.length > writtenMax
         contended = sortedKeys([...(isFirstOfMany ? [conflict] : attempt.written), ...hotReads])
       }
       // Locks keep no new key out of a range, so rivals for one spread their retries.
