@@ -1,6 +1,7 @@
 import type { Env, Timer } from '../../common/env.js'
 import { toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 
 const ttlMs = 60_000
@@ -13,9 +14,11 @@ interface Place {
   ts: Ts
   /** The time of the first renewal after `ts` was set. Changes come too often to read the clock for each. */
   atMs: number | undefined
+  /** PD has refused a barrier below this timestamp. A place below it is left out, or the others would lose their barrier too. */
+  safeTs: bigint
 }
 
-/** One GC barrier at PD for all watches of a client: old versions stay until the slowest watch has delivered them. */
+/** One GC barrier at PD for all watches and slow scans of a client: old versions stay until the slowest has delivered them. */
 export class WatchBarrier {
   readonly #env: Env
   readonly #pd: PdClient
@@ -41,10 +44,11 @@ export class WatchBarrier {
   /** Records that a watch has delivered all changes up to `ts`, and lowers the GC barrier to it if needed. */
   hold(watch: object, ts: Ts): void {
     const place = this.#places.get(watch)
-    if (place === undefined) this.#places.set(watch, { ts, atMs: undefined })
+    if (place === undefined) this.#places.set(watch, { ts, atMs: undefined, safeTs: 0n })
     else {
       place.ts = ts
       place.atMs = undefined
+      if (ts < place.safeTs) return
     }
     if (this.#held === undefined || ts < this.#held.ts) this.#renew()
   }
@@ -68,16 +72,22 @@ export class WatchBarrier {
     while (this.#isStale) {
       this.#isStale = false
       const held = (this.#held = this.#oldest())
-      const [owner, reason] = [this.#owner, `${this.#places.size} watching`]
+      const [owner, reason] = [this.#owner, `${this.#places.size} watching or scanning`]
       const sent =
         held === undefined
           ? this.#pd.dropGcBarrier(owner)
           : this.#pd.setGcBarrier({ owner, ts: held.ts, ttlMs, reason })
       // Watches work without a barrier as long as they keep up, and one that was not dropped expires.
-      await sent.catch(() => undefined)
+      await sent.catch(this.#onRefused)
     }
     this.#updating = undefined
     if (this.#held !== undefined) this.#timer = this.#env.setTimer(renewMs, this.#renew)
+  }
+
+  readonly #onRefused = (error: unknown): void => {
+    if (!(error instanceof PdRefusedError) || error.error.kind !== 'BelowSafePoint') return
+    for (const place of this.#places.values()) place.safeTs = error.error.safeTs
+    this.#isStale = true
   }
 
   #oldest(): { readonly watch: object; readonly ts: Ts } | undefined {
@@ -86,7 +96,8 @@ export class WatchBarrier {
     for (const [watch, place] of this.#places) {
       place.atMs ??= nowMs
       if (nowMs - place.atMs > silentMsMax) this.#places.delete(watch)
-      else if (oldest === undefined || place.ts < oldest.ts) oldest = { watch, ts: place.ts }
+      else if (place.ts >= place.safeTs && (oldest === undefined || place.ts < oldest.ts))
+        oldest = { watch, ts: place.ts }
     }
     return oldest
   }
