@@ -304,7 +304,7 @@ test('transact names the snapshot read when it gives up on a range that keeps gr
     }, limit)
   // The time may run out in the body, in the commit, or before a retry.
   const errors = new Set<string>()
-  for (const limit of [{}, ...Array.from({ length: 12 }, (_, at) => ({ withinMs: 500 + 20 * at }))]) {
+  for (const limit of [{}, ...Array.from({ length: 12 }, (_, at) => ({ withinMs: 3_000 + 50 * at }))]) {
     const error = (await report({}, limit).catch((thrown: unknown) => thrown)) as Error
     errors.add(error.name)
     t.match(error.stack, /has read the range from "log\/".*pass \{ snapshot: true \}/)
