@@ -32,6 +32,7 @@ import { overlaid, pageRowsOf } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
+import type { ScanHold } from './scan-holds.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { TxnServices } from './transaction.js'
@@ -241,10 +242,10 @@ export class LargeTransaction {
       this.#check()
       return this.#deadline(settings)
     }
-    const open = (): Promise<AsyncIterable<Row[]>> =>
+    const open = (hold: ScanHold): Promise<AsyncIterable<Row[]>> =>
       this.#use(async () => {
         const runs = [...this.#buffer.runs(), ...(this.#sending?.runs() ?? [])]
-        const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+        const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan), hold)
         const first = deadline()
         return this.#activity.pages(
           this.#work.pages(
@@ -253,8 +254,8 @@ export class LargeTransaction {
         )
       })
     return new TxnScan(
-      async function* rows() {
-        yield* await open()
+      async function* rows(hold) {
+        yield* await open(hold)
       },
       this.#services.warnings,
       settings,

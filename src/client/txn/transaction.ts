@@ -41,6 +41,7 @@ import { PrimaryLock } from './primary-lock.js'
 import { ReadSet } from './read-set.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
+import type { ScanHold } from './scan-holds.js'
 import { withFirstRow } from './scan-starts.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
@@ -257,11 +258,11 @@ export class Transaction {
     const settings = toScanSettings(options, this.#services.warnings)
     const whole = extend(settings, extend(toTxnRange(this.#services.keyspace, range), { isReverse }))
     const readSet = isSnapshotRead(options) ? undefined : this.#readSet
-    const open = (): Promise<AsyncIterable<Row[]>> =>
+    const open = (hold: ScanHold): Promise<AsyncIterable<Row[]>> =>
       this.#read(settings, async first => {
         const [runs, onRow] = [this.#buffer.runs(), this.#plainReads?.beginScan()]
         const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
-        const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+        const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan), hold)
         const pages = (await this.#timestamps.reader(first)).pages(
           requested,
           pageDeadlines(first, () => this.#deadline(settings)),
@@ -273,8 +274,8 @@ export class Transaction {
         )
       })
     return new TxnScan(
-      async function* rows() {
-        yield* await open()
+      async function* rows(hold) {
+        yield* await open(hold)
       },
       this.#services.warnings,
       settings,

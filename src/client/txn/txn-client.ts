@@ -32,7 +32,6 @@ import { Transaction } from './transaction.js'
 import type { TxnServices } from './transaction.js'
 import { checkIsolation, checkLifetime, notSerializable, toTxnOptions, txnNames } from './txn-options.js'
 import type { AddOptions, Isolation, TransactOptions, TxnOptions } from './txn-options.js'
-import { WatchBarrier } from './watch-barrier.js'
 import { Watch, WatchFeeds, watchFields } from './watch.js'
 import type { WatchOptions } from './watch.js'
 
@@ -88,7 +87,7 @@ export class TxnClient {
       slab: new ByteSlab(),
       isClosed: () => this.#isClosed,
     }
-    this.#feeds = new WatchFeeds(this.#services, new WatchBarrier(parts.env, parts.pd))
+    this.#feeds = new WatchFeeds(this.#services, calls.barrier)
     this.locks = new Locks(this.#services, this.#feeds)
   }
 
@@ -193,6 +192,8 @@ export class TxnClient {
   close(): Promise<void> | undefined {
     const { background, keeper } = this.#services
     this.#isClosed = true
+    // First the scans, because `closeAll` waits for the barrier that they share with the watches.
+    this.#services.calls.scanHolds.close()
     this.#feeds.closeAll()
     this.locks.close()
     keeper.close()
