@@ -36,6 +36,11 @@ for (const workload of ['append', 'bank', 'skew'] as const) {
   })
 }
 
+t.test("append finds no cycle at the client's default level", async t => {
+  const run = await runTxnCheck({ ...common, workload: 'append', isolation: 'serializable', keys: 4, seed: 8 })
+  t.same([run.verdict, run.reasons], ['passed', []])
+})
+
 t.test('a short run that leaves most accounts unchanged', async t => {
   const keys = 2_000
   const run = await runTxnCheck({

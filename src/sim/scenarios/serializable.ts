@@ -79,7 +79,6 @@ function application({ count }: ScenarioTools): Act<State> {
       const committed = await client
         .transact(body, {
           isolation: isSerializable ? 'serializable' : 'snapshot',
-          // A plain read in a pessimistic snapshot transaction can cause a warning about lost updates.
           pessimistic: isSerializable && random.chance(0.25),
           onePc: random.chance(0.7),
           asyncCommit: random.chance(0.7),
