@@ -39,6 +39,7 @@ import type { Latch } from './latches.js'
 import type { LeaderLocks, Unsaved } from './leader-locks.js'
 import { RangeDeletes } from './range-deletes.js'
 import type { RegionBar } from './range-deletes.js'
+import { withBulkWriteConflicts } from './read/bulk-writes.js'
 import { readPacked } from './read/records.js'
 import { RepeatedDeletes } from './repeated-deletes.js'
 import { TermWrite } from './term-write.js'
@@ -258,10 +259,11 @@ export class Scheduler {
         const beganAt = command.action.beganAt?.(command.request) ?? safeTs
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
-        const { floors } = store.ingestHistory(viewed.value.region.regionId)
+        const history = store.ingestHistory(viewed.value.region.regionId)
+        const action = withBulkWriteConflicts(command.action, command.rpc, history)
         let decision: ReturnType<typeof decide<Request, Value>>
         try {
-          decision = decide(command.action, adapted.value, { reads, memory, floors }, concurrency)
+          decision = decide(action, adapted.value, { reads, memory, floors: history.floors }, concurrency)
         } catch (error) {
           return this.#end(command, held, err(readFailure(viewed.value, error)))
         }

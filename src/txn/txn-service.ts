@@ -131,7 +131,7 @@ export function openTxns(ports: TxnPorts): Txns {
   })
   const replicaReads = new ReplicaReads(store, reads, fresh, safe, new LeaderQueries(env, store, channelTo))
   const readWaits = new ReadWaits(env, issued => timestamps.ageMs(issued))
-  const readChecks = new ReadChecks(store, concurrency, env.knobs)
+  const readChecks = new ReadChecks(store, concurrency, env.knobs, resolved)
   const onReleased = (keys: readonly Uint8Array[]): void => {
     for (const key of keys) {
       waits.next(key)
@@ -194,6 +194,7 @@ export function openTxns(ports: TxnPorts): Txns {
       ...subscriptions.metrics(),
       ...obtained.metrics(),
       ...delayed.metrics(),
+      ...readChecks.metrics(),
       ...checked.metrics(),
       txn_lock_waiters: waits.count,
       txn_oldest_blocker_seconds: rounds.secondsSince(waits.oldestHolder ?? tsZero),

@@ -141,7 +141,11 @@ export interface TxnRequests {
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
   KvFlush: InRegion & FlushRequest & { readonly waitMs?: number | undefined }
   /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
-  KvDeleteRange: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array }
+  KvDeleteRange: InRegion & {
+    readonly start: Uint8Array
+    readonly end: Uint8Array
+    readonly isUnsafe?: boolean | undefined
+  }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
   /**
    * Returns a key's MVCC records. Only the gateway in the store's process sets the optional fields: `latestTs` continues at older records,

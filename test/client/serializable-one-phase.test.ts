@@ -142,3 +142,17 @@ test('a commit is undetermined while an unanswered prewrite could still arrive a
     await holder.rollback()
   }
 })
+
+test('a key or range that was destroyed since the read conflicts', async t => {
+  for (const [name, read] of Object.entries<Read>({
+    key: txn => txn.get('gone/key/a'),
+    range: txn => txn.scan({ prefix: 'gone/range/a' }).toArray(),
+  })) {
+    await set(`gone/${name}/a`)
+    const txn = clientWith().begin()
+    await read(txn)
+    await rival.destroyKeys({ prefix: `gone/${name}/a` })
+    txn.put(`gone/${name}/b`, '')
+    await t.rejects(txn.commit(), { name: 'WriteConflictError' }, name)
+  }
+})

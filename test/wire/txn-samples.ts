@@ -222,8 +222,8 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
   KvBufferGet: [{ context, keys: [key], startTs }],
   KvInspect: [{ context, key, versionsMax: 10 }],
   KvDeleteRange: [
-    { context, start: emptyBytes, end: key },
-    { context, start: key, end: emptyBytes },
+    { context, start: emptyBytes, end: key, isUnsafe: false },
+    { context, start: key, end: emptyBytes, isUnsafe: true },
   ],
   SurveyLocks: [
     { maxTs: ts(2n ** 60n), wantsDigests: false },

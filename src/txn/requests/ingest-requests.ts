@@ -31,7 +31,8 @@ const afterAllKeys = new Uint8Array(64).fill(0xff)
 /** The log records a destruction at the timestamp that closes its range. Until then, a restore to the present would have the rows. */
 const unclosed = err<ServerError>({
   kind: 'Undetermined',
-  reason: 'the range was destroyed, but that is not yet recorded for the continuous backup: repeat the request',
+  reason:
+    'the range was destroyed, but that is not yet recorded for watches, transactions and backups: repeat the request',
 })
 
 export interface IngestRequestPorts {
@@ -103,8 +104,10 @@ export class IngestRequests {
     const remove = (then: typeof done, term?: Term): void =>
       isVoid?.() === true ? then(err({ kind: 'StaleCommand' })) : this.#scheduler.deleteRange(request, then, term)
     // Nothing limits the destructions of raw keys, so their records could push the others out of the history.
-    const isLogged = this.#subscriptions.settings.recordsDestructions && txnRanges.some(one => overlaps(one, request))
-    const region = isLogged ? this.#store.regionAt(start) : undefined
+    const isRecorded =
+      (request.isUnsafe !== true || this.#subscriptions.settings.recordsDestructions) &&
+      txnRanges.some(one => overlaps(one, request))
+    const region = isRecorded ? this.#store.regionAt(start) : undefined
     if (region === undefined) return remove(done)
     const clipped = endWithin(request.end, region)
     const end = clipped.length === 0 ? afterAllKeys : clipped

@@ -5514,6 +5514,8 @@ export function writeKvDeleteRangeRequest(w: FrameWriter, v: Requests['KvDeleteR
   w.link(t + 4, writeRequestContext(w, v.context))
   w.bytes(t + 8, v.start)
   w.bytes(t + 12, v.end)
+  if (v.isUnsafe === undefined) w.absent(t, 10)
+  else w.setU8(t + 16, v.isUnsafe ? 1 : 0)
   return t
 }
 
@@ -5523,6 +5525,7 @@ export function readKvDeleteRangeRequest(r: BodyReader, t: number): Requests['Kv
     context: readRequestContext(r, r.target(t, vt, 4)),
     start: r.bytes(t, vt, 6),
     end: r.bytes(t, vt, 8),
+    isUnsafe: r.fieldU8(t, vt, 10) !== 0,
   }
 }
 

@@ -2868,11 +2868,12 @@ export const kvInspectResponseLayout: Layout = {
 }
 
 export const kvDeleteRangeRequestLayout: Layout = {
-  name: 'KvDeleteRangeRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  name: 'KvDeleteRangeRequest', isResponse: false, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'start', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'end', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isUnsafe', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1418,6 +1418,7 @@ export interface KvDeleteRangeRequest {
   readonly context: RequestContext
   readonly start: Uint8Array
   readonly end: Uint8Array
+  readonly isUnsafe?: boolean | undefined
 }
 export interface ReportWaitsRequest {
   readonly regionId: number

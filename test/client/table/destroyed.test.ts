@@ -128,7 +128,7 @@ test('an alterable table that was destroyed counts as dropped, and its index ids
   const running = client.begin()
   await parts.insert(running, partOf(5))
   await destroyAll()
-  await t.rejects(running.commit(), dropped)
+  await t.rejects(running.commit(), { code: 'WriteConflict' })
   await t.rejects(insert(parts, 3), dropped)
   await t.rejects(rowIds(parts), dropped)
   const successor = await createParts(other, 'altered', 0)
