@@ -8,13 +8,7 @@ import { nearestName } from '../common/did-you-mean.js'
 import { checkOptions } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 
-export type WarningCode =
-  | 'KARST_DROPPED_CONDITION'
-  | 'KARST_V1_KEYSPACE'
-  | 'KARST_MISSING_INDEX'
-  | 'KARST_GETTER_NOT_STORED'
-  | 'KARST_SCHEMA_CHANGES_VALUE'
-  | 'KARST_NO_ADDON'
+export type WarningCode = 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_NO_ADDON'
 export type WarningSink = (code: WarningCode, text: string) => void
 
 /** The fields that an options object may have. */
@@ -147,10 +141,6 @@ export class Warnings {
     warnings.#reported = this.#reported
     warnings.#fences = fences
     return warnings
-  }
-
-  has(code: WarningCode): boolean {
-    return this.#reported.has(code)
   }
 
   /** Reports a warning, unless the same text was reported before. */

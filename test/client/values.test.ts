@@ -48,7 +48,7 @@ t.test('the built-in codecs store text, and refuse what they could not read back
 })
 
 for (const isAsync of [false, true]) {
-  const codec = codecs.json(userSchema(isAsync))
+  const codec = codecs.json(userSchema(isAsync), isAsync ? { store: 'input' } : undefined)
   const kind = isAsync ? 'an asynchronous schema' : 'a schema'
 
   cluster.test(`transactions and snapshots take and return typed values, with ${kind}`, async t => {
@@ -158,7 +158,7 @@ cluster.test('a schema that transforms gets its input back, and the types follow
   const length: StandardSchema<string, number> = {
     '~standard': { version: 1, validate: value => ({ value: (value as string).length }) },
   }
-  const words = txnKeys('word', text).withValues(codecs.validated(codecs.text, length))
+  const words = txnKeys('word', text).withValues(codecs.validated(codecs.text, length, { store: 'input' }))
   const txn = client.begin()
   txn.put(words.key('a'), 'four')
   t.equal((await txn.get(words.key('a'))) satisfies number | undefined, 4)
@@ -369,7 +369,7 @@ cluster.test('an add with a fence needs its lock', async t => {
 
 cluster.test('every write stores the output of a schema, if the codec says so', async t => {
   let ids = 0
-  const codec = codecs.json(z.object({ id: z.number().default(() => ++ids) }), { store: 'output' })
+  const codec = codecs.json(z.object({ id: z.number().default(() => ++ids) }))
   const [items, rawItems] = [txnKeys('output', integer).withValues(codec), rawKeys('output', integer).withValues(codec)]
   await client.transact(txn => {
     txn.put(items.key(1), {})

@@ -1,28 +1,27 @@
 /**
- * Finds the conditions that a query's callback builds and then drops.
+ * Refuses a query's callback that drops a condition.
  *
  * JavaScript cannot overload its operators. A condition is an object, so `a && b` is just `b`, and the query would return rows that `a`
- * excludes. The only trace is that `a` was built and is not part of the result. A program may also drop a condition on purpose, by
- * choosing one of several, so that is an error only if the callback's source has `&&`. In `a || b`, `b` is never built.
+ * excludes. The trace is that `a` was built and is not part of the result, also if a helper function built it.
  */
 import { InvalidArgumentError } from '../errors.js'
-import type { Warnings } from '../warnings.js'
+import { CallbackSource } from './callback-source.js'
 import type { Term } from './term.js'
 
 const sourceCharsMax = 200
 
 /** One per table, because a callback may use the columns that an earlier one received. */
 export class BuiltConditions {
-  readonly #warnings: Warnings
   /** What the running callback has built. Undefined outside callbacks, where a condition can be built for later. */
-  #built: Term[] | undefined
-
-  constructor(warnings: Warnings) {
-    this.#warnings = warnings
-  }
+  #running: { readonly built: Term[]; readonly used: Set<Term> } | undefined
 
   add(term: Term): void {
-    if (term.type === 'boolean') this.#built?.push(term)
+    if (term.type === 'boolean') this.#running?.built.push(term)
+  }
+
+  /** For an operand that its operator does not need, as in `in([])`. */
+  markUsed(term: Term): void {
+    this.#running?.used.add(term)
   }
 
   /**
@@ -38,53 +37,47 @@ export class BuiltConditions {
     termsOf: (result: unknown) => readonly Term[],
   ): unknown {
     const source = Function.prototype.toString.call(callback)
-    const row = Object.fromEntries(fields)
-    // A column needs no building, so one that stands before an operator is recorded when the callback reads it.
-    const read: Term[] = []
-    const suspects = namesBeforeOperators(source)
-    for (const [name, expression] of fields) {
-      if (!suspects.has(name)) continue
-      const get = (): unknown => {
-        read.push(expression.term)
-        return expression
-      }
-      Object.defineProperty(row, name, { get })
-    }
-    const outer = this.#built
-    const built = (this.#built = [] as Term[])
+    const operator = /\|\||&&|\?/.test(source) ? new CallbackSource(source).misusedOperator : undefined
+    if (operator !== undefined) throw refusal(operation, `applies ${operator} to a condition or a column`, source)
+    // A boolean column is a condition that needs no building, so reading it counts. A spread reads all columns, and says nothing.
+    const read = new Map<string, Term>()
+    let isSpread = false as boolean
+    const row = new Proxy(Object.fromEntries(fields), {
+      get(columns, name: string) {
+        if (Object.hasOwn(columns, name) && columns[name]!.term.type === 'boolean') read.set(name, columns[name]!.term)
+        return columns[name]
+      },
+      ownKeys(columns) {
+        isSpread = true
+        return Reflect.ownKeys(columns)
+      },
+    })
+    const outer = this.#running
+    const { built, used } = (this.#running = { built: [] as Term[], used: new Set<Term>() })
     let result: unknown
+    let terms: readonly Term[]
     try {
-      result = callback(row)
+      terms = termsOf((result = callback(row)))
     } finally {
-      this.#built = outer
+      this.#running = outer
     }
-    const used = new Set(termsOf(result))
     // The caller rejects a result without expressions.
-    if (used.size === 0) return result
+    if (terms.length === 0) return result
+    for (const term of terms) used.add(term)
     for (const term of used) if (term.kind === 'call') for (const argument of term.args) used.add(argument)
-    if ([...built, ...read].some(term => !used.has(term))) this.#report(operation, source)
+    if (built.some(term => !used.has(term)))
+      throw refusal(operation, 'builds a condition that is not part of its result', source)
+    for (const [name, term] of isSpread ? [] : read) {
+      if (!used.has(term) && !new CallbackSource(source).destructured.has(name))
+        throw refusal(operation, `reads the boolean column ${name}, which is not part of its result`, source)
+    }
     return result
   }
-
-  #report(operation: string, source: string): void {
-    const shown = source.replace(/\s+/g, ' ').slice(0, sourceCharsMax)
-    const text =
-      `the function of ${operation} builds a condition that is not part of its result. JavaScript's &&, ||, ! and ?: do not work ` +
-      `on conditions: use .and(), .or() and .not(). The function: ${shown}`
-    if (source.includes('&&')) throw new InvalidArgumentError(text)
-    this.#warnings.warn('KARST_DROPPED_CONDITION', text)
-  }
 }
 
-/**
- * The names that stand directly before `&&` or `?:`, as a field of the callback's parameter or destructured: `old` in `row.old && …`
- * and in `({ old }) => old && …`. Any other name is the program's own variable, even if a column has that name too.
- */
-function namesBeforeOperators(source: string): ReadonlySet<string> {
-  const parameter = /^(?:function[^(]*)?\(?\s*([\w$]+)/.exec(source)?.[1]
-  const destructured = new Set(Array.from(source.matchAll(/[{,]\s*([\w$]+)\s*(?=[,}])/g), ([, name]) => name))
-  const names = new Set<string>()
-  for (const [, owner, name] of source.matchAll(/(?<![\w$.])(?:([\w$]+)\.)?([\w$]+)\s*(?:&&|\?(?![.?]))/g))
-    if (owner === undefined ? destructured.has(name) : owner === parameter) names.add(name!)
-  return names
-}
+const refusal = (operation: string, mistake: string, source: string): InvalidArgumentError =>
+  new InvalidArgumentError(
+    `the function of ${operation} ${mistake}. JavaScript's &&, ||, ! and ?: do not work on conditions: use .and(), .or() and ` +
+      '.not(). To choose between conditions, test a plain value with if or ?:, and build only the chosen one. The function: ' +
+      source.replace(/\s+/g, ' ').slice(0, sourceCharsMax),
+  )

@@ -91,7 +91,9 @@ export class Expr<T> {
 
   in(values: readonly NonNullable<T>[]): Condition {
     if (!Array.isArray(values)) throw new InvalidArgumentError(`in needs an array, not ${describe(values)}`)
-    return values.length === 0 ? this.#derived(constantTerm('boolean', 0)) : this.#compare('In', 'in', values)
+    if (values.length > 0) return this.#compare('In', 'in', values)
+    this.#built.markUsed(this.term)
+    return this.#derived(constantTerm('boolean', 0))
   }
 
   isNull(): Expr<boolean> {

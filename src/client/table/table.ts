@@ -13,6 +13,7 @@ import type { LockOptions } from '../txn/transaction.js'
 import { lockFields, transactFields, txnReadFields } from '../txn/txn-options.js'
 import type { TransactOptions, TxnReadOptions } from '../txn/txn-options.js'
 import type { Watch } from '../txn/watch.js'
+import { isPlainObject, tagOf } from '../values/json-text.js'
 import { optionNames, writeOptionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
 import { addIndex, dropIndex } from './alter.js'
@@ -100,7 +101,7 @@ export class Table<Row, Key extends keyof Row> {
   readonly #columns: ReadonlyMap<string, Column>
   readonly #keyspace: number
   readonly #warnings: Warnings
-  readonly #built: BuiltConditions
+  readonly #built = new BuiltConditions()
 
   constructor(client: KarstClient, versions: TableVersions) {
     this.#client = client
@@ -110,7 +111,6 @@ export class Table<Row, Key extends keyof Row> {
     this.#keyspace = keyspace
     this.#versions = versions
     this.#warnings = warnings
-    this.#built = new BuiltConditions(warnings)
   }
 
   get name(): string {
@@ -371,6 +371,13 @@ export class Table<Row, Key extends keyof Row> {
     if (!isRecord(values)) throw new InvalidArgumentError(`${what} must be an object, not ${describe(values)}`)
     const unknown = Object.keys(values).find(name => !this.#columns.has(name))
     if (unknown !== undefined) throw new InvalidArgumentError(`table ${this.name} has no column ${describe(unknown)}`)
+    if (isPlainObject(values)) return values
+    // Only own properties are read, so these would be lost.
+    const inherited = this.#layout.columns.find(
+      ({ name }) => name in values && !Object.hasOwn(values, name) && !(name in Object.prototype),
+    )
+    if (inherited !== undefined || tagOf(values) !== 'Object')
+      throw new InvalidArgumentError(`${what} must have each column as an own property: copy them into a plain object`)
     return values
   }
 

@@ -3,7 +3,6 @@ import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { toBytes } from '../arguments.js'
 import type { Bytes } from '../arguments.js'
-import type { Warnings } from '../warnings.js'
 import { andThen, isPromise } from './value-codecs.js'
 import { familyOf } from './value-keys.js'
 import type { ValueFamily } from './value-keys.js'
@@ -12,11 +11,11 @@ import type { ValueFamily } from './value-keys.js'
 export type Decode = (bytes: Uint8Array | undefined) => unknown
 
 /** @returns undefined for a plain key */
-export function decoderOf(key: Bytes, warnings: Warnings): Decode | undefined {
+export function decoderOf(key: Bytes, _unused?: unknown): Decode | undefined {
   const family = familyOf(key)
   if (family === undefined) return undefined
   const own = Uint8Array.from(key as Uint8Array)
-  return bytes => family.decode(own, bytes, 'read', warnings)
+  return bytes => family.decode(own, bytes)
 }
 
 /** Decodes the `value` of a result that has other fields too. */
@@ -26,10 +25,10 @@ export const decodeField = <T extends { readonly value: Uint8Array | undefined }
 /** @returns undefined if all keys are plain */
 export function batchDecoderOf(
   keys: readonly Bytes[],
-  warnings: Warnings,
+  _unused?: unknown,
 ): ((values: readonly (Uint8Array | undefined)[]) => Promise<unknown[]>) | undefined {
   if (!keys.some(key => familyOf(key) !== undefined)) return undefined
-  const decoders = keys.map(key => decoderOf(key, warnings))
+  const decoders = keys.map(key => decoderOf(key))
   return values => mapInOrder(values, (value, at) => (decoders[at] === undefined ? value : decoders[at](value)))
 }
 
@@ -38,9 +37,9 @@ export async function decodeRows(
   family: ValueFamily,
   rows: readonly Row[],
   keysOnly: boolean,
-  warnings: Warnings,
+  _unused?: unknown,
 ): Promise<Row[]> {
-  const values = keysOnly ? [] : await mapInOrder(rows, ({ key, value }) => family.decode(key, value, 'read', warnings))
+  const values = keysOnly ? [] : await mapInOrder(rows, ({ key, value }) => family.decode(key, value))
   return rows.map(({ key }, at) => ({ key: family.attach(Uint8Array.from(key)), value: values[at] as Uint8Array }))
 }
 
@@ -65,12 +64,12 @@ export interface Encoded {
 }
 
 /** @returns undefined for a plain key. @throws InvalidValueError */
-export function encodeValue(key: Bytes, value: unknown, warnings?: Warnings): Encoded | undefined {
+export function encodeValue(key: Bytes, value: unknown, _unused?: unknown): Encoded | undefined {
   const family = familyOf(key)
   if (family === undefined || value === noValue) return undefined
   const own = Uint8Array.from(key as Uint8Array)
-  const bytes = toBytes(family.encode(own, value, warnings), 'an encoded value')
-  const checked = family.codec.checksWrites === true ? family.decode(own, bytes, 'write', warnings) : undefined
+  const bytes = toBytes(family.encode(own, value), 'an encoded value')
+  const checked = family.codec.checksWrites === true ? family.decode(own, bytes, 'write') : undefined
   if (!isPromise(checked)) return { bytes, checking: undefined }
   // The call may fail for another reason before it awaits the check.
   checked.then(undefined, () => undefined)

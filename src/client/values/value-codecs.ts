@@ -1,8 +1,7 @@
 import { utf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ValueIssue } from '../errors.js'
-import { isPlainObject } from './instances.js'
-import { jsonText, parseJson } from './json-text.js'
+import { isPlainObject, jsonText, parseJson } from './json-text.js'
 import { differenceOf } from './value-difference.js'
 
 /**
@@ -109,46 +108,39 @@ const bigInteger: ValueCodec<bigint> = {
   decode: bytes => BigInt(checkedDigits(strictUtf8.decode(bytes))),
 }
 
-export const encodeJson = (value: unknown, onGetter?: (name: string) => void): string =>
-  jsonText(value, onGetter) ?? refuse('a JSON value', value)
-
 const anyJson: ValueCodec<unknown> = {
-  encode: value => encodeJson(value),
+  encode: value => jsonText(value) ?? refuse('a JSON value', value),
   decode: bytes => parseJson(strictUtf8.decode(bytes)),
 }
 
 export interface SchemaOptions {
   /**
-   * - `output`: store what the schema returns, with its defaults and without the fields that it strips. A value that would not read back
+   * - `output` (the default): store what the schema returns, with its defaults and without the fields that it strips. A value that would not read back
    *   the same is refused. The schema must be synchronous.
-   * - `input` (the default): store the value as it was given. Defaults and transforms are then applied at each read.
+   * - `input`: store the value as it was given, also the fields that the schema strips. Each read applies defaults and transforms.
    */
   readonly store?: 'input' | 'output'
 }
 
 type Storing<Stored> = Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>
 
-/** Names the function that decodes a value without its schema. */
-export const storedValue: unique symbol = Symbol.for('karst.storedValue')
-export type SchemaCodec = ValueCodec<unknown> & { readonly [storedValue]?: (bytes: Uint8Array) => unknown }
-
 function json<V = unknown>(): ValueCodec<V>
 function json<In, V>(schema: StandardSchema<In, V>, options?: SchemaOptions): ValueCodec<V, In>
 function json(schema?: StandardSchema, options?: SchemaOptions): ValueCodec<unknown> {
-  return schema === undefined && !storesOutput(options) ? anyJson : validated(anyJson, schema!, options)
+  return schema === undefined && options === undefined ? anyJson : validated(anyJson, schema!, options)
 }
 
 function validated<Stored, In, V extends Stored>(
   codec: Storing<Stored>,
   schema: StandardSchema<In, V>,
-  options: { readonly store: 'output' },
+  options?: { readonly store?: 'output' },
 ): ValueCodec<V, In>
 function validated<Stored, In extends Stored, V>(
   codec: Storing<Stored>,
   schema: StandardSchema<In, V>,
   options?: SchemaOptions,
 ): ValueCodec<V, In>
-function validated(codec: Storing<unknown>, schema: StandardSchema, options?: SchemaOptions): SchemaCodec {
+function validated(codec: Storing<unknown>, schema: StandardSchema, options?: SchemaOptions): ValueCodec<unknown> {
   checkCodec(codec)
   const standard = (schema as Partial<typeof schema> | null | undefined)?.['~standard']
   if (typeof standard?.validate !== 'function') {
@@ -156,18 +148,17 @@ function validated(codec: Storing<unknown>, schema: StandardSchema, options?: Sc
   }
   const parse = (value: unknown): unknown => andThen(standard.validate(value), outputOf)
   const decode = (bytes: Uint8Array): unknown => andThen(codec.decode(bytes), parse)
-  const reads = { decode, [storedValue]: (bytes: Uint8Array) => codec.decode(bytes) }
-  if (!storesOutput(options)) return { ...reads, encode: value => codec.encode(value), checksWrites: true }
+  if (!storesOutput(options)) return { decode, encode: value => codec.encode(value), checksWrites: true }
   const encode = (value: unknown): string | Uint8Array => {
     const output = synchronous(parse(value))
     const encoded = codec.encode(output)
     checkReadBack(output, () => synchronous(decode(encodedBytes(encoded))))
     return encoded
   }
-  return { ...reads, encode }
+  return { decode, encode }
 }
 
-export const encodedBytes = (encoded: string | Uint8Array): Uint8Array =>
+const encodedBytes = (encoded: string | Uint8Array): Uint8Array =>
   typeof encoded === 'string' ? utf8(encoded) : encoded
 
 function outputOf(result: SchemaResult<unknown>): unknown {
@@ -175,13 +166,14 @@ function outputOf(result: SchemaResult<unknown>): unknown {
   return result.value
 }
 
-/** A misspelt option is refused, because the default would store what the schema strips. */
+/** @throws InvalidArgumentError */
 function storesOutput(options: unknown): boolean {
   // `schemas.map(codecs.json)` passes an index.
-  if (options === undefined || typeof options === 'number') return false
+  if (options === undefined || typeof options === 'number') return true
   if (isPlainObject(options)) {
-    const { store = 'input', ...others } = options
-    if ((store === 'input' || store === 'output') && Object.keys(others).length === 0) return store === 'output'
+    const { store = 'output', ...others } = options
+    if ((store === 'input' || store === 'output') && Object.values(others).every(other => other === undefined))
+      return store === 'output'
   }
   throw new InvalidArgumentError("the options of a schema must be { store: 'output' } or { store: 'input' }")
 }
@@ -190,8 +182,12 @@ function storesOutput(options: unknown): boolean {
 function synchronous(result: unknown): unknown {
   if (!isPromise(result)) return result
   result.then(undefined, () => undefined)
-  throw new TypeError("store: 'output' needs a synchronous schema and codec: run asynchronous checks before the write")
+  throw new TypeError(
+    "storing the output needs a synchronous schema and codec: run asynchronous checks before the write, or pass { store: 'input' }",
+  )
 }
+
+const advice = "Transform the value before the write, or give the codec { store: 'input' }"
 
 /** @throws SchemaError */
 function checkReadBack(output: unknown, read: () => unknown): void {
@@ -201,13 +197,13 @@ function checkReadBack(output: unknown, read: () => unknown): void {
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error
     throw new SchemaError(
-      error.issues.map(issue => ({ ...issue, message: `the schema would reject its stored output: ${issue.message}` })),
+      error.issues.map(issue => ({
+        ...issue,
+        message: `the schema would reject its stored output: ${issue.message}. ${advice}`,
+      })),
     )
   }
-  if (path === undefined) return
-  throw new SchemaError([
-    { path, message: 'it would read back as another value: the schema must leave its stored output as it is' },
-  ])
+  if (path !== undefined) throw new SchemaError([{ path, message: `it would read back as another value. ${advice}` }])
 }
 
 /** The built-in codecs for `withValues`. All of them store UTF-8 text, which `karst kv` and other languages can read. */
@@ -218,7 +214,7 @@ export const codecs = {
   integer,
   /** A bigint of up to 100 decimal digits. It reads what `integer` has written. */
   bigInteger,
-  /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema, { store: 'output' })` validates each write and read. */
+  /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema)` validates each write and read. */
   json,
   /** Adds a Standard Schema validator to any codec. */
   validated,

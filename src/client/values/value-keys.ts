@@ -5,10 +5,8 @@
  * bounds of a range. That lets one transaction use many families of keys without a wrapper object for each, and costs a call with
  * a plain key one property lookup.
  */
-import { InvalidArgumentError, InvalidValueError, keyText } from '../errors.js'
-import type { Warnings } from '../warnings.js'
-import { SchemaWarnings } from './schema-warnings.js'
-import { codecs, encodeJson, isPromise, SchemaError, storedValue } from './value-codecs.js'
+import { InvalidArgumentError, InvalidValueError } from '../errors.js'
+import { isPromise, SchemaError } from './value-codecs.js'
 import type { ValueCodec } from './value-codecs.js'
 
 /** A registered symbol, so that keys which were defined with `karst-client` also work with the client of `karst/sim`. */
@@ -55,15 +53,11 @@ export interface ValueRow<K, V> {
 
 /** The keys in [start, end), whose values share a codec. */
 export class ValueFamily {
-  readonly #schemaWarnings: SchemaWarnings | undefined
-
   constructor(
     readonly codec: ValueCodec<unknown>,
     readonly start: Uint8Array,
     readonly end: Uint8Array,
-  ) {
-    if (storedValue in codec) this.#schemaWarnings = new SchemaWarnings(this)
-  }
+  ) {}
 
   /** Attaches the codec to `key`, which must not be shared with a caller that expects plain bytes. */
   attach<K extends Uint8Array>(key: K): K {
@@ -71,15 +65,9 @@ export class ValueFamily {
   }
 
   /** @throws InvalidValueError */
-  encode(key: Uint8Array, value: unknown, warnings?: Warnings): string | Uint8Array {
+  encode(key: Uint8Array, value: unknown): string | Uint8Array {
     try {
-      if (warnings === undefined || this.codec !== codecs.json()) return this.codec.encode(value)
-      return encodeJson(value, getter => {
-        warnings.warn(
-          'KARST_GETTER_NOT_STORED',
-          `the codec of ${keyText(this.start)} does not store the getter ${JSON.stringify(getter)}: give its class a toJSON method`,
-        )
-      })
+      return this.codec.encode(value)
     } catch (error) {
       throw invalidValue(key, 'write', error)
     }
@@ -90,19 +78,15 @@ export class ValueFamily {
     key: Uint8Array,
     bytes: Uint8Array | undefined,
     during: 'read' | 'write' = 'read',
-    warnings?: Warnings,
+    _unused?: unknown,
   ): unknown {
     if (bytes === undefined) return undefined
     const fail = (error: unknown): never => {
       throw invalidValue(key, during, error)
     }
-    const check = (value: unknown): unknown => {
-      if (warnings !== undefined) this.#schemaWarnings?.check(warnings.warn, bytes, value, during)
-      return value
-    }
     try {
       const value = this.codec.decode(bytes)
-      return isPromise(value) ? value.then(check, fail) : check(value)
+      return isPromise(value) ? value.then(undefined, fail) : value
     } catch (error) {
       return fail(error)
     }
