@@ -72,7 +72,7 @@ class Bulk {
         NodeCluster.start(inner, { storesPerNode, settings }),
       )
       // The readiness probe has written a key.
-      await cluster.admin.client.raw.deleteRange({ prefix: '' })
+      await cluster.admin.client.raw.deleteRange({ all: true })
       return await use(cluster)
     })
   }

@@ -97,8 +97,8 @@ async function measureReplay(bench: Bench, source: Source): Promise<Measure> {
   const [txnRates, replayRates, wholeSeconds]: [number[], number[], number[]] = [[], [], []]
   for (const _ of eachRound(bench, 'replay')) {
     txnRates.push((await source.load(seconds)).operations / seconds)
-    await client.raw.deleteRange({ prefix: '' })
-    for (const range of destroyableRanges) await client.destroyRange(range)
+    await client.raw.deleteRange({ all: true })
+    for (const range of destroyableRanges) await client.destroyRange({ ...range, unbounded: true })
     const startedMs = performance.now()
     const output = await target.command(['backup', 'restore', source.location, '--to', 'latest', '--json'])
     wholeSeconds.push((performance.now() - startedMs) / 1_000)

@@ -154,7 +154,7 @@ export class KarstCluster {
   static async at(bench: Bench, pd: readonly string[]): Promise<KarstCluster> {
     const cluster = new KarstCluster(bench, pd, bench.options.keyspace)
     await cluster.ready()
-    bench.teardown(() => cluster.connection.client.raw.deleteRange({ prefix: '' }))
+    bench.teardown(() => cluster.connection.client.raw.deleteRange({ all: true }))
     return cluster
   }
 

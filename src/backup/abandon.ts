@@ -155,7 +155,7 @@ async function deleteSpace(link: ClusterLink, { kind, prefix }: Space): Promise<
   if (kind === 'txn') return await destroyRange(router, pd, prefixRange(prefix), timeoutMs)
   const keyspace = keyspaceOf(prefix) ?? sharedKeyspace
   const raw = new RawClient(router, keyspace, timeoutMs)
-  if (keyspace !== keyspaceMax) return await raw.deleteRange({ prefix: '' }, { retryUndetermined: true })
+  if (keyspace !== keyspaceMax) return await raw.deleteRange({ all: true }, { retryUndetermined: true })
   // Delete key by key, because this keyspace also holds the cluster's own records, which `rawPages` leaves out.
   for await (const { rows } of link.rawPages(prefixRange(prefix)))
     await raw.batchDelete(rows.map(({ key }) => userKeyOf(key)))

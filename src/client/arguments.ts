@@ -1,3 +1,4 @@
+import { nearestName } from '../common/did-you-mean.js'
 import type { ByteSlab } from '../common/encoding/byte-slab.js'
 import { compareBytes, copyBytes, equalBytes, prefixEnd, utf8 } from '../common/encoding/bytes.js'
 import type { Labels } from '../meta/labels.js'
@@ -138,16 +139,18 @@ function checkKeyBytes(key: Uint8Array, max: number): void {
   if (key.length > max) throw new LimitExceededError('keyBytesMax', key.length, limits.keyBytesMax, key)
 }
 
-const rangeFields: ReadonlySet<string> = new Set(['start', 'end', 'prefix'])
+const rangeFields = ['start', 'end', 'prefix']
 
-/** Rejects a malformed range or an unknown field: a misspelt bound would be read as "unbounded", which could delete everything. */
-function checkRangeShape(range: KeyRangeInput): void {
-  if (typeof range !== 'object' || range === null || Array.isArray(range) || ArrayBuffer.isView(range)) {
+/** Rejects a malformed range or an unknown field, because a misspelt bound would be read as "unbounded". */
+export function checkRangeShape(range: KeyRangeInput, fields: readonly string[] = rangeFields): void {
+  if (Object.prototype.toString.call(range) !== '[object Object]')
     throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${describe(range)}`)
+  for (const field in range) {
+    if (fields.includes(field) || Reflect.get(range, field) === undefined || field in Object.prototype) continue
+    const meant = nearestName(field.slice(0, 64), fields)
+    const advice = meant === undefined ? 'use start and end, or prefix' : `did you mean "${meant}"?`
+    throw new InvalidArgumentError(`a range has no field ${field.slice(0, 64)}: ${advice}`)
   }
-  const unknown = Object.keys(range).find(field => !rangeFields.has(field))
-  if (unknown !== undefined)
-    throw new InvalidArgumentError(`a range has no field ${unknown}: use start and end, or prefix`)
   if (range.prefix !== undefined && ((range.start ?? range.end) as unknown) !== undefined) {
     throw new InvalidArgumentError('a range must have either a prefix or start and end')
   }

@@ -8,8 +8,10 @@ import { keyspaceMax } from '../rawkv/codec.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import { checkOptions, toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
-import type { KeyRangeInput, ReadFrom, TxnKey, TxnKeyInput } from './arguments.js'
+import type { ReadFrom, TxnKey, TxnKeyInput } from './arguments.js'
 import { inCaller } from './caller-stack.js'
+import { refuseInternalKeys, toDeleteRange } from './delete-bounds.js'
+import type { DeleteRangeInput } from './delete-bounds.js'
 import type { OpenTunnel } from './routing/detour.js'
 import { destroyCheckedRange, destroyKeys, destroyRange } from './destroy-range.js'
 import type { DestroyOptions } from './destroy-range.js'
@@ -41,7 +43,7 @@ import { checkIsolation } from './txn/txn-options.js'
 import type { Isolation } from './txn/txn-options.js'
 import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
 import type { Erased, Plain, ValueKey } from './values/value-keys.js'
-import { optionNames, Warnings } from './warnings.js'
+import { optionNames, Warnings, writeOptionNames } from './warnings.js'
 import type { FieldsOf, WarningSink } from './warnings.js'
 
 export interface ClientOptions {
@@ -67,8 +69,21 @@ export const clientFields: FieldsOf<ClientOptions> = {
   isolation: true,
   labels: true,
 }
-const rangeNames = optionNames<KeyRange>('the range of destroyRange', { start: true, end: true })
-const destroyNames = optionNames<DestroyOptions>('destroyKeys', { only: true, timeoutMs: true })
+
+export interface DestroyKeysOptions extends DestroyOptions {
+  /** Lets the range hold the keys of tables, locks and elections. `{ all: true }` always includes them. Default false. */
+  readonly includeInternal?: boolean
+}
+
+/** Two engine keys. An empty one leaves its side open, and needs `unbounded: true`. */
+export type EngineRange = KeyRange & { readonly unbounded?: boolean }
+
+const destroyNames = writeOptionNames<DestroyKeysOptions>('destroyKeys', {
+  only: true,
+  timeoutMs: true,
+  includeInternal: true,
+})
+const rangeNames = optionNames<EngineRange>('the range of destroyRange', { start: true, end: true, unbounded: true })
 
 /** The dependencies of a client. The simulator and tests supply their own. */
 export interface ClientParts {
@@ -265,32 +280,39 @@ export class KarstClient {
 
   /**
    * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. It bypasses
-   * transactions, and concurrent writes to the range may partly survive. The range needs a prefix or at least one non-empty bound.
+   * transactions, and concurrent writes to the range may partly survive. It takes a range as `raw.deleteRange` does.
    *
    * Rejects with PartialWriteError if only some regions were emptied.
    */
-  async destroyKeys(range: KeyRangeInput, options: DestroyOptions = {}): Promise<void> {
+  async destroyKeys(given: DeleteRangeInput, options: DestroyKeysOptions = {}): Promise<void> {
     checkOptions(options)
-    // Ignoring a misspelt `only` would delete more than the program asked for.
-    const unknown = Object.keys(options).find(name => !destroyNames.names.has(name))
-    if (unknown !== undefined)
-      throw new InvalidArgumentError(`destroyKeys has no option ${unknown}: use only or timeoutMs`)
-    const { only, timeoutMs = this.#timeoutMs } = options
-    await inCaller(
-      destroyKeys(this.#router, this.pd, this.#keyspace, range, { only, timeoutMs: toTimeoutMs(timeoutMs) }),
-    )
+    this.#warnings.checkOptions(destroyNames, options)
+    const range = toDeleteRange('destroyKeys', given)
+    const { only, includeInternal, timeoutMs: givenMs = this.#timeoutMs } = options
+    const timeoutMs = toTimeoutMs(givenMs)
+    if (only !== 'raw' && includeInternal !== true && given.all !== true)
+      await inCaller(refuseInternalKeys(this.snapshot(), range, timeoutMs))
+    await inCaller(destroyKeys(this.#router, this.pd, this.#keyspace, range, { only, timeoutMs }))
   }
 
   /**
    * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
    * bypasses transactions, and concurrent writes to the range may partly survive.
    *
-   * A bound is empty, a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
+   * A bound is a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
    * InvalidArgumentError: `destroyKeys` takes a program's own keys. Rejects with PartialWriteError if only some regions were emptied.
    */
-  destroyRange(range: KeyRange, timeoutMs = this.#timeoutMs): Promise<void> {
-    this.#warnings.checkOptions(rangeNames, range)
-    return inCaller(destroyCheckedRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs)))
+  async destroyRange(range: EngineRange, timeoutMs = this.#timeoutMs): Promise<void> {
+    checkOptions(range)
+    const { start, end, unbounded, prefix } = { ...range } as Partial<EngineRange> & { readonly prefix?: unknown }
+    // A prefix gets better advice below.
+    if (prefix === undefined) this.#warnings.checkOptions(rangeNames, range)
+    if (prefix === undefined && (start?.length === 0 || end?.length === 0) && unbounded !== true) {
+      throw new InvalidArgumentError(
+        'destroyRange got an empty bound, so nothing was deleted. To leave that side open in all keyspaces, add unbounded: true',
+      )
+    }
+    await inCaller(destroyCheckedRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs)))
   }
 
   /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */

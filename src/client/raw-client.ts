@@ -19,6 +19,8 @@ import type { Bytes, KeyRangeInput, RawKey, RawKeyInput, UntypedKey } from './ar
 import { getBatch } from './batch-get.js'
 import { Batch } from './batch.js'
 import { inCaller, rejection, withCallerStack } from './caller-stack.js'
+import { toDeleteRange } from './delete-bounds.js'
+import type { DeleteRangeInput } from './delete-bounds.js'
 import { InvalidArgumentError, PartialWriteError, TimeoutError } from './errors.js'
 import { explaining, wantsExplanation } from './explain.js'
 import type { Explained, ExplainOption } from './explain.js'
@@ -152,7 +154,7 @@ export class RawClient {
   get<V>(key: ValueKey<RawKey, V, never>, options?: ReadOptions): Promise<V | undefined>
   get(key: Plain<RawKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: RawKeyInput, options?: ReadOptions): Promise<unknown> {
-    const decode = decoderOf(key, this.#warnings)
+    const decode = decoderOf(key)
     if (decode === undefined) return this.#get(key, options)
     return inCaller(
       this.#get(key, options).then(found =>
@@ -199,7 +201,7 @@ export class RawClient {
     this.#warnings.checkOptions(names.put, options)
     checkOptions(options)
     const [ownKey, ownOptions] = [toBytes(key, 'a key'), { ...options }]
-    const { bytes, checking } = encodeValue(key, value, this.#warnings)!
+    const { bytes, checking } = encodeValue(key, value)!
     if (checking !== undefined) await checking
     return await this.#put(ownKey, bytes, ownOptions)
   }
@@ -304,7 +306,7 @@ export class RawClient {
   async batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.batchGet, options)
     checkList(keys, 'keys')
-    const decode = batchDecoderOf(keys, this.#warnings)
+    const decode = batchDecoderOf(keys)
     try {
       const values = await getBatch(this.#router, toWireKeys(this.#keyspace, keys), this.#settings('read', options))
       return decode === undefined ? values : await decode(values)
@@ -383,15 +385,13 @@ export class RawClient {
   }
 
   /**
-   * Deletes [start, end) or a prefix, region by region. The timeout covers all regions. The range needs a prefix or at least one
-   * non-empty bound; `{ prefix: '' }` deletes all raw keys of the keyspace.
+   * Deletes [start, end) or a prefix, region by region. The timeout covers all regions. An empty or missing bound
+   * is refused: `{ start, unbounded: true }` leaves a side open, and `{ all: true }` deletes all raw keys of the keyspace.
    */
-  async deleteRange(range: KeyRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void> {
+  async deleteRange(range: DeleteRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void> {
     this.#warnings.checkOptions(names.deleteRange, options)
-    const { start: first, end } = toWireRange(this.#keyspace, range)
+    const { start: first, end } = toWireRange(this.#keyspace, toDeleteRange('raw.deleteRange', range))
     let start = first
-    const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
-    if (!isBounded) throw new InvalidArgumentError("a delete range needs a bound; use prefix: '' to delete all keys")
     const whole = this.#settings(writeKind(options), options)
     const deadlineMs = this.#router.nowMs + whole.timeoutMs
     for (let regions = 0; compareBytes(start, end) < 0; regions++) {
@@ -449,14 +449,9 @@ export class RawClient {
   async #swapValue(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
     const { timeoutMs } = this.#settings('write', options)
     const deadlineMs = this.#router.nowMs + timeoutMs
-    const [family, decode, ownKey, own] = [
-      familyOf(key)!,
-      decoderOf(key, this.#warnings)!,
-      toBytes(key, 'a key'),
-      { ...options },
-    ]
+    const [family, decode, ownKey, own] = [familyOf(key)!, decoderOf(key)!, toBytes(key, 'a key'), { ...options }]
     const wanted = expected === undefined ? undefined : toBytes(family.encode(ownKey, expected), 'an encoded value')
-    const after = encodeValue(key, value, this.#warnings)
+    const after = encodeValue(key, value)
     if (after?.checking !== undefined) await after.checking
     // Decoded first, because a failure of the codec must mean that nothing was written.
     let previous = await decode(wanted)
@@ -537,7 +532,7 @@ export class RawClient {
       ttlSeconds: own,
     } = isTuple(pair) ? { key: pair[0], value: pair[1], ttlSeconds: undefined } : pair
     const wire = toWireKey(this.#keyspace, key)
-    const encoded = encodeValue(key, value, this.#warnings)
+    const encoded = encodeValue(key, value)
     if (encoded?.checking !== undefined) checks.push(encoded.checking)
     const bytes = encoded?.bytes ?? toBytes(value, 'a value')
     return { key: wire, value: bytes, ttlSeconds: this.#checked(wire, bytes, own ?? ttlSeconds) }

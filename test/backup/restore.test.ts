@@ -154,8 +154,9 @@ await t.test('a resumed restore writes again what was deleted meanwhile', async 
         txn.delete('other')
       })
     },
-    'every key, with the record': () => to.destroyRange({ start: emptyBytes, end: encodeBytes(sharedSpace) }),
-    'all raw rows of a keyspace': () => to.raw.deleteRange({ prefix: '' }),
+    'every key, with the record': () =>
+      to.destroyRange({ start: emptyBytes, end: encodeBytes(sharedSpace), unbounded: true }),
+    'all raw rows of a keyspace': () => to.raw.deleteRange({ all: true }),
     'one transactional keyspace': () => to.destroyRange(prefixRange(utf8('x\0\0\0'))),
     nothing: () => Promise.resolve(),
   }

@@ -120,7 +120,7 @@ t.test('raw, transactional and API V1 keys', async t => {
     })
   }
   t.match(await run('kv', 'cas', 'm/1', 'new', '--expect', 'v1-txn', '--mode', 'v1-txn'), { code: 0 })
-  t.match(await run('kv', 'del-range', '--start', 'm0', '--mode', 'v1-txn'), { code: 0 })
+  t.match(await run('kv', 'del-range', '--start', 'm0', '--unbounded', '--mode', 'v1-txn'), { code: 0 })
   t.match(await run('kv', 'txn', 'scan m', '--mode', 'v1-txn'), { out: /^m\/1\tnew\n$/ })
   t.match(await run('ctl', 'mvcc', 'm/1', '--mode', 'v1-txn'), { out: /^m\/1 write@\d+ Put start=\d+ value=new/ })
   t.match(await run('ctl', 'region', 'split', '--key', 'm/1', '--mode', 'txn', '--keyspace', '5'), {

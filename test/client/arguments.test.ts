@@ -230,7 +230,7 @@ t.test('the timeout of deleteRange covers all regions together', async t => {
   // Each region refuses once and takes its time: with a time-out of its own, each would get there.
   for (let at = 0; at < 200; at++)
     cluster.troubles.push({ error: { kind: 'ServerIsBusy', reason: 'test', backoffMs: 100 } })
-  const error = await rejection(() => env.settle(raw.deleteRange({ prefix: '' }, { timeoutMs: 500 })))
+  const error = await rejection(() => env.settle(raw.deleteRange({ all: true }, { timeoutMs: 500 })))
   t.ok(error instanceof KarstError, String(error))
   t.ok(env.nowMs - startedMs <= 600, `ended after ${env.nowMs - startedMs} ms`)
 })

@@ -85,7 +85,7 @@ void t.test('lists with holes and bounds that are too long are refused', async t
   await client.raw.put('hole', 'x')
   await t.rejects(client.raw.batchDelete(new Array<string>(2).fill('hole', 0, 1)), { code: 'InvalidArgument' })
   const error = await client
-    .destroyRange({ start: emptyBytes, end: new Uint8Array(20_000).fill(0xff) })
+    .destroyRange({ start: emptyBytes, end: new Uint8Array(20_000).fill(0xff), unbounded: true })
     .catch((error: KarstError) => error)
   t.match(error, { code: 'LimitExceeded', actual: 20_000, message: /at the key that begins with/ })
   t.ok(await client.raw.get('hole'))

@@ -270,14 +270,14 @@ t.test('delete range walks the regions', async t => {
   await env.settle(raw.deleteRange({ prefix: 'b' }))
   t.equal(keysOf(await env.settle(raw.scan().toArray())), 'acdvwxyz')
   cluster.leaders.delete(4)
-  t.match(await failure(env, raw.deleteRange({ prefix: '' }, { timeoutMs: 200 })), {
+  t.match(await failure(env, raw.deleteRange({ all: true }, { timeoutMs: 200 })), {
     code: 'PartialWrite',
     written: 3,
     unit: 'regions',
     cause: { code: 'Timeout' },
   })
   cluster.leaders.set(4, 2)
-  await env.settle(raw.deleteRange({ prefix: '' }))
+  await env.settle(raw.deleteRange({ all: true }))
   t.equal(cluster.data.rows.size, 0)
 })
 
@@ -288,7 +288,7 @@ t.test('keyspaces see nothing of each other', async t => {
   const last = cluster.client({ keyspace: 0xff_ffff }).raw
   await env.settle(left.put('a', 'left'))
   t.equal(text(await env.settle(right.get('a'))), 'A')
-  await env.settle(right.deleteRange({ prefix: '' }))
+  await env.settle(right.deleteRange({ all: true }))
   t.equal(keysOf(await env.settle(left.scan().toArray())), letters.join(''))
   t.same(await env.settle(right.scan().toArray()), [])
   await env.settle(last.put('end', '1'))
@@ -335,7 +335,7 @@ t.test('scans pass region boundaries that are not valid keys, which older server
         const scan = isReverse ? raw.reverseScan({}, { pageRows }) : raw.scan({}, { pageRows })
         const expected = isReverse ? [...letters].reverse() : letters
         if (keysOf(await env.settle(scan.toArray())) !== expected.join('')) return false
-        await env.settle(raw.deleteRange({ prefix: '' }))
+        await env.settle(raw.deleteRange({ all: true }))
         return (await env.settle(raw.scan().toArray())).length === 0
       },
     ),

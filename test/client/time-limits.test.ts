@@ -60,7 +60,7 @@ function rawCalls({ raw, ...client }: Pick<KarstClient, 'raw' | 'destroyRange'>,
     batchPut: () => raw.batchPut([['k', 'v']], limit),
     batchDelete: () => raw.batchDelete(['k'], limit),
     deleteRange: () => raw.deleteRange({ prefix: 'k' }, limit),
-    destroyRange: () => client.destroyRange({ start: emptyBytes, end: emptyBytes }, limit.timeoutMs),
+    destroyRange: () => client.destroyRange({ start: emptyBytes, end: emptyBytes, unbounded: true }, limit.timeoutMs),
   }
 }
 

@@ -172,7 +172,7 @@ test('close settles calls that are in a back-off, and calls that come later', as
     own.client.transact(() => 1),
     own.client.raw.put('k', 'v'),
     own.client.fateOf({ startTs: 1n, primary: Buffer.from('k') }),
-    own.client.destroyRange({ start: emptyBytes, end: emptyBytes }),
+    own.client.destroyRange({ start: emptyBytes, end: emptyBytes, unbounded: true }),
   ]
   t.same(
     await Promise.all(later.map(codeOf)),
@@ -228,7 +228,9 @@ test('the timeout of destroyRange includes the wait for PD', async t => {
   await cluster.stopPd(0)
   const startedAtMs = cluster.nowMs
   t.not(
-    await codeOf(new ObservedClient(cluster).client.destroyRange({ start: emptyBytes, end: emptyBytes }, 500)),
+    await codeOf(
+      new ObservedClient(cluster).client.destroyRange({ start: emptyBytes, end: emptyBytes, unbounded: true }, 500),
+    ),
     'resolved',
   )
   t.ok(cluster.nowMs - startedAtMs < 550)

@@ -100,14 +100,14 @@ t.test('stores refuse a disabled keyspace, also after a restart, and serve its n
       () => shop.raw.put('key', ''),
       () => shop.raw.batchGet(['key']),
       () => shop.raw.scan({}).toArray(),
-      () => shop.raw.deleteRange({ prefix: '' }),
+      () => shop.raw.deleteRange({ all: true }),
       () => shop.snapshot().get('key'),
       () => shop.snapshot().scan({}).toArray(),
       () => shop.snapshot().reverseScan({}).toArray(),
       () => shop.transact(txn => txn.put('key', '')),
       () => shop.transact(txn => txn.getForUpdate('key'), { pessimistic: true }),
-      () => shop.destroyKeys({ prefix: '' }),
-      () => other.destroyRange({ start: new Uint8Array(), end: new Uint8Array() }),
+      () => shop.destroyKeys({ all: true }),
+      () => other.destroyRange({ start: new Uint8Array(), end: new Uint8Array(), unbounded: true }),
     ]
     const reason = /keyspace "shop" \(1\) is disabled/
     for (const call of calls) t.match(await refusalOf(call()), reason, String(call))

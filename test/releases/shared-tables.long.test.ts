@@ -25,7 +25,7 @@ async function programOf(library: typeof current) {
 const rowIds = async (parts: Parts): Promise<number[]> => (await parts.query().toArray()).map(({ id }) => id)
 const ours = await programOf(current)
 const theirs = await programOf(old)
-const destroyAll = (): Promise<void> => ours.client.destroyKeys({ prefix: '' })
+const destroyAll = (): Promise<void> => ours.client.destroyKeys({ all: true })
 
 await t.test('each uses the tables of the other, in any order of creation', async t => {
   for (let order = 0; order < 8; order++) {

@@ -49,7 +49,10 @@ t.test("below admin, PD's own keys cannot be written", async t => {
     ]
     for (const write of writes) await t.rejects(write, PermissionDeniedError)
   }
-  for (const range of [{ start: 'a', end: 'z' }, { start: 'f' }])
+  for (const range of [
+    { start: 'a', end: 'z' },
+    { start: 'f', unbounded: true },
+  ])
     await t.rejects(raw.deleteRange(range), PermissionDeniedError)
 
   const key = wireKey(keyspace, utf8('external-ts'))
@@ -76,7 +79,7 @@ t.test("below admin, PD's own keys cannot be written", async t => {
 t.test('other keys of that keyspace stay open, and admins write all', async t => {
   await writing.raw.put('mine', 'yes')
   t.equal(fromUtf8((await admin.raw.get('mine'))!), 'yes')
-  await writing.raw.deleteRange({ start: 'm' })
+  await writing.raw.deleteRange({ start: 'm', unbounded: true })
   t.equal(await admin.raw.get('mine'), undefined)
   await admin.raw.put('karst-restore/record', 'x')
   t.equal(fromUtf8((await writing.raw.get('karst-restore/record'))!), 'x')

@@ -9,7 +9,7 @@ import { hasTimeout, timeoutHelp } from '../time-limit.js'
 import { printWaterfall } from '../waterfall.js'
 import { isHex, rangeOf, withKeys } from './kv-keys.js'
 import type { KvOptions, RangeOptions } from './kv-keys.js'
-import { addBatchGet, addScan, withRange } from './kv-rows.js'
+import { addBatchGet, addScan } from './kv-rows.js'
 import { addTxn } from './kv-txn.js'
 import { addWatch } from './kv-watch.js'
 
@@ -211,15 +211,34 @@ function addBatches(kv: Command): void {
 }
 
 function addDeleteRange(kv: Command): void {
-  withRange(kv.command('del-range').description('delete all keys of a range or prefix')).action(
-    async (options: RangeOptions) => {
+  kv.command('del-range')
+    .description('delete all keys of a range or prefix')
+    .option('--start <key>', 'start key (inclusive)')
+    .option('--end <key>', 'end key (exclusive)')
+    .option('--prefix <key>', 'all keys with this prefix')
+    .option('--unbounded', 'allow --start without --end, or the reverse')
+    .option('--all', 'delete all keys of the mode and keyspace, with its tables and locks')
+    .option('--include-internal', 'allow the range to hold the keys of tables, locks and elections')
+    .action(async (options: DeleteRangeOptions) => {
+      checkDeleteBounds(options)
       const range = rangeOf(options)
-      const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
-      if (!isBounded)
-        throw usageError('give --start or --end, or --prefix (--prefix "" deletes all keys of the mode and keyspace)')
-      await withKeys(options, keys => keys.deleteRange(range))
+      await withKeys(options, keys => keys.deleteRange(range, options.all ?? options.includeInternal ?? false))
       if (options.json) printJson({ ok: true })
       else printLine('ok')
-    },
-  )
+    })
+}
+
+type DeleteRangeOptions = RangeOptions & { readonly [word in 'all' | 'unbounded' | 'includeInternal']?: true }
+
+/** An unset shell variable becomes an empty bound, so that never means "no limit" here. */
+function checkDeleteBounds(options: DeleteRangeOptions): void {
+  const range = rangeOf(options)
+  const given = (['prefix', 'start', 'end'] as const).filter(name => range[name] !== undefined)
+  const empty = given.find(name => range[name]!.length === 0)
+  const advice = 'give --start and --end, or --prefix. --unbounded allows one bound alone, and --all deletes all keys'
+  if (empty !== undefined) throw usageError(`--${empty} is empty: ${advice}`)
+  if (options.all) {
+    if (given.length > 0) throw usageError(`--all cannot be combined with --${given[0]}`)
+  } else if (given.length === 0 || (given.length === 1 && given[0] !== 'prefix' && !options.unbounded))
+    throw usageError(advice)
 }

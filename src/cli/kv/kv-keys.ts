@@ -1,9 +1,11 @@
 /** The operations of `karst kv` on the keys of each `--mode`. */
 import type { KeyRangeInput } from '../../client/arguments.js'
 import type { KarstClient } from '../../client/client.js'
+import { internalKeys } from '../../client/delete-bounds.js'
+import type { InternalKeys } from '../../client/delete-bounds.js'
 import { RawClient } from '../../client/raw-client.js'
 import { v1Keyspace } from '../../client/v1-keyspace.js'
-import { equalBytes, prefixEnd } from '../../common/encoding/bytes.js'
+import { equalBytes, prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Waterfall } from '../../common/metrics/request-trace.js'
 import type { Row } from '../../engine/api.js'
@@ -47,7 +49,8 @@ export interface Keys {
   /** @param value  undefined deletes the key */
   swap(key: Uint8Array, expected: Value, value: Value): Promise<{ readonly swapped: boolean; readonly previous: Value }>
   scan(range: Range, options: ScanOptions): AsyncIterable<Row>
-  deleteRange(range: Range): Promise<void>
+  /** A missing bound leaves its side open. */
+  deleteRange(range: Range, includesInternal: boolean): Promise<void>
 }
 
 export const isHex = (options: KeyOptions): boolean => options.hex === true
@@ -75,7 +78,8 @@ export async function withKeys<T>(options: KvOptions, run: (keys: Keys) => Promi
   if (ttl !== undefined && mode.endsWith('txn'))
     throw usageError('transactional keys do not expire: remove --ttl, or use --mode raw')
   return await onCluster(options, async client => {
-    if (mode.endsWith('txn')) return await run(txnKeys(client, txnTranslation(options)))
+    if (mode.endsWith('txn'))
+      return await run(txnKeys(client, txnTranslation(options), mode === 'txn' ? internalKeys : tidbKeys))
     if (mode === 'raw' || (await hasV1Ttl(client.pd))) return await run(rawKeys(client.raw, ttl))
     if (ttl !== undefined)
       throw usageError('API V1 keys expire only in a cluster that was created with storage.enable-ttl: remove --ttl')
@@ -95,7 +99,8 @@ function rawKeys(raw: RawClient, ttlSeconds: number | undefined): Keys {
       value === undefined ? raw.compareAndDelete(key, expected!) : raw.compareAndSwap(key, expected, value, ttl),
     scan: (range, { isReverse, ...options }) =>
       isReverse ? raw.reverseScan(range, options) : raw.scan(range, options),
-    deleteRange: range => raw.deleteRange(range),
+    deleteRange: range =>
+      raw.deleteRange(Object.keys(range).length === 0 ? { all: true } : { ...range, unbounded: true }),
   }
 }
 
@@ -120,8 +125,25 @@ const memcomparable: TxnTranslation = {
 
 export const txnTranslation = ({ mode }: KeyOptions): TxnTranslation => (mode === 'v1-txn' ? memcomparable : unchanged)
 
+const tidbKeys: readonly InternalKeys[] = [
+  { what: "TiDB's tables", prefix: Uint8Array.of(0x74, 0x80) },
+  { what: "TiDB's catalog", prefix: utf8('mDB') },
+]
+
+function refuseInternal(key: Uint8Array, internal: readonly InternalKeys[]): void {
+  const found = internal.find(({ prefix }) => equalBytes(key.subarray(0, prefix.length), prefix))
+  if (found === undefined) return
+  throw usageError(
+    `the range holds the keys of ${found.what}, so nothing was deleted: narrow it, or add --include-internal`,
+  )
+}
+
 /** Each write is one transaction, and all reads of a command share a snapshot. */
-function txnKeys(client: KarstClient, { key: keyOf, range: rangeOf, back }: TxnTranslation): Keys {
+function txnKeys(
+  client: KarstClient,
+  { key: keyOf, range: rangeOf, back }: TxnTranslation,
+  internal: readonly InternalKeys[],
+): Keys {
   let opened: ReturnType<KarstClient['snapshot']> | undefined
   const snapshot = (): NonNullable<typeof opened> => (opened ??= client.snapshot())
   return {
@@ -150,10 +172,13 @@ function txnKeys(client: KarstClient, { key: keyOf, range: rangeOf, back }: TxnT
       const rows = snapshot()[isReverse ? 'reverseScan' : 'scan'](rangeOf(range), options)
       for await (const { key, value } of rows) yield { key: back(key), value }
     },
-    deleteRange: range =>
+    deleteRange: (range, includesInternal) =>
       client.transact(
         async txn => {
-          for await (const { key } of txn.scan(rangeOf(range), { keysOnly: true })) txn.delete(key)
+          for await (const { key } of txn.scan(rangeOf(range), { keysOnly: true })) {
+            if (!includesInternal) refuseInternal(back(key), internal)
+            txn.delete(key)
+          }
         },
         { isolation: 'snapshot' },
       ),

@@ -12,7 +12,7 @@ import type { KvOptions, RangeOptions } from './kv-keys.js'
 /** Maximum number of keys in one request. Their values are in memory at the same time. */
 const batchKeysMax = 16
 
-export const withRange = (command: Command): Command =>
+const withRange = (command: Command): Command =>
   command
     .option('--start <key>', 'start key (inclusive)')
     .option('--end <key>', 'end key (exclusive); "" means no upper bound')

@@ -66,6 +66,8 @@ export {
 } from '../txn/errors.js'
 export type { DeadlockEdge, TxnTicket, TxnTicketJson } from '../txn/errors.js'
 export type { CommitTsOption, Committed, SnapshotReadOption, Versioned } from '../txn/get-options.js'
+export type { DeleteRangeInput } from '../delete-bounds.js'
+export type { DestroyKeysOptions, EngineRange } from '../client.js'
 export type { RequestMessage, TransactionMessage } from '../tracing.js'
 export type { LargeTransaction, LargeTxnOptions } from '../txn/large-transaction.js'
 export type { TxnScan, TxnScanOptions } from '../txn/scan.js'

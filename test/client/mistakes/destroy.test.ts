@@ -1,10 +1,11 @@
 import t from 'tap'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
-import { integer, txnKeys } from '../../../src/index.js'
+import { integer, openTable, txnKeys } from '../../../src/index.js'
 import type { KarstClient } from '../../../src/index.js'
+import { karst } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { Regions } from '../table/kit.js'
-import { oneStore, text } from './warned-client.js'
+import { oneStore, orderOf, ordersDefinition, text } from './warned-client.js'
 
 useSteadyClock()
 const cluster = await oneStore()
@@ -27,6 +28,7 @@ const keysOf = async (client: KarstClient) =>
   (await Promise.all([client.raw, client.snapshot()].map(source => source.scan({ start: 's' }).toArray())))
     .map(rows => rows.map(({ key }) => text(key)).join())
     .join(' | ')
+const delRange = (...args: string[]) => karst(['kv', 'del-range', '--pd', cluster.pdAddresses.join(), ...args])
 const contents = () => Promise.all(clients.map(keysOf))
 
 await t.test("destroyRange refuses a program's own keys", async t => {
@@ -43,7 +45,11 @@ await t.test("destroyRange refuses a program's own keys", async t => {
       { start: bound, end: none },
       { start: none, end: bound },
     ])
-      await t.rejects(first.destroyRange(range), { code: 'InvalidArgument', message: /destroyKeys/ }, String(bound))
+      await t.rejects(
+        first.destroyRange({ ...range, unbounded: true }),
+        { code: 'InvalidArgument', message: /destroyKeys/ },
+        String(bound),
+      )
   }
   await t.rejects(first.destroyRange({ start: none, end: none, prefix: 'a' } as never), /takes no prefix/)
   t.same(await contents(), [all, all, all])
@@ -57,9 +63,14 @@ await t.test('destroyRange takes keyspace prefixes, engine keys, region boundari
   await first.destroyRange({ start: engine('r\0\0\x01'), end: engine('s') })
   t.same(await contents(), [`user/1 | ${keys.join()}`, ' | ', ' | '])
   await new Regions(cluster).split(engine('x\0\0\0'))
-  await first.destroyRange({ start: (await first.pd.getRegion(engine('x\0\0\0')))!.region.startKey, end: none })
+  await first.destroyRange({
+    start: (await first.pd.getRegion(engine('x\0\0\0')))!.region.startKey,
+    end: none,
+    unbounded: true,
+  })
   t.equal(await keysOf(first), 'user/1 | ')
-  await first.destroyRange({ start: none, end: none })
+  await t.rejects(first.destroyRange({ start: none, end: none }), /unbounded: true/)
+  await first.destroyRange({ start: none, end: none, unbounded: true })
   t.equal(await keysOf(first), ' | ')
 })
 
@@ -68,18 +79,69 @@ await t.test("destroyKeys stays in the client's keyspace", async t => {
   await new Regions(cluster).split(engine('x\0\0\x01session/2'))
   await second.destroyKeys({ prefix: 'session/' })
   t.same(await contents(), [all, 'user/1 | user/1', all])
-  await first.destroyKeys({ start: 'session/2', end: '' }, { only: 'txn' })
-  await last.destroyKeys({ end: 'user' }, { only: 'raw' })
+  await first.destroyKeys({ start: 'session/2', unbounded: true }, { only: 'txn' })
+  await last.destroyKeys({ end: 'user', unbounded: true }, { only: 'raw' })
   t.same(await contents(), [`${keys.join()} | session/1`, 'user/1 | user/1', `user/1 | ${keys.join()}`])
   const mistakes = [
     [{}],
     [{ start: '', end: '' }],
     [{ prefx: 'a' }],
-    [{ prefix: '' }, { onyl: 'raw' }],
-    [{ prefix: '' }, { only: 'all' }],
+    [{ all: true }, { onyl: 'raw' }],
+    [{ all: true }, { only: 'all' }],
   ]
   for (const args of mistakes) await t.rejects(second.destroyKeys(...(args as [never])), { code: 'InvalidArgument' })
-  await first.destroyKeys({ prefix: '' })
-  await last.destroyKeys({ prefix: '' })
+  await first.destroyKeys({ all: true })
+  await last.destroyKeys({ all: true })
   t.same(await contents(), [' | ', 'user/1 | user/1', ' | '])
+})
+
+await t.test('a delete refuses a missing or empty bound', async t => {
+  await fill()
+  const ranges = [
+    ...[{ start: 's', end: undefined }, { start: undefined, end: 'z' }, { start: 's' }, { end: 'z' }],
+    ...[{ start: 's', end: '' }, { start: none, end: 'z' }, { prefix: '' }, { prefix: undefined }, { prefix: null }],
+    ...[{ start: 's', end: undefined, unbounded: true }, { unbounded: true }, { start: 's', end: null }],
+    ...[{ all: true, prefix: undefined }, { all: true, prefix: 's' }, { all: 'false' }, { all: false }],
+  ] as never[]
+  for (const range of ranges) {
+    await t.rejects(first.raw.deleteRange(range), { code: 'InvalidArgument' }, JSON.stringify(range))
+    await t.rejects(first.destroyKeys(range), { code: 'InvalidArgument' }, JSON.stringify(range))
+  }
+  const flags = [
+    ['--prefix', ''],
+    ['--prefix', "x''"],
+    ['--start', 's', '--end', ''],
+    ['--start', 's'],
+    ['--unbounded'],
+  ]
+  for (const args of [...flags, ['--all', '--prefix', 's'], ['--start', '', '--unbounded']])
+    t.match(await delRange(...args), { code: 2 }, args.join(' '))
+  t.equal(await keysOf(first), all)
+  t.match(await delRange('--start', 'u', '--unbounded'), { code: 0 })
+  t.equal(await keysOf(first), `session/1,session/2 | ${keys.join()}`)
+  t.match(await delRange('--all'), { code: 0 })
+  t.equal(await keysOf(first), ` | ${keys.join()}`)
+})
+
+await t.test('tables and locks are deleted only with a word that says so', async t => {
+  const client = cluster.client({ keyspace: 2, timeoutMs: 60_000 })
+  const inTxn = (...args: string[]) => delRange('--mode', 'txn', '--keyspace', '2', ...args)
+  await client.destroyKeys({ prefix: 't' })
+  const orders = await openTable(client, ordersDefinition)
+  await client.transact(txn => orders.insert(txn, orderOf(1)))
+  await client.transact(txn => txn.put('todo', 'v'))
+  await using lock = await client.lock('held')
+  for (const range of [{ prefix: 't' }, { start: 'a', end: 'z' }, { prefix: bytes('t\x80\x04\0') }])
+    await t.rejects(client.destroyKeys(range), { code: 'InvalidArgument', message: /tables.*includeInternal/ })
+  await t.rejects(client.destroyKeys({ end: 'a', unbounded: true }), /locks/)
+  t.match(await inTxn('--prefix', 't'), { code: 2, err: /tables.*--include-internal/ })
+  t.match(await inTxn('--end', 'a', '--unbounded'), { code: 2, err: /locks/ })
+  await client.destroyKeys({ prefix: 't' }, { only: 'raw' })
+  t.strictSame([await orders.query().count(), text(await client.snapshot().get('todo')), lock.isHeld], [1, 'v', true])
+  const rest = () => client.snapshot().scan({ prefix: 't' }).toArray()
+  t.match(await inTxn('--prefix', 't', '--include-internal'), { code: 0 })
+  t.strictSame(await rest(), [])
+  await openTable(client, ordersDefinition)
+  await client.destroyKeys({ prefix: 't' }, { includeInternal: true })
+  t.strictSame(await rest(), [])
 })

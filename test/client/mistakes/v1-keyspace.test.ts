@@ -59,10 +59,10 @@ await t.test("transactional keys of API V1, amid a user's own", async t => {
     () => client.snapshot().get(key),
     () => client.transact(txn => txn.delete(key)),
     () => client.watch({})[Symbol.asyncIterator]().next(),
-    () => client.destroyKeys({ prefix: '' }),
+    () => client.destroyKeys({ all: true }),
   ]
   for (const call of calls) await t.rejects(call(), refusal, String(call))
-  const deleted = await kv('del-range', '--prefix', '', '--mode', 'txn', '--keyspace', String(keyspace))
+  const deleted = await kv('del-range', '--all', '--mode', 'txn', '--keyspace', String(keyspace))
   t.match(deleted, { err: /--mode v1-txn/ })
   t.not(deleted.code, 0)
   t.strictSame(await kv('get', 'mDB:1', '--mode', 'v1-txn').then(({ out, err }) => [out, err]), ['schema\n', ''])

@@ -16,7 +16,7 @@ const { test, pause } = world.cluster
 const [client, other] = [world.client(), world.client()]
 const dropped = { code: 'TableDropped' }
 
-const destroyAll = (): Promise<void> => other.destroyKeys({ prefix: '' })
+const destroyAll = (): Promise<void> => other.destroyKeys({ all: true })
 const open = (name: string, by = client): Promise<Parts> =>
   openTable(by, { ...partsDefinition, name, alterable: false })
 const idOf = async (name: string): Promise<number> => (await client.transact(txn => readTable(txn, name)))!.id
@@ -52,7 +52,7 @@ test('ids only grow, whatever covers the counter, and keep the documented prefix
   const counter = bytesOf(lastTableIdKey)
   const resets = [
     destroyAll,
-    () => other.destroyKeys({ prefix: counter }),
+    () => other.destroyKeys({ prefix: counter }, { includeInternal: true }),
     () => other.transact(txn => txn.delete(counter)),
   ]
   const ids: number[] = []
@@ -98,7 +98,7 @@ test('every use fails once the name belongs to another table, or if only the rec
       await destroyAll()
       await createByCounter('tokens', { id: 'integer', title: 'text?' })
     },
-    record: () => other.destroyKeys({ prefix: bytesOf(catalogKey('')) }),
+    record: () => other.destroyKeys({ prefix: bytesOf(catalogKey('')) }, { includeInternal: true }),
   }
   for (const [what, replace] of Object.entries(cases)) {
     await destroyAll()
