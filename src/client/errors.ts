@@ -209,7 +209,9 @@ export class TooOldError extends KarstError {
   constructor(readonly safeTs: bigint) {
     super(
       'TooOld',
-      `the timestamp is below the GC safe point ${safeTs}, so its versions may have been deleted: use a newer timestamp`,
+      `the timestamp is below the GC safe point ${safeTs}, so its versions may have been deleted: start again from ` +
+        'the beginning with a new snapshot or transaction, because rows of two snapshots are not consistent with each other. ' +
+        'To keep old versions for longer, raise gc.life-time',
     )
   }
 }

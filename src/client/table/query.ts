@@ -7,7 +7,7 @@ import type { Transaction } from '../txn/transaction.js'
 import { optionNames } from '../warnings.js'
 import { choosePath, usableOrders } from './access-path.js'
 import type { BuiltConditions } from './built-conditions.js'
-import { execute } from './execution.js'
+import { execute, executeRows } from './execution.js'
 import type { QueryOptions } from './execution.js'
 import { Aggregate, count, Expr, termOf } from './expressions.js'
 import type { Condition, Fields } from './expressions.js'
@@ -56,8 +56,8 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
   }
 
   /** Iterates over the rows with `for await`, with options. */
-  async *rows(options?: QueryOptions): AsyncGenerator<Row, void, undefined> {
-    for await (const page of this.pages(options)) yield* page
+  rows(options?: QueryOptions): AsyncGenerator<Row, void, undefined> {
+    return executeRows(this.statement, this.access, options) as AsyncGenerator<Row, void, undefined>
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<Row, void, undefined> {
