@@ -55,6 +55,35 @@ export const jobQueueScenario = {
   },
 }
 
+/** One job kills every worker that runs it. The queue must count that, give the job up, and run the other one. */
+export const deadlyJobScenario = {
+  setup: async stage => {
+    const queue = await queueOf(stage)
+    await stage.client.transact(txn => Promise.all(['deadly', 'harmless'].map(id => queue.add(txn, id, {}))))
+  },
+  actors: [async function supervisor({ spawn }) {
+    for (let deaths = 0, isDead = true; isDead; deaths++) {
+      assert.ok(deaths <= 10, 'the job goes on killing workers')
+      isDead = false
+      const process = spawn(async stage => {
+        const queue = await queueOf(stage)
+        const handle = async ({ id }) => {
+          if (id === 'harmless') return txn => txn.add('paid/harmless', 1)
+          isDead = true
+          process.kill()
+          await new Promise(() => {})
+        }
+        while (await queue.size() > 0) if (!await queue.runNext(handle)) await stage.sleep(1_000)
+      })
+      await process.done
+    }
+  }],
+  check: async stage => {
+    assert.deepEqual(await (await queueOf(stage)).failed(), [{ id: 'deadly', payload: {}, failures: 10 }])
+    assert.equal(toNumber(await stage.client.snapshot().get('paid/harmless')), 1)
+  },
+}
+
 /** A worker whose clock is far behind would find no job due, and wait for as long. */
 export const faults = ['kill', 'powerLoss', 'pause', 'partition', 'network', 'disk', 'regions']
 /** The simulated time in which the longest job can run several times. */

@@ -8,10 +8,13 @@ import type { FaultName, Scenario, Stage } from '../../src/sim/program/simulate.
 import { rounds } from '../long.js'
 
 const examples = new URL('../../../examples/', import.meta.url)
-const { faults, jobQueueScenario, timeoutMs } = (await import(new URL('job-queue-scenario.mjs', examples).href)) as {
+const { deadlyJobScenario, faults, jobQueueScenario, timeoutMs } = (await import(
+  new URL('job-queue-scenario.mjs', examples).href
+)) as {
   faults: FaultName[]
   timeoutMs: number
   jobQueueScenario: Scenario
+  deadlyJobScenario: Scenario
 }
 
 void t.test('each job of the example queue takes effect exactly once', async t => {
@@ -21,6 +24,10 @@ void t.test('each job of the example queue takes effect exactly once', async t =
   )
   t.ok(Object.keys(report.faults).length > 0)
   t.ok(readFileSync(new URL('job-queue.mjs', examples), 'utf8').trimEnd().split('\n').length <= 60)
+})
+
+void t.test('a job that kills its workers counts each as a failure, and is given up', async t => {
+  await t.resolves(simulate({ seeds: 1, stores: 3, pd: 1, faults: false, timeoutMs }, deadlyJobScenario))
 })
 
 interface Queue {
