@@ -54,6 +54,9 @@ const write = (prefix: string, rows: number, value: string): Promise<void> =>
   })
 
 t.test('a slow scan whose versions are collected fails, and never returns a short result', async t => {
+  const client = cluster.client()
+  t.teardown(() => client.close())
+  client.pd.setGcBarrier = () => Promise.reject(new Error('over the quota'))
   const rows = rounds(200, 9_000)
   await write('slow', rows, 'old')
   const from = await client.pd.tso(1)
