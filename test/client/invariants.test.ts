@@ -240,6 +240,19 @@ test('no write hides a change since the last read of its row', async t => {
   t.equal(await race(pessimistic, txn => stock.query(txn).count(), [update]), committed, 'a count of all rows')
 })
 
+test('a write whose lock timed out does not excuse a later one', async t => {
+  const stock = await openStock()
+  await client.transact(txn => stock.insert(txn, { id: 1, shelf: 'a', count: 1 }))
+  const holder = rival.begin({ pessimistic: true })
+  await stock.update(holder, { id: 1 }, { count: 2 })
+  const txn = client.begin({ isolation: 'snapshot', pessimistic: true })
+  await t.rejects(stock.update(txn, { id: 1 }, { count: 0 }, { waitMs: 0 }), { name: 'LockTimeoutError' })
+  const { count } = (await stock.get(txn, { id: 1 }))!
+  await holder.commit()
+  await stock.update(txn, { id: 1 }, { count: count + 1 })
+  t.equal(await outcomeOf(txn.commit()), conflict)
+})
+
 test('a large transaction hides no change, and needs no isolation option', async t => {
   for (const isChanged of [true, false]) {
     const [large, key] = [client.beginLarge(), `large/${names++}`]

@@ -51,11 +51,16 @@ export class PlainReads {
     if (!this.#reads.has(name)) this.#current.add(name)
   }
 
+  /** The program asks for a write. A table calls it before its own read of the row, which the program does not see. */
   onWrite(key: Uint8Array): void {
     const name = textKey(key)
-    if (this.#current.has(name)) return
-    if (this.#reads.has(name)) this.#derived.add(name)
-    else this.#current.add(name)
+    if (!this.#current.has(name) && this.#reads.has(name)) this.#derived.add(name)
+  }
+
+  /** The write is buffered, so reads return it from now on. */
+  onWritten(key: Uint8Array): void {
+    this.onWrite(key)
+    this.onLockedRead(key)
   }
 
   /** Begins a scan or a query, which shows the locks taken so far, and no later ones. @returns a function to call with each row's key */

@@ -326,7 +326,7 @@ export class Transaction {
       const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value', slab)
       checkPut(wire, bytes.length)
       write(wire, bytes)
-      this.#plainReads?.onWrite(wire)
+      this.#plainReads?.onWritten(wire)
       this.#work.require(encoded?.checking)
       this.#counters?.onWrite(wire, this.#timestamps.startTs)
     } catch (error) {
@@ -361,7 +361,7 @@ export class Transaction {
           this.#check()
           checkPut(wire, bytes.length)
           this.#buffer.put(wire, bytes)
-          this.#plainReads?.onWrite(wire)
+          this.#plainReads?.onWritten(wire)
         },
       }
       return (this.#counters ??= new Counters()).add(parts, key, this.#key(key), amount, deadline)
