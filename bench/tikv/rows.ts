@@ -161,7 +161,7 @@ export const allTikvRows: readonly TikvRow[] = [
     .filter(
       work =>
         isTxn(work) &&
-        !['txn-row', 'derive-3', 'derive-spread'].includes(work.name) &&
+        !['txn-row', 'derive-3', 'derive-far', 'derive-spread'].includes(work.name) &&
         !tikvRows.some(row => row.name === work.name),
     )
     .map(goRow),

@@ -194,7 +194,12 @@ const txnWorkloads: readonly Workload[] = [
     about: 'transactions that read 2 adjacent keys and write a third; see --vs snapshot',
     ...txns('derive', neighbours(3)),
   },
-  { name: 'derive-spread', about: 'derive-3 with its keys spread over the regions', ...txns('derive', spread(3)) },
+  {
+    name: 'derive-far',
+    about: 'derive-3 with the written key in another region',
+    ...txns('derive', (first, settings) => [...neighbours(2)(first), spread(2)(first, settings)[1]!]),
+  },
+  { name: 'derive-spread', about: 'derive-3 with each key in a region of its own', ...txns('derive', spread(3)) },
   { name: 'commit-1pc', about: 'txn-write-2 with one-phase commit', ...txns('write', neighbours(2)) },
   {
     name: 'commit-async',
