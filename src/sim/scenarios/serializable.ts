@@ -18,7 +18,7 @@ import { Registry } from '../../meta/registry.js'
 import { decodeWrite, WriteType } from '../../mvcc/write.js'
 import { channelsFrom } from '../cluster/connect-from.js'
 import type { ClusterWorld } from '../cluster/world.js'
-import type { Act, Stage } from '../program/scenario.js'
+import type { Act, Scenario, Stage } from '../program/scenario.js'
 import type { BuiltInScenario, ScenarioTools } from './api.js'
 import { applyTo, definition, plainReads, put, stepKinds } from './serial-steps.js'
 import type { Model, Step } from './serial-steps.js'
@@ -104,7 +104,7 @@ function rival({ world }: ScenarioTools): Act<State> {
     const untilMs = (offsetMs: number): number => roundMs - ((world().scheduler.now + roundMs - offsetMs) % roundMs)
     for (let left = roundsEach; items !== undefined && left > 0; left--) {
       await sleep(untilMs(0))
-      const steps = [random.pick(plainReads), put].map(draw => draw({ random, items, stamp: ++state.stamps }))
+      const steps = [...plainReads, put].map(draw => draw({ random, items, stamp: ++state.stamps }))
       const txn = client.begin({ isolation: 'serializable', onePc: random.chance(0.9), lockTtlMs: 1_000 })
       const attempt: Attempt = { txn, isSerializable: true, steps, results: [], writes: new Map() }
       state.attempts.push(attempt)
@@ -254,6 +254,18 @@ function checker({ count, world }: ScenarioTools): Act<State> {
   }
 }
 
+const setUp =
+  ({ count, world }: ScenarioTools, tenantChance: number): NonNullable<Scenario<State>['setup']> =>
+  async ({ client, random, sleep }) => {
+    await openTable(client, definition)
+    if (random.chance(tenantChance)) {
+      count('seeds with tenants')
+      await admitTenant(world(), client, sleep)
+    }
+    const kinds = random.pick([['keys'], ['keys'], ['table'], ['keys', 'table']] as const)
+    return { attempts: [], kinds, stamps: 0, running: clients }
+  }
+
 export const serializable: BuiltInScenario<State> = {
   options: { stores: 3, faultsMs: 2_500 },
   plan: (drawn, random) => ({
@@ -263,15 +275,7 @@ export const serializable: BuiltInScenario<State> = {
     admin: { ...drawn.admin, merge: random.pick([0, 300, 1_000])! },
   }),
   create: tools => ({
-    setup: async ({ client, random, sleep }) => {
-      await openTable(client, definition)
-      if (random.chance(0.5)) {
-        tools.count('seeds with tenants')
-        await admitTenant(tools.world(), client, sleep)
-      }
-      const kinds = random.pick([['keys'], ['keys'], ['table'], ['keys', 'table']] as const)
-      return { attempts: [], kinds, stamps: 0, running: clients }
-    },
+    setup: setUp(tools, 0.5),
     actors: [...Array.from({ length: clients }, () => application(tools)), freezer(tools)],
     check: checker(tools),
   }),
@@ -282,7 +286,8 @@ export const onePhase: BuiltInScenario<State> = {
   ...serializable,
   options: { stores: 3, faultsMs: 1_000 },
   create: tools => ({
-    ...serializable.create(tools),
+    setup: setUp(tools, 0.2),
     actors: Array.from({ length: clients }, () => rival(tools)),
+    check: checker(tools),
   }),
 }
