@@ -74,7 +74,8 @@ test('skipLocked gives concurrent transactions different rows, beyond the first 
 
 test('a locking query returns the latest version of a row, and only if that still matches', async t => {
   const parts = await createParts(client, 'latest', 12)
-  const [txn, holder] = [begin(), begin()]
+  // A serializable transaction that has read both versions of a row cannot commit.
+  const [txn, holder] = [client.begin({ pessimistic: true, isolation: 'snapshot' }), begin()]
   const query = parts
     .query(txn)
     .where(row => row.shelf.eq(0))

@@ -147,7 +147,8 @@ void t.test('of concurrent transactions that claim one unique value, one commits
 
 void t.test('a row that a pessimistic transaction locks after another changed it appears once', async t => {
   await client.transact(txn => items.insert(txn, { ...itemOf(301), stock: 1_000 }))
-  const txn = client.begin({ pessimistic: true })
+  // A serializable transaction that has read both versions of a row cannot commit.
+  const txn = client.begin({ pessimistic: true, isolation: 'snapshot' })
   const stocks = items
     .query(txn)
     .where(row => row.stock.gte(1_000))
