@@ -138,7 +138,7 @@ export class LargeTransaction {
   #write(key: TxnKeyInput, value: unknown, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
     let checking: Promise<unknown> | undefined
     try {
-      const encoded = encodeValue(key, value, this.#services.warnings)
+      const encoded = encodeValue(key, value)
       const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value')
       checking = encoded?.checking
       this.#check()
@@ -187,7 +187,7 @@ export class LargeTransaction {
       const wire = toTxnKey(this.#services.keyspace, key)
       const own = this.#own(wire)
       const deadline = this.#deadline(options)
-      const decode = decoderOf(key, this.#services.warnings)
+      const decode = decoderOf(key)
       const value = own === undefined ? (await (await this.#at(deadline)).get(wire, deadline)).value : valueOf(own)
       return decode === undefined ? value : await decode(value)
     })
@@ -203,7 +203,7 @@ export class LargeTransaction {
       checkList(keys, 'keys')
       const wire = keys.map(key => toTxnKey(this.#services.keyspace, key))
       const own = wire.map(key => this.#own(key))
-      const decode = batchDecoderOf(keys, this.#services.warnings)
+      const decode = batchDecoderOf(keys)
       const deadline = this.#deadline(options)
       const values = await (await this.#at(deadline)).batchGet(
         wire.filter((_, at) => own[at] === undefined),

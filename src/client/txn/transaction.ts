@@ -190,7 +190,7 @@ export class Transaction {
     return this.#read(options, async deadline => {
       this.#services.warnings.checkOptions(txnNames.get, options)
       const extras = extrasOf(options)
-      const decode = decoderOf(key, this.#services.warnings)
+      const decode = decoderOf(key)
       const wire = this.#key(key)
       this.#recordRead(wire, isSnapshotRead(options))
       return resultOf(await this.#get(wire, deadline, extras), extras, decode)
@@ -222,7 +222,7 @@ export class Transaction {
       this.#services.warnings.checkOptions(txnNames.batchGet, options)
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
-      const decode = batchDecoderOf(keys, this.#services.warnings)
+      const decode = batchDecoderOf(keys)
       const isUnchecked = isSnapshotRead(options)
       for (const key of wire) this.#recordRead(key, isUnchecked)
       const own = wire.map(key => this.#buffer.get(key))
@@ -321,7 +321,7 @@ export class Transaction {
     this.#check()
     try {
       const wire = this.#key(key)
-      const encoded = encodeValue(key, value, this.#services.warnings)
+      const encoded = encodeValue(key, value)
       const slab = this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined
       const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value', slab)
       checkPut(wire, bytes.length)
@@ -381,7 +381,7 @@ export class Transaction {
     return this.#locking(options, async deadline => {
       this.#services.warnings.checkOptions(txnNames.getForUpdate, options)
       const wire = this.#key(key)
-      const decode = decoderOf(key, this.#services.warnings)
+      const decode = decoderOf(key)
       // An optimistic lock needs only the snapshot's timestamp, so start the read that obtains it.
       const read = !this.#isPessimistic && this.#timestamps.letsStoreStart ? this.#get(wire, deadline) : undefined
       await this.#lock([wire], deadline, options?.waitMs, read)
