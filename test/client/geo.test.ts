@@ -83,8 +83,9 @@ t.test('one cluster, from healthy zones to cut and one-way links', async t => {
     )
     t.equal(await geo.trips(() => update(client, ['k1'])), 2)
     const copy = (from: string): Promise<void> =>
-      client.transact(async txn => txn.put('k1', text(await txn.get(from))!), { isolation: 'serializable' })
-    t.same([await geo.trips(() => copy('k1')), await geo.trips(() => copy('k2'))], [2, 5], 'serializable')
+      client.transact(async txn => txn.put('k1', text(await txn.get(from))!))
+    t.same([await geo.trips(() => copy('k1')), await geo.trips(() => copy('k2'))], [2, 2], 'one region')
+    t.equal(await geo.trips(() => copy('z1')), 5, 'a read in another region')
     await update(client, ['k1'])
     t.equal(await geo.trips(() => update(client, ['k1'], { isolation: 'committed' })), 2)
     t.equal(await geo.trips(() => update(client, ['k1'], { pessimistic: true })), 3)

@@ -82,7 +82,8 @@ t.test('a live transaction holds back GC, and is reported', async t => {
   await client.transact(txn => {
     txn.put('held', 'before')
   })
-  const living = client.begin({ pessimistic: true })
+  // Its last read is older than a change, which only snapshot isolation lets it commit.
+  const living = client.begin({ pessimistic: true, isolation: 'snapshot' })
   t.same(Buffer.from((await living.getForUpdate('held'))!).toString(), 'before')
   await client.transact(txn => {
     txn.put('other', 'after')
