@@ -170,9 +170,11 @@ test('a key that was not read before its lock may have changed', async t => {
     t.equal(await outcomeAfter([getOther, change, add, get], options), committed)
     if (options.pessimistic !== true) continue
     t.equal(await outcomeAfter([getOther, change, lock, put], options), committed)
-    const lockOther: Step = txn => txn.lock(['other'])
-    t.equal(await outcomeAfter([lockOther, change, lock, scan, put], options), committed, 'the snapshot follows locks')
   }
+  t.equal(
+    await outcomeAfter([getOther, change, lock, scan, put], { isolation: 'snapshot', pessimistic: true }),
+    committed,
+  )
 })
 
 test('a serializable transaction that only locks checks its reads, and leaves no record', async t => {

@@ -473,8 +473,6 @@ export class Transaction {
     }
     for (const lock of taken) this.#buffer.locked(lock)
     if (wait.withValues) for (const { key } of taken) this.#plainReads?.onLock(key)
-    // A snapshot from before the wait for these locks would fail the check of whatever their last holder wrote.
-    if (this.#readSet !== undefined) this.#timestamps.hasLocked = true
     this.#requested.delete(keys)
   }
 
