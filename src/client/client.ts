@@ -13,7 +13,7 @@ import { inCaller } from './caller-stack.js'
 import { refuseInternalKeys, toDeleteRange } from './delete-bounds.js'
 import type { DeleteRangeInput } from './delete-bounds.js'
 import type { OpenTunnel } from './routing/detour.js'
-import { destroyCheckedRange, destroyKeys, destroyRange } from './destroy-range.js'
+import { destroyCheckedRange, destroyKeys, destroyUnsafely } from './destroy-range.js'
 import type { DestroyOptions } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
 import { Gate } from './flow/gate.js'
@@ -183,7 +183,7 @@ export class KarstClient {
 
   /** @internal `destroyRange` with any bounds, for those that TiKV's clients send. */
   static destroyUnchecked(client: KarstClient, range: KeyRange, timeoutMs: number): Promise<void> {
-    return destroyRange(client.#router, client.pd, range, timeoutMs)
+    return destroyUnsafely(client.#router, client.pd, range, timeoutMs)
   }
 
   /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
