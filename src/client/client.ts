@@ -41,7 +41,7 @@ import { TxnClient } from './txn/txn-client.js'
 import type { AddOptions, BeginLargeOptions, TransactOptions, TxnFate } from './txn/txn-client.js'
 import { checkIsolation } from './txn/txn-options.js'
 import type { Isolation } from './txn/txn-options.js'
-import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
+import { checkV1Keyspace } from './v1-keyspace.js'
 import type { Erased, Plain, ValueKey } from './values/value-keys.js'
 import { optionNames, Warnings, writeOptionNames } from './warnings.js'
 import type { FieldsOf, WarningSink } from './warnings.js'
@@ -49,7 +49,7 @@ import type { FieldsOf, WarningSink } from './warnings.js'
 export interface ClientOptions {
   /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
   readonly keyspace?: number
-  /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
+  /** Opens keyspace 16777214, which is reserved for TiDB and other clients of TiKV's API V1. Default false. */
   readonly allowV1Keys?: boolean
   /** The timeout of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
@@ -101,8 +101,6 @@ export interface ClientParts {
   readonly onClose?: () => void
   /** Receives each warning once. Default: they are dropped. */
   readonly onWarning?: WarningSink | undefined
-  /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
-  readonly hasV1Ttl?: () => Promise<boolean>
   /** The name by which the keyspace was found. The client checks it again after each restore or rewind. */
   readonly keyspaceName?: string | undefined
   /** Where requests and transactions are published. Default: nowhere. */
@@ -152,6 +150,7 @@ export class KarstClient {
         `keyspace must be a whole number from 0 to ${keyspaceMax}; only connect() takes a name`,
       )
     }
+    checkV1Keyspace(options)
     const wholeMs = (this.#timeoutMs = toTimeoutMs(timeoutMs))
     // Commits and rollbacks use the connections for a while after `close`. The program's own calls must not.
     const isClosed = (): boolean => this.#isClosed
@@ -163,14 +162,8 @@ export class KarstClient {
     const aborts = parts.aborts ?? new AbortWatch()
     const { pool, router: direct } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels, tracing })
     const defaults = { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels, warnings }
-    const { hasV1Ttl, keyspaceName } = parts
-    if (keyspace === v1Keyspace && options.allowV1Keys !== true && hasV1Ttl !== undefined) {
-      const reader = new TxnClient({ env, router: direct, pd, aborts }, defaults)
-      const raw = new RawClient(direct, keyspace, wholeMs)
-      this.#gate = new Gate(env, aborts, () =>
-        checkV1Keyspace({ raw, snapshot: reader.snapshot(), hasV1Ttl }, warnings),
-      )
-    } else if (keyspaceName !== undefined) {
+    const { keyspaceName } = parts
+    if (keyspaceName !== undefined) {
       const check = (): Promise<void> => checkKeyspaceNumber(pd, keyspaceName, keyspace)
       this.#gate = new Gate(env, aborts, check, () => pd.path?.historyMark ?? 0)
     }

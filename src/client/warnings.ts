@@ -8,7 +8,7 @@ import { nearestName } from '../common/did-you-mean.js'
 import { checkOptions } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 
-export type WarningCode = 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_NO_ADDON'
+export type WarningCode = 'KARST_MISSING_INDEX' | 'KARST_NO_ADDON'
 export type WarningSink = (code: WarningCode, text: string) => void
 
 /** The fields that an options object may have. */

@@ -75,7 +75,7 @@ export interface ClusterStore {
 
 export interface ClientSettings {
   readonly keyspace?: number
-  /** As in `connect`. Without it, the requests of a client for keyspace 16777214 fail if that holds keys of API V1. */
+  /** As in `connect`. */
   readonly allowV1Keys?: boolean
   readonly timeoutMs?: number
   readonly isolation?: Isolation

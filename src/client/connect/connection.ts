@@ -11,7 +11,6 @@ import { createPdClient } from '../pd-client.js'
 import type { Isolation } from '../txn/txn-options.js'
 import { optionNames } from '../warnings.js'
 import type { WarningSink } from '../warnings.js'
-import { apiLabel, standardApiLabel } from '../../meta/labels.js'
 import type { Labels } from '../../meta/labels.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
@@ -121,8 +120,6 @@ export function openConnection(options: ConnectionOptions): Connection {
   }
 
   function makeClient(): KarstClient {
-    const hasV1Ttl = async (): Promise<boolean> =>
-      (await pd.getStores()).some(({ labels: own }) => (own[apiLabel] ?? own[standardApiLabel]) === '1ttl')
     const tracing = options.isTraced === true ? clientTracing : undefined
     try {
       return new KarstClient(
@@ -134,7 +131,6 @@ export function openConnection(options: ConnectionOptions): Connection {
           aborts,
           onClose: close,
           onWarning,
-          hasV1Ttl,
           tracing,
           keyspaceName: options.keyspaceName,
         },
@@ -162,7 +158,7 @@ export interface ConnectOptions {
   readonly timeoutMs?: number
   /** The keyspace to use, by name or number. Keyspaces share a cluster, and their keys are separate. Default 0. */
   readonly keyspace?: number | string
-  /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
+  /** Opens keyspace 16777214, which is reserved for TiDB and other clients of TiKV's API V1. Default false. */
   readonly allowV1Keys?: boolean
   /** The default replica for reads of transactions and snapshots. Default `leader`. */
   readonly readFrom?: ReadFrom
@@ -235,7 +231,7 @@ function toPdAddresses({ pd, tls }: { readonly pd: unknown; readonly tls?: unkno
  * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
  * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, with UnsupportedError if PD's release is too old, and
  * with InvalidArgumentError if an address is malformed, the TLS files cannot be used, or the keyspace does not exist, is not enabled or
- * holds the keys of API V1 clients.
+ * is reserved for API V1 clients.
  * @param pd  the same as the option `pd`
  */
 export function connect(pd: ConnectOptions['pd'], options?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient>

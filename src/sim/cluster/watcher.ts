@@ -59,7 +59,10 @@ export class Watcher {
     const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor: open, deadlineMs: 3_000 })
     // Most runs disable the watch's GC barrier. It advances only three times a minute, so almost nothing would be collected.
     if (this.#random.chance(0.75)) pd.setGcBarrier = () => Promise.reject(new Error('this watcher holds nothing back'))
-    this.#client = new KarstClient({ env, pd, openChannel: open }, { keyspace: hasV1Txns(world.plan) ? v1Keyspace : 0 })
+    this.#client = new KarstClient(
+      { env, pd, openChannel: open },
+      { keyspace: hasV1Txns(world.plan) ? v1Keyspace : 0, allowV1Keys: true },
+    )
   }
 
   /** @param begun  called once the watch is sure to receive all later commits */

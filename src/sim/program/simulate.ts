@@ -12,7 +12,7 @@ import type { ClientOptions } from '../../client/client.js'
 import { InvalidArgumentError } from '../../client/errors.js'
 // A program's own `openTable`, from `karst-client`, passes the clients of this copy on to this copy's.
 import '../../client/table/index.js'
-import { v1Keyspace, v1KeyspaceWarning } from '../../client/v1-keyspace.js'
+import { checkV1Keyspace } from '../../client/v1-keyspace.js'
 import { optionNames } from '../../client/warnings.js'
 import { processWarnings } from '../../client/connect/process-warnings.js'
 import { StoppedInMidst } from '../failure.js'
@@ -60,9 +60,7 @@ export async function simulate<S = undefined>(
   const settings = toSettings(options, seedFromOutside())
   processWarnings.checkOptions(clientNames, settings.client)
   if (typeof scenario === 'object') processWarnings.checkOptions(scenarioNames, scenario)
-  // A simulated cluster starts empty and has no clients of API V1, so there is nothing to refuse.
-  if (settings.client.keyspace === v1Keyspace && settings.client.allowV1Keys !== true)
-    processWarnings.warn('KARST_V1_KEYSPACE', v1KeyspaceWarning)
+  checkV1Keyspace(settings.client)
   const whole = typeof scenario === 'function' ? { actors: [scenario] } : mustBeScenario(scenario)
   const faults: Record<string, number> = {}
   let simulatedMs = 0
