@@ -78,7 +78,7 @@ export async function destroyCheckedRange(
   await destroyRange(router, pd, range, timeoutMs)
 }
 
-/** Like `destroyRange`, for a range of a program's keys in one keyspace. */
+/** Like `destroyRange`, for a range of a program's keys in one keyspace, which `toDeleteRange` has checked. */
 export async function destroyKeys(
   router: Router,
   pd: PdClient,
@@ -91,8 +91,6 @@ export async function destroyKeys(
     ...(only === 'txn' ? [] : [toWireRange(keyspace, range)]),
     ...(only === 'raw' ? [] : [toTxnRange(keyspace, range)]),
   ]
-  if (range.prefix === undefined && !range.start?.length && !range.end?.length)
-    throw new InvalidArgumentError("destroyKeys needs a bound; use prefix: '' to delete all keys of the keyspace")
   const ranges = wire.map(({ start, end }) => ({ start: engineKeyOf(start), end: engineKeyOf(end) }))
   await destroy(router, pd, ranges, { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
 }

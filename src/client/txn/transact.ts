@@ -80,8 +80,7 @@ export async function transact<T>(
         const conflict = toTxnKey(services.keyspace, error.key)
         if (error instanceof StaleReadError) hotReads = hotReadsAfter(error, conflict, attempt.checked ?? [], hotReads)
         // A body that locks its keys would deadlock with its rivals if one of them were locked out of order.
-        const isFirstOfMany =
-          contended.length === 0 && attempt.hadLocks !== true && attempt.written.length > writtenMax
+        const isFirstOfMany = contended.length === 0 && attempt.hadLocks !== true && attempt.written.length > writtenMax
         contended = sortedKeys([...(isFirstOfMany ? [conflict] : attempt.written), ...hotReads])
       }
       // Locks keep no new key out of a range, so rivals for one spread their retries.

@@ -137,8 +137,8 @@ type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
- * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
- * writes by an unsafe recovery or a start from a copy of its folders, or `from` is a position of another history.
+ * point, or with MissedIngestError if an import or a restore adds versions behind its position, or its keys are destroyed, or the cluster
+ * has lost writes by an unsafe recovery or a start from a copy of its folders, or `from` is a position of another history.
  */
 export class Watch<C = Change> implements AsyncIterable<C> {
   readonly #feeds: WatchFeeds
@@ -176,7 +176,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     this.#signal = signal
     this.#onProgress = options.onProgress
     const family = familyOfRange(options)
-    this.#decode = family && (valueDecoder(family, feeds.context.warnings) as ChangeDecoder<C>)
+    this.#decode = family && (valueDecoder(family) as ChangeDecoder<C>)
     const { keyspace, timeoutMs } = feeds.context
     const range =
       prefix !== undefined
