@@ -79,14 +79,15 @@ t.test('all versions, long values and locks are deleted, both replicated and in-
   t.end()
 })
 
-t.test('the same delete from several stores is one entry, and is repeated only after a write', t => {
+t.test('the same UnsafeDestroyRange from several stores is one entry, and is repeated only after a write', t => {
   const stores = new TxnStores()
+  const unsafe = { ...range, isUnsafe: true }
   const entries = (): number =>
     Math.max(...stores.cluster.machines.map(({ log }) => log!.region(regionId(1))!.lastIndex))
   commit(stores, 'b')
   const before = entries()
   stores.stallLogs(true)
-  const together = [1, 2, 3].map(() => stores.ask('KvDeleteRange', range))
+  const together = [1, 2, 3].map(() => stores.ask('KvDeleteRange', unsafe))
   stores.cluster.world.runFor(10)
   t.same(
     together.map(({ result }) => result),
@@ -94,10 +95,10 @@ t.test('the same delete from several stores is one entry, and is repeated only a
   )
   stores.stallLogs(false)
   for (const one of together) stores.answerOf(one)
-  stores.must('KvDeleteRange', range)
+  stores.must('KvDeleteRange', unsafe)
   t.same([entries() - before, namesOf(stores), together.map(({ result }) => result?.ok)], [1, '', [true, true, true]])
   commit(stores, 'b')
-  stores.must('KvDeleteRange', range)
+  stores.must('KvDeleteRange', unsafe)
   t.equal(namesOf(stores), '')
   t.end()
 })
@@ -107,7 +108,8 @@ t.test('a commit during the range delete waits, and finds its lock gone', t => {
   const startTs = stores.now()
   t.same(stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('b', long)])).errors, [])
   stores.stallLogs(true)
-  const deleted = stores.ask('KvDeleteRange', range)
+  // No record precedes this delete, so it is the entry that stalls.
+  const deleted = stores.ask('KvDeleteRange', { ...range, isUnsafe: true })
   stores.cluster.world.runFor(10)
   const request = { keys: [key('b')], startTs, commitTs: stores.now() }
   const early = stores.ask('KvCommit', request)

@@ -100,7 +100,7 @@ export class ReadChecks {
     readonly store: RegionStore,
     readonly concurrency: ConcurrencyManager,
     given: Knobs | undefined,
-    readonly leaders?: LedRegions,
+    readonly leaders: LedRegions,
   ) {
     this.limits = knobValues(knobs, given)
   }
@@ -225,7 +225,7 @@ class ReadCheck {
     this.#view(range, view => {
       const blocker = this.parts.concurrency.blockingIn(this.#reader, start, end)
       if (blocker !== undefined) return this.#end([blocker])
-      const led = leaders?.get(context.regionId)
+      const led = leaders.get(context.regionId)
       const passed = new TsSet(this.#passed)
       const matters = ({ startTs }: OpenTxn): boolean => startTs <= commitTs && !passed.has(startTs)
       const isCheap = led?.term === view.term && led.locks.size <= own.keysMax

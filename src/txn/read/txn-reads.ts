@@ -321,7 +321,7 @@ const timesOf = ({ ts, isolation }: ReadAt): ReadTimes =>
   ts === tsMax ? {} : isolation === 'RcCheckTs' ? confirmedRead : { ts }
 
 /** The engine key range that covers the keys. Encoding preserves order, so only the smallest and the largest key are encoded. */
-export function engineRangeOf(keys: readonly Uint8Array[]): RequestRange {
+function engineRangeOf(keys: readonly Uint8Array[]): RequestRange {
   let smallest = keys[0]!
   let largest = smallest
   for (const key of keys) {

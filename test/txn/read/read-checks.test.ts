@@ -76,6 +76,28 @@ for (const [name, reads] of Object.entries(both)) {
   })
 }
 
+void t.test('the end of a long range is checked too, also for locks that the index does not track', async t => {
+  const stores = new TxnStores()
+  const prewrite = (prefix: string, count: number): { keys: Uint8Array[]; startTs: Ts } => {
+    const [startTs, names] = [stores.now(), Array.from({ length: count }, (_, at) => `${prefix}${10_000 + at}`)]
+    const mutations = names.map(name => put(name, ''))
+    stores.must('KvPrewrite', stores.prewriteOf(startTs, mutations))
+    return { keys: names.map(name => key(name)), startTs }
+  }
+  for (const prefix of ['ra', 'rb', 'rc', 'rd', 're'])
+    stores.must('KvCommit', { ...prewrite(prefix, 900), commitTs: stores.now() })
+  const [readTs, range] = [stores.now(), both['range']!]
+  t.equal(check(stores, range, readTs, stores.now()), 'passes')
+  const small = prewrite('ry', 1)
+  t.equal(check(stores, range, readTs, stores.now()), 'Locked')
+  t.equal(check(stores, range, readTs, stores.now(), [small.startTs]), 'passes')
+  const large = prewrite('q', 1_024)
+  stores.must('KvPrewrite', stores.prewriteOf(large.startTs, [put('rz', '')]))
+  t.equal(check(stores, range, readTs, stores.now(), [small.startTs]), 'Locked')
+  stores.must('KvCommit', { ...small, commitTs: stores.now() })
+  t.equal(check(stores, range, readTs, stores.now(), [large.startTs]), 'WriteConflict')
+})
+
 void t.test('invalid requests are refused', async t => {
   const stores = new TxnStores()
   const [early, late] = [stores.now(), stores.now()]

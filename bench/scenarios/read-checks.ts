@@ -1,0 +1,57 @@
+/**
+ * node dist/bench/scenarios/read-checks.js [--rounds 9]
+ *
+ * The CPU time of serializable commits on a busy or old store, against a quiet or new one, in interleaved rounds. It counts the whole
+ * process: the client, PD and the store with its threads.
+ */
+import { parseArgs } from 'node:util'
+import { sleep } from '../../src/verify/waiting.js'
+import { idQueries, openSite, queue } from './read-check-loads.js'
+import type { Measure } from './read-check-loads.js'
+
+const { values } = parseArgs({ options: { rounds: { type: 'string', default: '9' } } })
+const rounds = Number(values.rounds)
+if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes a whole number above 0')
+
+const cpuMs: Measure = async work => {
+  // The commits of earlier secondary keys end meanwhile.
+  await sleep(300)
+  const before = process.cpuUsage()
+  await work()
+  const { user, system } = process.cpuUsage(before)
+  return (user + system) / 1_000
+}
+const median = (all: readonly number[]): number => all.toSorted((left, right) => left - right)[all.length >> 1]!
+
+async function compare(name: string, plain: () => Promise<number>, burdened: () => Promise<number>): Promise<void> {
+  const [plainMs, burdenedMs]: [number[], number[]] = [[], []]
+  // The first round warms up the code.
+  for (let round = 0; round <= rounds; round++) {
+    const [one, other] = [await plain(), await burdened()]
+    if (round === 0) continue
+    plainMs.push(one)
+    burdenedMs.push(other)
+  }
+  const ratios = burdenedMs.map((ms, at) => ms / plainMs[at]!)
+  const [low, middle, high] = [Math.min(...ratios), median(ratios), Math.max(...ratios)].map(ratio => ratio.toFixed(2))
+  const times = `${median(burdenedMs).toFixed(0)} ms against ${median(plainMs).toFixed(0)} ms`
+  process.stdout.write(`${name}: ${times}, median ratio ${middle} (${low} to ${high})\n`)
+}
+
+const [fresh, used] = [await openSite(), await openSite()]
+try {
+  const [young, old] = [await queue(fresh.client, 0), await queue(used.client, 150_000)]
+  await compare(
+    '200 takes from a queue after 150,000 items',
+    () => young(200, cpuMs),
+    () => old(200, cpuMs),
+  )
+  const [quiet, busy] = [await idQueries(fresh.client, 2_000), await idQueries(used.client, 2_000)]
+  await compare(
+    'a commit after 2,000 ids, beside 50,000 unrelated writes',
+    () => quiet(0, cpuMs),
+    () => busy(50_000, cpuMs),
+  )
+} finally {
+  await Promise.all([fresh.close(), used.close()])
+}

@@ -1,0 +1,127 @@
+/** What watches and transactions notice when `destroyKeys` removes their keys. */
+import { KarstClient } from '../../src/client/client.js'
+import type { Transaction } from '../../src/client/txn/transaction.js'
+import { engineKey, TxnWorld } from './txn-kit.js'
+
+const world = await TxnWorld.start()
+const { cluster } = world
+const { test, pause } = cluster
+const [client, other] = [world.client(), world.client()]
+const missed = { code: 'MissedIngest', message: /destroyed/ }
+const conflict = { code: 'WriteConflict' }
+
+let prefixes = 0
+/** A new prefix, with the keys `a/1`, `b/1` and `c/1`. */
+async function filled(): Promise<string> {
+  const prefix = `p${100 + prefixes++}/`
+  await client.transact(txn => {
+    for (const name of ['a/1', 'b/1', 'c/1']) txn.put(prefix + name, 'old')
+  })
+  return prefix
+}
+const destroy = (prefix: string): Promise<void> => other.destroyKeys({ prefix: `${prefix}b/` })
+const put = (key: string): Promise<void> => other.transact(txn => txn.put(key, 'new'))
+
+const events: Readonly<Record<string, (prefix: string) => Promise<void>>> = {
+  nothing: () => Promise.resolve(),
+  'a leader change': prefix => world.moveLeader(`${prefix}b/1`),
+  'a split': prefix => world.split(`${prefix}b/1`),
+  'a merge': async prefix => {
+    await world.split(`${prefix}b`)
+    await world.merge(`${prefix}b/1`, `${prefix}a/1`)
+  },
+  'a restart': async () => {
+    for (const at of cluster.stores.keys()) cluster.killStore(at)
+    for (const at of cluster.stores.keys()) await cluster.startStore(at)
+  },
+}
+
+for (const [name, event] of Object.entries(events)) {
+  test(`a destruction and then ${name}: watches from before it end, and readers conflict`, async t => {
+    const prefix = await filled()
+    const running = client.watch({ prefix, withState: true })
+    const changes = running.transactions()
+    while ((await changes.next()).value?.type !== 'ready');
+    const from = running.position!
+    const ended = t.rejects(changes.next(), missed)
+    const txn = await client.begin()
+    txn.put(`${prefix}copy`, (await txn.get(`${prefix}b/1`))!)
+    await destroy(prefix)
+    await event(prefix)
+    await put(`${prefix}a/2`)
+    await ended
+    await t.rejects(client.watch({ prefix, from })[Symbol.asyncIterator]().next(), missed)
+    await t.rejects(txn.commit(), conflict)
+
+    using beside = client.watch({ prefix: `${prefix}a/`, from })
+    t.ok((await beside[Symbol.asyncIterator]().next()).value, 'a watch of other keys continues')
+    using later = client.watch({ prefix })
+    await pause(100)
+    await put(`${prefix}b/2`)
+    t.ok((await later[Symbol.asyncIterator]().next()).value, 'so does a watch from after it')
+  })
+}
+
+type Options = Parameters<KarstClient['begin']>[0]
+type Read = (txn: Transaction, prefix: string) => Promise<unknown>
+const get: Read = (txn, prefix) => txn.get(`${prefix}b/1`)
+const lock: Read = (txn, prefix) => txn.getForUpdate(`${prefix}b/1`)
+const scan: Read = (txn, prefix) => txn.scan({ start: `${prefix}a/1`, end: `${prefix}c` }).toArray()
+const cases: readonly (readonly [name: string, options: Options, read: Read, written: string])[] = [
+  ['a scan', {}, scan, 'copy'],
+  ['a get, with a write in another region', {}, get, 'z'],
+  ['a key that is read and written', {}, get, 'b/1'],
+  ['the same under snapshot isolation', { isolation: 'snapshot' }, get, 'b/1'],
+  ['the same in a pessimistic transaction', { isolation: 'snapshot', pessimistic: true }, get, 'b/1'],
+  ['a locked key that is written', { isolation: 'snapshot', pessimistic: true }, lock, 'b/1'],
+  ['a locked key that is copied', { isolation: 'snapshot', pessimistic: true }, lock, 'copy'],
+]
+
+for (const [name, options, read, written] of cases) {
+  test(`the commit conflicts after ${name}`, async t => {
+    const prefix = await filled()
+    await world.split(`${prefix}y`)
+    const txn = await client.begin(options)
+    await read(txn, prefix)
+    await destroy(prefix)
+    const finish = async (): Promise<void> => {
+      txn.put(prefix + written, 'old')
+      await txn.commit()
+    }
+    await t.rejects(finish(), conflict)
+    t.equal(await client.transact(next => next.get(prefix + written)), undefined)
+  })
+}
+
+test('a large transaction cannot write back a destroyed key', async t => {
+  const prefix = await filled()
+  const txn = await client.beginLarge()
+  const value = await txn.get(`${prefix}b/1`)
+  await destroy(prefix)
+  await txn.put(`${prefix}b/1`, value!)
+  await t.rejects(txn.commit(), conflict)
+})
+
+test('transact runs again, and transactions of other keys commit', async t => {
+  const prefix = await filled()
+  const beside = await client.begin()
+  await beside.scan({ prefix: `${prefix}a/` }).toArray()
+  beside.put(`${prefix}c/1`, (await beside.get(`${prefix}c/1`))!)
+  const found: boolean[] = []
+  await client.transact(async txn => {
+    const value = await txn.get(`${prefix}b/1`)
+    if (found.push(value !== undefined) === 1) await destroy(prefix)
+    txn.put(`${prefix}copy`, value ?? 'none')
+  })
+  t.same(found, [true, false])
+  await t.resolves(beside.commit())
+})
+
+test('UnsafeDestroyRange is not recorded, as in TiKV', async t => {
+  const prefix = await filled()
+  const txn = await client.begin()
+  txn.put(`${prefix}b/1`, (await txn.get(`${prefix}b/1`))!)
+  await KarstClient.destroyUnchecked(other, { start: engineKey(`${prefix}b`), end: engineKey(`${prefix}c`) }, 10_000)
+  t.equal(await other.transact(next => next.get(`${prefix}b/1`)), undefined)
+  await t.resolves(txn.commit())
+})
