@@ -31,10 +31,6 @@ export const boundsOfGaps = (gaps: readonly TsoGap[]): number[] => gaps.flatMap(
 export const gapsOfBounds = (bounds: readonly number[] = []): TsoGap[] =>
   bounds.flatMap((toMs, at) => (at % 2 === 1 ? { fromMs: bounds[at - 1]!, toMs } : []))
 
-/** A record that a store of 0.6.0 saved may have a number after the last pair: the time of the last unsafe recovery. */
-export const recoveryOfBounds = (bounds: readonly number[] = []): number =>
-  bounds.length % 2 === 1 ? bounds.at(-1)! : 0
-
 export const gapAt = (gaps: readonly TsoGap[], ts: Ts): TsoGap | undefined =>
   gaps.find(({ fromMs, toMs }) => fromMs <= physicalOf(ts) && physicalOf(ts) < toMs)
 

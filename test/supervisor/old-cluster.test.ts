@@ -30,13 +30,16 @@ const nodePd = (address: string): NodePd =>
 t.test('an old PD stops the start, and says nothing about a store', async t => {
   const address = await oldServer(t, 'pd', 1)
   const expected = { code: 'clusterTooOld', message: refusal }
-  const [status] = await Promise.all([
+  const [status, members] = await Promise.all([
     karst(['ctl', 'status', '--pd', address]),
+    karst(['ctl', 'member', '--pd', address]),
     t.rejects(nodePd(address).runningAt('7', 3), expected),
     t.rejects(nodePd(address).cluster(), expected),
   ])
-  t.match(status, { code: 1, err: refusal })
-  t.notMatch(status.err, 'Check --pd')
+  for (const result of [status, members]) {
+    t.match(result, { code: 1, err: refusal })
+    t.notMatch(result.err, 'Check --pd')
+  }
 })
 
 t.test('an old store counts as running', async t => {

@@ -1,12 +1,11 @@
 import type { Command } from 'commander'
 import { addressOf, memberAt } from '../../client/pd-leader.js'
-import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { priorityMax, priorityMin } from '../../pd/core/records.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import type { CallFailure } from '../../transport/api.js'
-import { tlsCause } from '../../transport/tls/tls-errors.js'
+import { noMemberError } from './no-member.js'
 import { attemptOf } from '../../transport/api.js'
 import type { Member } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
@@ -123,12 +122,12 @@ async function withMember(pd: PdClient, name: string, run: (memberId: number) =>
 /** Gets the member list from every reachable member. Works without a PD leader. @throws PdUnavailableError if none responds */
 async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
   const polled = new Map<string, readonly Member[] | undefined>()
-  const failures: CallFailure[] = []
+  const failures = new Map<string, CallFailure>()
   for (let left = addresses.map(addressOf); left.length > 0; ) {
     const responses = await Promise.all(
       left.map(async address => {
         const response = await connection.channel(address).call('GetMembers', {}, attemptOf(requestMsMax))
-        if (!response.answered) failures.push(response.failure)
+        if (!response.answered) failures.set(address, response.failure)
         return response.answered && response.result.ok ? response.result.value.members : undefined
       }),
     )
@@ -137,8 +136,7 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
     left = [...new Set(named)].filter(address => !polled.has(address))
   }
   const views = [...polled.values()].filter(members => members !== undefined)
-  if (views.length === 0)
-    throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}${tlsCause(failures)}`)
+  if (views.length === 0) throw noMemberError(`no PD member responds at ${addresses.join(', ')}`, failures)
   // Prefer the leader's own list, then the list of a member that knows a leader.
   const ofLeader = [...polled].find(([at, members]) =>
     members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)),

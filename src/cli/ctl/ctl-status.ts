@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { oldServerError } from '../../client/errors.js'
 import { addressOf, memberAt } from '../../client/pd-leader.js'
 import { majorityOf, pdVotersOf } from '../../common/quorum.js'
 import { problemRowOf, schedulingPaused } from '../../meta/problems.js'
@@ -22,6 +21,7 @@ import { repairProgress, repairText } from '../../health/repair-progress.js'
 import type { RepairProgress } from '../../health/repair-progress.js'
 import { silentStores } from '../../health/silent-stores.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
+import { noMemberError } from './no-member.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const requestMsMax = 1_500
@@ -106,13 +106,7 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
   const lists = (await Promise.all(addresses.map(address => poll(address)))).filter(list => list !== undefined)
   // Prefer the list of a member that knows a leader, because it is more likely to be current.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
-  if (members === undefined) {
-    for (const [address, failure] of failures)
-      if (failure.refusal === 'TooOld') throw oldServerError(address, failure.reason)
-    throw new PdUnavailableError(
-      `GetMembers: no response from ${addresses.join(', ')}${tlsCause([...failures.values()])}`,
-    )
-  }
+  if (members === undefined) throw noMemberError(`GetMembers: no response from ${addresses.join(', ')}`, failures)
   return await Promise.all(
     members.map(async member => {
       // A single member may not know its own address, so use the addresses that were given.
