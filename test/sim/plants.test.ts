@@ -130,7 +130,7 @@ t.test('cluster level: those of ingest', { skip: !isLong }, async t => {
   // These seeds ingest often, and their faults are mild enough for most ingests to succeed. The first one usually suffices.
   const seeds = {
     'ingest-no-flush': [183, 9],
-    'ingest-missing-file': [183, 9, 365, 46],
+    'ingest-missing-file': [2_000_000_183, 9, 365, 46],
     'ingest-skipped': [12, 365, 9, 46, 183],
   }
   for (const [name, candidates] of Object.entries(seeds)) {
