@@ -150,7 +150,9 @@ const clients: readonly Scenario[] = [
   {
     name: 'targets',
     about: "each row's ratio to a checkout, etcd or unistore, beside its required figure",
-    help: 'Pass a checkout of the previous release as --vs. A row may miss its figure against that if CHANGELOG.md has its command. With --pd, client-go also runs on that cluster.',
+    help:
+      'Pass a checkout of the previous release as --vs. A row may miss its figure against that if CHANGELOG.md has its command. ' +
+      'With --pd, client-go also runs on that cluster.',
     parts: targets.map(row => ({ ...row, isOptional: row.cpuRatioMax !== undefined })),
     takes: `${loop} ${existing} vs with-tls with-node`,
     refuses: [],

@@ -45,7 +45,6 @@ async function open(t: Test, release: ReleaseName) {
     process.chdir(before)
     return cli.close()
   })
-  // eslint-disable-next-line @typescript-eslint/unbound-method -- the capture passes the receiver on
   const starts = t.capture(PdProcess.prototype, 'start', PdProcess.prototype.start)
   const encryption = hasTenantsAndLog(release) ? encryptionSettings(masterKeyPath(home)) : {}
   const cluster = await startCluster({
