@@ -21,7 +21,7 @@ Slice EngineKeyOf(const Slice& key) {
 class BackupReader {
  public:
   BackupReader(const BackupFile& file, const RowRules& rules, RowFileWriter* writer)
-      : file_(file), rules_(rules), writer_(writer), versions_(writer, rules, file.commitTs), keys_(writer->engine()),
+      : file_(file), rules_(rules), writer_(writer), versions_(writer, file.commitTs), keys_(writer->engine()),
         values_(writer->engine()) {}
 
   Status Run(const std::atomic<bool>& isStopping, ConversionStep* step, std::string* resume) {

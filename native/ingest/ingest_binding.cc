@@ -156,11 +156,11 @@ class FileThreads {
     if (job.kind == Job::kAdd) return writer->AddBatch(fields.at(1));
     if (job.kind == Job::kConvert || job.kind == Job::kAddBackup) return Convert(job, writer, result);
     const RowRules rules = RulesOf(job);
-    const KeyLayout layout{fields.at(2), job.NumberAt(1, 3) != 0};
+    const KeyLayout layout{fields.at(2), job.NumberAt(1, 2) != 0};
     WrittenRows written;
     uint64_t neededBytes = writer->bytes();
     for (size_t at = 3; at < fields.size(); at++) neededBytes += RecordBytesMax(fields[at], layout);
-    const bool fits = neededBytes <= job.NumberAt(1, 4);
+    const bool fits = neededBytes <= job.NumberAt(1, 3);
     for (size_t at = 3; fits && at < fields.size(); at++) {
       if (Status status = AddWriteBatch(fields[at], layout, rules, writer, &written); !status.ok()) return status;
     }
@@ -178,8 +178,8 @@ class FileThreads {
       step.bytesMax = job.NumberAt(10, 6);
       status = ConvertTikvFile(TikvFileOf(job), isStopping_, writer, &step, result);
     } else {
-      step.bytesMax = job.NumberAt(1, 4);
-      const BackupFile file{fields.at(2), fields.at(3), fields.at(4), fields.at(5), job.NumberAt(1, 3), job.NumberAt(1, 5)};
+      step.bytesMax = job.NumberAt(1, 3);
+      const BackupFile file{fields.at(2), fields.at(3), fields.at(4), fields.at(5), job.NumberAt(1, 2), job.NumberAt(1, 4)};
       status = AddBackupFile(file, RulesOf(job), isStopping_, writer, &step, &result->emplace_back());
     }
     const std::array<uint64_t, 2> numbers{writer->bytes(), step.neededBytes};
@@ -188,7 +188,7 @@ class FileThreads {
     return status;
   }
 
-  static RowRules RulesOf(const Job& job) { return {job.NumberAt(1, 0), job.NumberAt(1, 1), job.NumberAt(1, 2) != 0}; }
+  static RowRules RulesOf(const Job& job) { return {job.NumberAt(1, 0), job.NumberAt(1, 1)}; }
 
   static TikvFile TikvFileOf(const Job& job) {
     const Fields& fields = job.fields;

@@ -8,14 +8,12 @@
 namespace karst::ingest {
 namespace {
 
-/** `shortValueBytesMax` and `oldShortValueBytesMax` in src/mvcc/write.ts. */
+/** `shortValueBytesMax` in src/mvcc/write.ts. */
 constexpr size_t kShortValueBytesMax = 1024;
-constexpr size_t kOldShortValueBytesMax = 255;
 
 }  // namespace
 
-VersionWriter::VersionWriter(RowFileWriter* file, const RowRules& rules, uint64_t commitTs)
-    : file_(file), shortValueBytesMax_(rules.hasKilobyteValues ? kShortValueBytesMax : kOldShortValueBytesMax) {
+VersionWriter::VersionWriter(RowFileWriter* file, uint64_t commitTs) : file_(file) {
   Store<uint64_t>(ts_.data(), __builtin_bswap64(~commitTs));
 }
 
@@ -27,7 +25,7 @@ void VersionWriter::Begin(const Slice& engineKey, uint8_t type, bool hasShortVal
 }
 
 rocksdb::Status VersionWriter::Put(const Slice& engineKey, const Slice& value) {
-  const bool isShort = value.size() <= shortValueBytesMax_;
+  const bool isShort = value.size() <= kShortValueBytesMax;
   Begin(engineKey, WriteRecord::kPut, isShort, isShort ? value.size() : 0);
   if (isShort) record_.append(value.data(), value.size());
   else if (rocksdb::Status status = file_->Add(kValues, key_, value); !status.ok()) return status;

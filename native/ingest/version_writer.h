@@ -12,13 +12,12 @@ namespace karst::ingest {
 struct RowRules {
   uint64_t keyBytesMax = 0;
   uint64_t valueBytesMax = 0;
-  bool hasKilobyteValues = false;
 };
 
 /** Writes the same records as `recordsOf` in src/txn/direct-ingest.ts. */
 class VersionWriter {
  public:
-  VersionWriter(RowFileWriter* file, const RowRules& rules, uint64_t commitTs);
+  VersionWriter(RowFileWriter* file, uint64_t commitTs);
 
   rocksdb::Status Put(const rocksdb::Slice& engineKey, const rocksdb::Slice& value);
   rocksdb::Status Delete(const rocksdb::Slice& engineKey);
@@ -27,7 +26,6 @@ class VersionWriter {
   void Begin(const rocksdb::Slice& engineKey, uint8_t type, bool hasShortValue, size_t shortValueBytes);
 
   RowFileWriter* const file_;
-  const size_t shortValueBytesMax_;
   std::array<char, kTimestampBytes> ts_{};
   std::string key_;
   std::string record_;

@@ -46,7 +46,7 @@ Status KeyTooLong(uint64_t bytes, uint64_t limit) {
 class PairWriter {
  public:
   PairWriter(const KeyLayout& layout, const RowRules& rules, RowFileWriter* file, uint64_t commitTs)
-      : layout_(layout), rules_(rules), file_(file), versions_(file, rules, commitTs) {}
+      : layout_(layout), rules_(rules), file_(file), versions_(file, commitTs) {}
 
   Status Add(Slice pair, WrittenRows* written) {
     Slice key;

@@ -66,7 +66,7 @@ const numbers = (...values: readonly (number | bigint | boolean)[]): Uint8Array 
   new Uint8Array(BigUint64Array.from(values, value => BigInt(value)).buffer)
 const numbersOf = (field: Uint8Array): number[] => Array.from(new BigUint64Array(field.buffer), Number)
 const withRules = (rules: StagedRowRules, ...more: readonly (number | bigint | boolean)[]): Uint8Array =>
-  numbers(rules.keyBytesMax, rules.valueBytesMax, true, ...more)
+  numbers(rules.keyBytesMax, rules.valueBytesMax, ...more)
 const partField = ({ kind, path }: DiskFile['parts'][number]): Uint8Array =>
   concatBytes(Uint8Array.of(kind), utf8(path))
 
