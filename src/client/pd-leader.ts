@@ -182,16 +182,18 @@ export class PdLeader {
   }
 
   /**
-   * Set if no address leads to a usable member, and one leads to a member that is too old. The others may be restarting, so a client
-   * that has known the cluster keeps trying them. One that has not waits only for those that may be slow.
+   * Set if no address leads to a usable member, and at least half lead to members that are too old. Fewer may be left over from an
+   * upgrade. The others may be restarting, so a client that has known the cluster keeps trying them. One that has not waits only for
+   * those that may be slow.
    */
   get oldServer(): OldServer | undefined {
     if (this.#leader !== undefined) return undefined
     const isNew = this.#clusterId === 0n
-    const addresses = [...this.#addresses, ...((isNew && this.#options.remembered?.addresses) || [])]
+    const addresses = [...new Set([...this.#addresses, ...((isNew && this.#options.remembered?.addresses) || [])])]
     const failures = addresses.map(address => this.#failures.get(address))
-    const at = failures.findIndex(failure => failure?.refusal === 'TooOld')
-    if (at < 0 || failures.includes(undefined)) return undefined
+    const old = failures.flatMap((failure, at) => (failure?.refusal === 'TooOld' ? at : []))
+    if (2 * old.length < addresses.length || failures.includes(undefined)) return undefined
+    const at = old[0]!
     const isFinal = failures.every(failure => failure!.refusal === 'TooOld' || (isNew && failure!.kind !== 'Timeout'))
     return { address: addresses[at]!, reason: failures[at]!.reason, isFinal }
   }

@@ -5,6 +5,7 @@
  * to upgrade them while they are stopped.
  */
 import { floorRelease } from '../wire/features.js'
+import { busyOf } from './plan-rolling.js'
 import type { Facts } from './probe.js'
 import type { Surveyed } from './steps.js'
 
@@ -33,11 +34,14 @@ export function packageProblems(version: string): string[] {
 
 /**
  * The refusal for hosts below the floor; empty if there are none.
- * @param stopped  the hosts that must stop. Default: the whole cluster.
+ * @param outdated  the hosts that cannot go on serving as they are
  */
-export function floorProblems(hosts: readonly Surveyed[], stopped: readonly string[] = []): string[] {
+export function floorProblems(hosts: readonly Surveyed[], outdated = hostsBelowFloor(hosts)): string[] {
   const old = hostsBelowFloor(hosts)
   if (old.length === 0) return []
+  // A cluster that serves with a supported release need not stop for a few hosts that were down during its upgrade.
+  const serving = hosts.filter(one => !outdated.includes(one) && busyOf(one).length > 0)
+  const stopped = 2 * serving.length > hosts.length ? outdated.map(({ host }) => host.address) : []
   const versions = new Set(old.flatMap(({ facts }) => versionsOf(facts).filter(isBelowFloor)))
   return [
     `karst ${[...versions].join(' and ')} on ${old.map(({ host }) => host.address).join(', ')} is older than ${floorRelease}, ` +

@@ -27,13 +27,9 @@ export const needsStoppedUpgrade = ({ hosts, live }: Survey): boolean =>
   hostsBelowFloor(hosts).length > 0 || (live === undefined && hosts.every(one => busyOf(one).length === 0))
 
 /** Refuses while a host runs that does not have the release yet. */
-export function runningProblems({ hosts, live }: Survey, release: DebianPackage): string[] {
+export function runningProblems({ hosts }: Survey, release: DebianPackage): string[] {
   const outdated = hosts.filter(one => one.host.services.length > 0 && isOutdated(one, release))
-  const running = outdated.filter(one => busyOf(one).length > 0).map(({ host }) => host.address)
-  if (running.length === 0) return []
-  // A cluster that serves with the release need not stop for a few hosts that were down during its upgrade.
-  const areFew = live !== undefined && 2 * outdated.length < hosts.length
-  return floorProblems(hosts, areFew ? running : [])
+  return outdated.some(one => busyOf(one).length > 0) ? floorProblems(hosts, outdated) : []
 }
 
 /** Installs the package on all hosts, writes their files, and only then starts PD and the nodes. */

@@ -68,6 +68,20 @@ t.test('an old member does not keep the client from a usable one', async t => {
   t.same(await client.pd.getStores(), [])
 })
 
+t.test('PD is only unavailable if one old member is left over, or a usable one has no leader yet', async t => {
+  const [old, second, third] = [await oldPd(t, 1), await oldPd(t, 2), await oldPd(t, 3)]
+  second.close()
+  third.close()
+  const members = [{ memberId: 2, name: 'pd-2', peerUrls: [], clientUrls: [], isLeader: false }]
+  const leaderless = await serve(t, hello('pd', 2), {
+    GetMembers: (_, respond) => respond(ok({ clusterId, generation: 0, members })),
+  })
+  for (const others of [[second, third], [leaderless]]) {
+    const addresses = [old, ...others].map(({ address }) => address)
+    await t.rejects(connect(addresses, { timeoutMs: 500 }), { code: 'PdUnavailable' })
+  }
+})
+
 t.test("a client's calls fail at once when an old PD takes the place of its own", async t => {
   const usable = await usablePd(t)
   await using client = await connect(usable.address, { timeoutMs })

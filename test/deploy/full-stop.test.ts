@@ -177,6 +177,8 @@ t.test('a host that was down during the full stop is upgraded without another on
   model.host(4).isReachable = true
   model.host(4).crashing.add('node')
   await t.rejects(upgrade(model.session, next), /run `karst cluster stop 10\.0\.0\.4`/)
+  const { problems } = await status(model.session.folder, model.session.world)
+  t.match(problems.join(), /run `karst cluster stop 10\.0\.0\.4`/, 'status gives the same advice')
   await stop(model.session, ['10.0.0.4'], [])
   model.starts.length = 0
   await upgrade(model.session, next)

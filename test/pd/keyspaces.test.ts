@@ -324,3 +324,9 @@ t.test("PD reports TiDB's shared DDL owner, and its rules without a keyspace's p
     t.same(kinds(), ['tidb-ddl-owner-shared', 'tidb-rules-unprefixed'])
   }),
 )
+
+t.test('a cluster without a store refuses a keyspace at once', t =>
+  play(t, { members: 1, stores: 0 }, async c => {
+    await t.rejects(create(c, 'shop'), /the cluster has no store yet/)
+  }),
+)

@@ -16,6 +16,7 @@ import { createClusterSecretFile, openClusterSecret } from '../../src/security/c
 import { PdProcess } from '../../src/server/pd/pd-member.js'
 import { StoreNode } from '../../src/server/store/store-node.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
+import { freePorts } from '../../src/verify/free-ports.js'
 import { floor, hasFloor } from '../../src/wire/features.js'
 import { store } from '../pd/samples.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -91,6 +92,14 @@ t.test('a new PD member exits if the members that it joins or founds PD with are
   const { address } = await listenAsOld(t, 'pd')
   for (const keys of [{ join: address }, { 'initial-cluster': `new=http://127.0.0.1:1,old=http://${address}` }])
     await t.rejects(pdMember(t, keys).start(), refusal('pd 1', address))
+})
+
+t.test('a new PD member joins through a usable member, although another address leads to an old one', async t => {
+  const [old, founder] = [await listenAsOld(t, 'pd'), pdMember(t, { name: 'founder' })]
+  await serve(founder)
+  const [port] = await freePorts(1)
+  const join = `${old.address},${founder.clientAddresses[0]}`
+  await t.resolves(pdMember(t, { join, 'peer-urls': `http://127.0.0.1:${port}` }).start())
 })
 
 t.test('a PD member exits while an old store runs, unless its state has the floor', async t => {

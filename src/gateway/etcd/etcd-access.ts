@@ -60,6 +60,8 @@ export class EtcdAccess {
   }
 
   async #import(): Promise<void> {
+    if (!(await this.#options.pd.isBootstrapped()))
+      throw new CallError(Status.UNAVAILABLE, 'the etcd store is not open yet: start a store')
     this.#refused = undefined
     const reason = await importKeys(this.#options, this.#options.pd)
     if (reason === undefined) return

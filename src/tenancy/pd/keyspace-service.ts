@@ -178,6 +178,7 @@ export class KeyspaceService {
     }
     const created = createdKeyspace(keyspaces, change, now)
     if (!created.ok) return invalid(created.error)
+    if (!this.#node.state.isBootstrapped) return invalid('the cluster has no store yet: start one first')
     if (this.#isRestoring) return invalid('a restore is unfinished: finish or abandon it before you create a keyspace')
     const restore = unfinishedRestores(this.#node.state.registry).find(({ name }) => name === change.name)
     if (restore !== undefined) return invalid(unfinishedKeyspaceText(restore))

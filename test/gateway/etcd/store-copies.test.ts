@@ -188,3 +188,9 @@ t.test('the stores have a copy of each acknowledged put, and later changes follo
     ])
   }),
 )
+
+t.test('before the cluster has a store, a call fails at once and says so', t =>
+  play(t, { members: 2, stores: 0 }, async cluster => {
+    await t.rejects(gatewayOf(cluster, 'pd-1').get('a'), /start a store/)
+  }),
+)
