@@ -66,7 +66,7 @@ export class RawScan<R = Row> implements AsyncIterable<R> {
   toArray(): Promise<R[]>
   toArray(options?: unknown): Promise<unknown[]> {
     this.#warnings.checkOptions(scanResultNames, options)
-    return allRows(new Pages(this.#router, this.#shape, this.#settings, this.#warnings))
+    return allRows(new Pages(this.#router, this.#shape, this.#settings))
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<R> {
@@ -77,7 +77,7 @@ export class RawScan<R = Row> implements AsyncIterable<R> {
   pages(): AsyncGenerator<R[], void, undefined>
   async *pages(options?: unknown): AsyncGenerator<unknown[], void, undefined> {
     this.#warnings.checkOptions(scanResultNames, options)
-    yield* new Pages(this.#router, this.#shape, this.#settings, this.#warnings)
+    yield* new Pages(this.#router, this.#shape, this.#settings)
   }
 }
 
@@ -86,15 +86,13 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
   readonly #router: Router
   readonly #shape: ScanShape
   readonly #settings: CallSettings
-  readonly #warnings: Warnings
   #start: Uint8Array
   #end: Uint8Array
   /** In a reverse scan, the engine key below which all unread rows lie. */
   #behind: Uint8Array
   #left: number
 
-  constructor(router: Router, shape: ScanShape, settings: CallSettings, warnings: Warnings) {
-    this.#warnings = warnings
+  constructor(router: Router, shape: ScanShape, settings: CallSettings) {
     this.#router = router
     this.#shape = shape
     this.#settings = { ...settings, progress: newProgress() }
@@ -120,7 +118,7 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
         if (rows.length > 0)
           return {
             done: false,
-            value: family === undefined ? rows : await decodeRows(family, rows, keysOnly, this.#warnings),
+            value: family === undefined ? rows : await decodeRows(family, rows, keysOnly),
           }
       }
     } catch (error) {

@@ -112,7 +112,7 @@ export class TxnScan<R = Row> implements AsyncIterable<R> {
     try {
       for await (const rows of this.#open(hold)) {
         const page = rows.length > left ? rows.slice(0, left) : rows
-        yield this.#family === undefined ? page : await decodeRows(this.#family, page, this.#keysOnly, this.#warnings)
+        yield this.#family === undefined ? page : await decodeRows(this.#family, page, this.#keysOnly)
         hold.touch()
         left -= rows.length
         if (left <= 0) return

@@ -143,7 +143,7 @@ export class Snapshot {
     const wire = toTxnKey(this.#context.keyspace, key)
     const deadline = deadlineOf(this.#context, options)
     const extras = extrasOf(options)
-    const decode = decoderOf(key, this.#context.warnings)
+    const decode = decoderOf(key)
     try {
       const result = resultOf(await (await this.#reader(deadline)).get(wire, deadline, extras), extras, decode)
       return decode === undefined ? result : await result
@@ -161,7 +161,7 @@ export class Snapshot {
     checkList(keys, 'keys')
     const wire = keys.map(key => toTxnKey(this.#context.keyspace, key))
     const deadline = deadlineOf(this.#context, options)
-    const decode = batchDecoderOf(keys, this.#context.warnings)
+    const decode = batchDecoderOf(keys)
     try {
       const values = await (await this.#reader(deadline)).batchGet(wire, deadline)
       return decode === undefined ? values : await decode(values)
