@@ -1,5 +1,4 @@
 /** The client's side of a serializable commit in one phase, in virtual time. */
-import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
 import { TxnWorld } from './txn-kit.js'
