@@ -56,7 +56,7 @@ export async function destroyRange(router: Router, pd: PdClient, given: KeyRange
   await destroy(router, pd, [toRange(given)], { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
 }
 
-/** Like `destroyRange`, for TiKV's UnsafeDestroyRange: watches and transactions do not notice it, and equal requests share one Raft entry. */
+/** Like `destroyRange`, for UnsafeDestroyRange: watches and transactions do not notice it, and equal requests share one Raft entry. */
 export async function destroyUnsafely(router: Router, pd: PdClient, given: KeyRange, timeoutMs: number): Promise<void> {
   const progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0, flags: { isUnsafe: true } } as const
   await destroy(router, pd, [toRange(given)], progress)

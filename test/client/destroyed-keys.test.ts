@@ -1,5 +1,6 @@
 /** What watches and transactions notice when `destroyKeys` removes their keys. */
 import { KarstClient } from '../../src/client/client.js'
+import { openTable } from '../../src/client/table/index.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
 import { engineKey, TxnWorld } from './txn-kit.js'
 
@@ -124,4 +125,19 @@ test('UnsafeDestroyRange is not recorded, as in TiKV', async t => {
   await KarstClient.destroyUnchecked(other, { start: engineKey(`${prefix}b`), end: engineKey(`${prefix}c`) }, 10_000)
   t.equal(await other.transact(next => next.get(`${prefix}b/1`)), undefined)
   await t.resolves(txn.commit())
+})
+
+test('a table watch ends, and so does one of a keyspace that is emptied by engine keys', async t => {
+  const table = await openTable(client, { name: 'parts', columns: { id: 'integer' }, primaryKey: ['id'] })
+  const rows = table.watch()[Symbol.asyncIterator]()
+  await client.transact(txn => table.insert(txn, { id: 1 }))
+  await rows.next()
+  await other.destroyKeys({ all: true })
+  await t.rejects(rows.next(), missed)
+
+  const keys = client.watch({ prefix: 'k' })[Symbol.asyncIterator]()
+  await put('k1')
+  await keys.next()
+  await other.destroyRange({ start: engineKey(''), end: engineKey('z') })
+  await t.rejects(keys.next(), missed)
 })

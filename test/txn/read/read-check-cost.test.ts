@@ -34,6 +34,8 @@ await t.test('a take from a queue does not step over the items that have passed'
   await take(3, work)
   const steps = (await take(20, work)) / 20
   t.ok(steps > 0 && steps < 600, `${steps} for each take`)
+  const check = await commitAfterScan('queue/')
+  t.ok(check > 0 && check < 600, `${check} for the check of the whole queue`)
 })
 
 await t.test('old versions are skipped', async t => {
