@@ -1,25 +1,47 @@
-/**
- * The commit of a serializable transaction that holds locks and writes nothing.
- *
- * The values that came with its locks may be newer than its snapshot, so its reads need a common place in the serial order. That is a new
- * timestamp, at which they are checked. Committing the locks would do too, but their records would make other writers conflict.
- */
+/** The checks of a commit that holds pessimistic locks, which may be newer than its snapshot. */
 import type { Ts } from '../../common/ids.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 import type { Committing } from './commit-plan.js'
+import { StaleReadError, WriteConflictError } from './errors.js'
+import type { PlainReads } from './plain-reads.js'
 import { readCheck } from './read-check.js'
 import type { ReadSet } from './read-set.js'
 import type { TxnContext } from './snapshot.js'
 
+type Holding = Pick<Committing, 'buffer' | 'timestamps' | 'attempt' | 'deadline'>
+
 /**
- * The caller must confirm the locks afterwards.
+ * Checks that no write hides a change (plain-reads.ts). The keys are locked, so the result holds until the commit.
+ * @throws WriteConflictError
+ */
+export async function checkDerivedWrites(
+  context: TxnContext,
+  reads: PlainReads | undefined,
+  { buffer, timestamps, deadline }: Omit<Holding, 'attempt'>,
+): Promise<void> {
+  const { startTs, readTs } = timestamps
+  if (reads === undefined || startTs === undefined || readTs === undefined) return
+  const keys = reads.unprotected(buffer, readTs)
+  if (keys.length === 0) return
+  const now = await timestamps.latest(deadline, buffer.latestLockTs())
+  try {
+    await readCheck(context, { keys, ranges: [], startTs, readTs })(now, deadline)
+  } catch (error) {
+    // A StaleReadError advises a snapshot read, which would not help here.
+    throw error instanceof StaleReadError ? new WriteConflictError(error.key, startTs, error.conflictCommitTs) : error
+  }
+}
+
+/**
+ * Gives the reads of a serializable transaction without writes one place in the serial order: a new timestamp, at which they are checked.
+ * Committing its locks would do too, but their records would make other writers conflict. The caller must confirm the locks afterwards.
  * @returns the commit timestamp
  * @throws StaleReadError
  */
 export async function checkHeldReads(
   context: TxnContext,
   readSet: ReadSet,
-  { buffer, timestamps, attempt, deadline }: Pick<Committing, 'buffer' | 'timestamps' | 'attempt' | 'deadline'>,
+  { buffer, timestamps, attempt, deadline }: Holding,
 ): Promise<Ts> {
   const startTs = timestamps.startTs!
   const readTs = timestamps.readTs ?? startTs

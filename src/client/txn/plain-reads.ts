@@ -7,14 +7,10 @@
  */
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Row } from '../../common/encoding/rows.js'
+import type { Ts } from '../../common/ids.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
-import type { Deadline } from './calls.js'
-import { StaleReadError, WriteConflictError } from './errors.js'
 import type { OwnScan } from './own-writes.js'
-import { readCheck } from './read-check.js'
 import { ReadSet } from './read-set.js'
-import type { TxnContext } from './snapshot.js'
-import type { Timestamps } from './timestamps.js'
 import type { WriteBuffer } from './write-buffer.js'
 
 /** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
@@ -89,25 +85,13 @@ export class PlainReads {
     }
   }
 
-  /**
-   * Runs before the prewrites. The keys are locked, so the result holds until the commit.
-   * @throws WriteConflictError
-   */
-  async check(context: TxnContext, buffer: WriteBuffer, timestamps: Timestamps, deadline: Deadline): Promise<void> {
-    const { startTs, readTs } = timestamps
-    if (this.#derived.size === 0 || startTs === undefined || readTs === undefined) return
-    const keys = buffer
+  /** The keys that were written when their last read was from the snapshot, and that were locked after it. */
+  unprotected(buffer: WriteBuffer, readTs: Ts): Uint8Array[] {
+    if (this.#derived.size === 0) return []
+    return buffer
       .all()
       .filter(({ op = 'Lock', forUpdateTs = readTs }) => op !== 'Lock' && forUpdateTs > readTs)
       .map(({ key }) => key)
       .filter(key => this.#derived.has(textKey(key)))
-    if (keys.length === 0) return
-    const now = await timestamps.latest(deadline, buffer.latestLockTs())
-    try {
-      await readCheck(context, { keys, ranges: [], startTs, readTs })(now, deadline)
-    } catch (error) {
-      // A StaleReadError advises a snapshot read, which would not help here.
-      throw error instanceof StaleReadError ? new WriteConflictError(error.key, startTs, error.conflictCommitTs) : error
-    }
   }
 }

@@ -29,7 +29,7 @@ import { CommitUndeterminedError, DeadlockError, TxnEndedError, TxnLostError } f
 import type { TxnEnd } from './errors.js'
 import { extrasOf, isSnapshotRead, resultOf, valueOnly } from './get-options.js'
 import type { CommitTsOption, Found, Versioned } from './get-options.js'
-import { checkHeldReads } from './held-reads.js'
+import { checkDerivedWrites, checkHeldReads } from './held-reads.js'
 import type { Keeper, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf, writesIn } from './own-writes.js'
@@ -577,7 +577,8 @@ export class Transaction {
       if (this.#attempt.contended.length > 0) await this.#timestamps.snapshot(deadline)
       if (this.#primary.key !== undefined) {
         await this.#lockWritten(written, deadline)
-        await this.#plainReads?.check(this.#services, this.#buffer, this.#timestamps, deadline)
+        const parts = { buffer: this.#buffer, timestamps: this.#timestamps, deadline }
+        await checkDerivedWrites(this.#services, this.#plainReads, parts)
       }
       this.#checkInterrupted()
       const commitTs = (this.#attempt.commitTs = await this.#commit(startTs, isFresh, deadline))
