@@ -1,5 +1,5 @@
 /**
- * node dist/bench/scenarios/read-checks.js [--rounds 9]
+ * node dist/bench/scenarios/read-checks.js [--rounds 9] [--items 150000]
  *
  * The CPU time of serializable commits on a busy or old store, against a quiet or new one, in interleaved rounds. It counts the whole
  * process: the client, PD and the store with its threads.
@@ -9,8 +9,11 @@ import { sleep } from '../../src/verify/waiting.js'
 import { idQueries, openSite, queue } from './read-check-loads.js'
 import type { Measure } from './read-check-loads.js'
 
-const { values } = parseArgs({ options: { rounds: { type: 'string', default: '9' } } })
-const rounds = Number(values.rounds)
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '9' }, items: { type: 'string', default: '150000' } },
+})
+const [rounds, items] = [Number(values.rounds), Number(values.items)]
+if (!Number.isInteger(items) || items < 0) throw new Error('--items takes a whole number')
 if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes a whole number above 0')
 
 const cpuMs: Measure = async work => {
@@ -40,9 +43,9 @@ async function compare(name: string, plain: () => Promise<number>, burdened: () 
 
 const [fresh, used] = [await openSite(), await openSite()]
 try {
-  const [young, old] = [await queue(fresh.client, 0), await queue(used.client, 150_000)]
+  const [young, old] = [await queue(fresh.client, 0), await queue(used.client, items)]
   await compare(
-    '200 takes from a queue after 150,000 items',
+    `200 takes from a queue after ${items} items`,
     () => young(200, cpuMs),
     () => old(200, cpuMs),
   )
