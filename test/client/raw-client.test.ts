@@ -12,7 +12,7 @@ const letters = 'abcdefghijklmnopqrstuvwxyz'.split('')
 const keysOf = (rows: readonly { key: Uint8Array }[]) => rows.map(row => fromUtf8(row.key)).join('')
 
 async function filled(cluster = four(), keyspace = 0) {
-  const client = cluster.client({ timeoutMs: 3000, keyspace })
+  const client = cluster.client({ timeoutMs: 3000, keyspace, allowV1Keys: true })
   await cluster.env.settle(client.raw.batchPut(letters.map(key => [key, key.toUpperCase()])))
   return { cluster, env: cluster.env, raw: client.raw }
 }

@@ -259,7 +259,8 @@ t.test('retryUndetermined repeats puts and deletes, never a swap', async t => {
   await env.settle(raw.delete('k', again))
   t.equal(await env.settle(raw.get('k')), undefined)
   cluster.troubles.push({ failure: 'ConnectionLost', sent: true, applied: true })
-  t.match(await failure(env, raw.putIfAbsent('k', '1', { ...again, ttlSeconds: 0 })), { code: 'Undetermined' })
+  await t.rejects(raw.putIfAbsent('k', '1', { ...again, ttlSeconds: 0 }), /no option "retryUndetermined"/)
+  t.match(await failure(env, raw.putIfAbsent('k', '1')), { code: 'Undetermined' })
   // What was open once stays open, however the repeats end.
   cluster.troubles.push({ failure: 'ConnectionLost', sent: true }, { error: { kind: 'InvalidArgument', reason: 'x' } })
   t.match(await failure(env, raw.put('k', '1', again)), { code: 'Undetermined', cause: { code: 'InvalidArgument' } })

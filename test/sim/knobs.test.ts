@@ -123,13 +123,16 @@ void t.test("the package's functions pass no knobs to a node, whatever they are 
     },
   }
   const options = { stores: 1, knobs, knobsOf: () => knobs }
-  const cluster = await (startCluster as typeof internal.startCluster)(options, () => knobs)
+  await t.rejects(startCluster(options), /no option "knobs"/)
+  const cluster = await (startCluster as typeof internal.startCluster)({ stores: 1 }, () => knobs)
   t.teardown(() => cluster.close())
-  const settings = { pd: cluster.pdAddresses, timeoutMs: 60_000, knobs }
-  const client = await connect(settings)
+  const settings = { timeoutMs: 60_000, knobs }
+  await t.rejects(connect(cluster.pdAddresses, settings), /no option "knobs"/)
+  t.throws(() => cluster.client(settings), /no option "knobs"/)
+  const client = await connect(cluster.pdAddresses, { timeoutMs: 60_000 })
   await client.raw.put('key', 'value')
   await client.close()
-  await cluster.client(settings).raw.get('key')
+  await cluster.client({ timeoutMs: 60_000 }).raw.get('key')
   t.same(resolved, [])
 
   await (await internal.startCluster({ stores: 1 }, () => knobs)).close()

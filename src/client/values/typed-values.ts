@@ -11,7 +11,7 @@ import type { ValueFamily } from './value-keys.js'
 export type Decode = (bytes: Uint8Array | undefined) => unknown
 
 /** @returns undefined for a plain key */
-export function decoderOf(key: Bytes, _unused?: unknown): Decode | undefined {
+export function decoderOf(key: Bytes): Decode | undefined {
   const family = familyOf(key)
   if (family === undefined) return undefined
   const own = Uint8Array.from(key as Uint8Array)
@@ -25,7 +25,6 @@ export const decodeField = <T extends { readonly value: Uint8Array | undefined }
 /** @returns undefined if all keys are plain */
 export function batchDecoderOf(
   keys: readonly Bytes[],
-  _unused?: unknown,
 ): ((values: readonly (Uint8Array | undefined)[]) => Promise<unknown[]>) | undefined {
   if (!keys.some(key => familyOf(key) !== undefined)) return undefined
   const decoders = keys.map(key => decoderOf(key))
@@ -33,12 +32,7 @@ export function batchDecoderOf(
 }
 
 /** The rows of a page with typed keys and values. With `keysOnly`, the values are undefined. */
-export async function decodeRows(
-  family: ValueFamily,
-  rows: readonly Row[],
-  keysOnly: boolean,
-  _unused?: unknown,
-): Promise<Row[]> {
+export async function decodeRows(family: ValueFamily, rows: readonly Row[], keysOnly: boolean): Promise<Row[]> {
   const values = keysOnly ? [] : await mapInOrder(rows, ({ key, value }) => family.decode(key, value))
   return rows.map(({ key }, at) => ({ key: family.attach(Uint8Array.from(key)), value: values[at] as Uint8Array }))
 }
@@ -64,7 +58,7 @@ export interface Encoded {
 }
 
 /** @returns undefined for a plain key. @throws InvalidValueError */
-export function encodeValue(key: Bytes, value: unknown, _unused?: unknown): Encoded | undefined {
+export function encodeValue(key: Bytes, value: unknown): Encoded | undefined {
   const family = familyOf(key)
   if (family === undefined || value === noValue) return undefined
   const own = Uint8Array.from(key as Uint8Array)

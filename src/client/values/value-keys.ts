@@ -74,12 +74,7 @@ export class ValueFamily {
   }
 
   /** @returns the value, or a promise of it if the codec is asynchronous. @throws InvalidValueError */
-  decode(
-    key: Uint8Array,
-    bytes: Uint8Array | undefined,
-    during: 'read' | 'write' = 'read',
-    _unused?: unknown,
-  ): unknown {
+  decode(key: Uint8Array, bytes: Uint8Array | undefined, during: 'read' | 'write' = 'read'): unknown {
     if (bytes === undefined) return undefined
     const fail = (error: unknown): never => {
       throw invalidValue(key, during, error)
