@@ -1,9 +1,9 @@
 /** Keeps GC from collecting the snapshot of a scan or query that is still being read. */
-import type { Timer } from '../../common/env.js'
+import type { Env, Timer } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tenantLimits } from '../../common/tenant.js'
-import type { TxnCalls } from './calls.js'
+import type { WatchBarrier } from './watch-barrier.js'
 
 /** A scan that ends within this time costs no request to PD. */
 const checkMs = 5_000
@@ -15,6 +15,15 @@ const idleMsMax = 3_600_000
 const ageMsMax = tenantLimits.barrierAgeMsMax
 /** A scan of a further snapshot tries again at each row. Until then, the barrier of an older one protects it. */
 const snapshotsMax = 65_536
+
+/** What the holds need of `TxnCalls`. */
+interface HoldingClient {
+  readonly env: Env
+  readonly nowMs: number
+  readonly about: Ts
+  readonly barrier: WatchBarrier
+  readonly scanHolds: ScanHolds
+}
 
 /** What the open scans at one timestamp share. */
 interface ScannedSnapshot {
@@ -30,12 +39,12 @@ interface ScannedSnapshot {
 
 /** The snapshots that a client is scanning. One timer adds those of slow scans to the client's GC barrier. */
 export class ScanHolds {
-  readonly #calls: TxnCalls
+  readonly #calls: HoldingClient
   readonly #snapshots = new Map<Ts, ScannedSnapshot>()
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(calls: TxnCalls) {
+  constructor(calls: HoldingClient) {
     this.#calls = calls
   }
 
@@ -97,11 +106,11 @@ export class ScanHolds {
 
 /** One iteration of a scan or query. */
 export class ScanHold {
-  #source: { readonly calls: TxnCalls; readonly ts: Ts } | undefined
+  #source: { readonly calls: HoldingClient; readonly ts: Ts } | undefined
   #snapshot: ScannedSnapshot | undefined
 
   /** Call it as soon as the scan's timestamp is known. */
-  begin(source: { readonly calls: TxnCalls; readonly ts: Ts }): void {
+  begin(source: { readonly calls: HoldingClient; readonly ts: Ts }): void {
     this.#source = source
     this.touch()
   }
