@@ -1,5 +1,4 @@
 /** What transactions protect without options, and what no isolation level but `committed` lets a write hide. In virtual time. */
-import t from 'tap'
 import { openTable } from '../../src/client/table/index.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
