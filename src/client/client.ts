@@ -283,8 +283,12 @@ export class KarstClient {
     const range = toDeleteRange('destroyKeys', given)
     const { only, includeInternal, timeoutMs: givenMs = this.#timeoutMs } = options
     const timeoutMs = toTimeoutMs(givenMs)
-    if (only !== 'raw' && includeInternal !== true && given.all !== true)
-      await inCaller(refuseInternalKeys(this.snapshot(), range, timeoutMs))
+    if (only !== 'raw' && includeInternal !== true && given.all !== true) {
+      const first = { limit: 1, keysOnly: true, timeoutMs }
+      await inCaller(
+        refuseInternalKeys(range, async part => (await this.snapshot().scan(part, first).toArray()).length > 0),
+      )
+    }
     await inCaller(destroyKeys(this.#router, this.pd, this.#keyspace, range, { only, timeoutMs }))
   }
 

@@ -8,7 +8,6 @@ import { checkRangeShape, toWireRange } from './arguments.js'
 import type { Bytes, KeyRangeInput } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 import { lockKeys } from './lock/records.js'
-import type { Snapshot } from './txn/snapshot.js'
 import { familyOf, familyOfRange } from './values/value-keys.js'
 
 /** `{ prefix }`, `{ start, end }` or `{ all: true }`. No bound may be empty. One alone needs `unbounded: true`, or a key with a codec. */
@@ -58,7 +57,10 @@ export const internalKeys: readonly InternalKeys[] = [
 ]
 
 /** Refuses a range that holds internal keys now. It reads only where the range overlaps theirs. @throws InvalidArgumentError */
-export async function refuseInternalKeys(snapshot: Snapshot, range: KeyRangeInput, timeoutMs: number): Promise<void> {
+export async function refuseInternalKeys(
+  range: KeyRangeInput,
+  hasKeys: (part: KeyRangeInput<Uint8Array>) => Promise<boolean>,
+): Promise<void> {
   const doomed = toWireRange(0, range)
   for (const { what, prefix } of internalKeys) {
     const own = toWireRange(0, { start: prefix, end: prefixEnd(prefix) })
@@ -66,7 +68,7 @@ export async function refuseInternalKeys(snapshot: Snapshot, range: KeyRangeInpu
     const end = compareBytes(doomed.end, own.end) < 0 ? doomed.end : own.end
     if (compareBytes(start, end) >= 0) continue
     const overlap = { start: start.subarray(wirePrefixBytes), end: end.subarray(wirePrefixBytes) }
-    if ((await snapshot.scan(overlap, { limit: 1, keysOnly: true, timeoutMs }).toArray()).length === 0) continue
+    if (!(await hasKeys(overlap))) continue
     throw new InvalidArgumentError(
       `the range of destroyKeys holds the keys of ${what}, so nothing was deleted. Narrow it, or pass the option ` +
         'includeInternal: true to delete them too',

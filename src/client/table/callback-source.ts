@@ -11,8 +11,18 @@ interface Group {
 }
 type Item = string | Group
 
-const token =
-  /\/\/.*|\/\*[^]*?\*\/|(["'`])(?:\\[^]|(?!\1)[^\\])*\1|(?<=[(,=:?&|!]\s*)\/(?:\\.|\[(?:\\.|[^\]\\])*\]|[^/\\\n])+\/|[\p{ID_Continue}$]+|\|\||&&|\?\?|\?\.(?!\d)|=>|[=!<>]=+|\.\.\.|\S/gu
+const token = new RegExp(
+  [
+    // Comments, strings and regular expressions are one token each, so that their contents do not count.
+    /\/\/.*|\/\*[^]*?\*\//u,
+    /(["'`])(?:\\[^]|(?!\1)[^\\])*\1/u,
+    /(?<=[(,=:?&|!]\s*)\/(?:\\.|\[(?:\\.|[^\]\\])*\]|[^/\\\n[])+\//u,
+    /[\p{ID_Continue}$]+|\|\||&&|\?\?|\?\.(?!\d)|=>|[=!<>]=+|\.\.\.|\S/u,
+  ]
+    .map(({ source }) => source)
+    .join('|'),
+  'gu',
+)
 const separators: ReadonlySet<Item> = new Set([',', ';', '?', ':', '=', '=>', 'return'])
 const wordOperators: ReadonlySet<Item> = new Set(['in', 'instanceof', 'typeof', 'new', 'void', 'await'])
 /** Strings have `startsWith` too, so it is not among them. */

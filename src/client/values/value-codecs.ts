@@ -115,8 +115,8 @@ const anyJson: ValueCodec<unknown> = {
 
 export interface SchemaOptions {
   /**
-   * - `output` (the default): store what the schema returns, with its defaults and without the fields that it strips. A value that would not read back
-   *   the same is refused. The schema must be synchronous.
+   * - `output` (the default): store what the schema returns, with its defaults and without the fields that it strips. A value that
+   *   would not read back the same is refused. The schema must be synchronous.
    * - `input`: store the value as it was given, also the fields that the schema strips. Each read applies defaults and transforms.
    */
   readonly store?: 'input' | 'output'

@@ -28,6 +28,13 @@ export async function runRaw(session: Session, ops: readonly RawOp[]): Promise<v
   }
 }
 
+/** A program draws the same options for all writes, and each call takes only some of them. */
+function ownOptions({ op, options: { ttlSeconds, retryUndetermined } }: WriteOp): object {
+  const isSwap = ['putIfAbsent', 'compareAndSwap', 'compareAndDelete'].includes(op)
+  const isPut = ['put', 'batchPut', 'putIfAbsent', 'compareAndSwap'].includes(op)
+  return { ...(isPut && { ttlSeconds }), ...(!isSwap && { retryUndetermined }) }
+}
+
 /** @returns what the operation writes if it succeeds, and the call */
 function planOf(
   session: Session,
@@ -99,7 +106,7 @@ async function checkWrite(session: Session, raw: RawClient, op: WriteOp & Pick<R
   const { model } = session
   const [pairs, run] = planOf(session, raw, op)
   const writes = new Map(pairs)
-  const outcome = await session.call(op.fault, options => run({ ...op.options, ...options }))
+  const outcome = await session.call(op.fault, options => run({ ...ownOptions(op), ...options }))
   if (outcome.kind === 'resolved' && outcome.value !== undefined && 'key' in op) {
     assert.deepEqual(
       [outcome.value.swapped, take(outcome.value.previous)],
