@@ -37,31 +37,6 @@ declare class PackedKeys {
     };
 }
 
-type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_GETTER_NOT_STORED' | 'KARST_SCHEMA_CHANGES_VALUE' | 'KARST_NO_ADDON';
-type WarningSink = (code: WarningCode, text: string) => void;
-/** The fields that an options object may have. */
-interface OptionNames {
-    /** What takes the options, for the warning: `raw.put`. */
-    readonly owner: string;
-    readonly names: ReadonlySet<string>;
-    /** The call must not fail, and has nothing to protect. */
-    readonly ignoresFence?: boolean;
-    /** A lock in place of these options is meant as a fence, and not only as the source of a `signal`. */
-    readonly writes?: boolean;
-}
-declare class Warnings {
-    constructor(sink?: WarningSink);
-    /** The same warnings for the calls of a fenced transaction, which may repeat the fences that it enforces. */
-    fenced(fences: unknown): Warnings;
-    has(code: WarningCode): boolean;
-    /** Reports a warning, unless the same text was reported before. */
-    readonly warn: WarningSink;
-    /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. @throws InvalidArgumentError */
-    checkOptions(known: OptionNames, options: unknown): void;
-    /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields, so that no other call reports them */
-    knownOptions<T extends object | undefined>(known: OptionNames, options: T): T;
-}
-
 /**
  * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
  *
@@ -231,17 +206,17 @@ interface SchemaIssue {
 }
 interface SchemaOptions {
     /**
-     * - `output`: store what the schema returns, with its defaults and without the fields that it strips. A value that would not read back
-     *   the same is refused. The schema must be synchronous.
-     * - `input` (the default): store the value as it was given. Defaults and transforms are then applied at each read.
+     * - `output` (the default): store what the schema returns, with its defaults and without the fields that it strips. A value that
+     *   would not read back the same is refused. The schema must be synchronous.
+     * - `input`: store the value as it was given, also the fields that the schema strips. Each read applies defaults and transforms.
      */
     readonly store?: 'input' | 'output';
 }
 type Storing<Stored> = Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>;
 declare function json<V = unknown>(): ValueCodec<V>;
 declare function json<In, V>(schema: StandardSchema<In, V>, options?: SchemaOptions): ValueCodec<V, In>;
-declare function validated<Stored, In, V extends Stored>(codec: Storing<Stored>, schema: StandardSchema<In, V>, options: {
-    readonly store: 'output';
+declare function validated<Stored, In, V extends Stored>(codec: Storing<Stored>, schema: StandardSchema<In, V>, options?: {
+    readonly store?: 'output';
 }): ValueCodec<V, In>;
 declare function validated<Stored, In extends Stored, V>(codec: Storing<Stored>, schema: StandardSchema<In, V>, options?: SchemaOptions): ValueCodec<V, In>;
 /** The built-in codecs for `withValues`. All of them store UTF-8 text, which `karst kv` and other languages can read. */
@@ -252,7 +227,7 @@ declare const codecs: {
     readonly integer: ValueCodec<number, number>;
     /** A bigint of up to 100 decimal digits. It reads what `integer` has written. */
     readonly bigInteger: ValueCodec<bigint, bigint>;
-    /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema, { store: 'output' })` validates each write and read. */
+    /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema)` validates each write and read. */
     readonly json: typeof json;
     /** Adds a Standard Schema validator to any codec. */
     readonly validated: typeof validated;
@@ -317,9 +292,9 @@ declare class ValueFamily {
     /** Attaches the codec to `key`, which must not be shared with a caller that expects plain bytes. */
     attach<K extends Uint8Array>(key: K): K;
     /** @throws InvalidValueError */
-    encode(key: Uint8Array, value: unknown, warnings?: Warnings): string | Uint8Array;
+    encode(key: Uint8Array, value: unknown): string | Uint8Array;
     /** @returns the value, or a promise of it if the codec is asynchronous. @throws InvalidValueError */
-    decode(key: Uint8Array, bytes: Uint8Array | undefined, during?: 'read' | 'write', warnings?: Warnings): unknown;
+    decode(key: Uint8Array, bytes: Uint8Array | undefined, during?: 'read' | 'write'): unknown;
 }
 
 /** A key or a value. A string is encoded as UTF-8. */
@@ -750,7 +725,7 @@ interface Connection {
     pause?(isPaused: boolean): void;
     /** Allows full-size messages, once the remote side has completed the handshake. */
     admit?(isPeer: boolean): void;
-    /** Sends each frame as one message, however large, for a remote version that cannot reassemble frames. */
+    /** Sends each frame as one message, however large. Only simulated connections have it, for the simulator's gRPC calls. */
     sendWhole?(): void;
     close(reason: string): void;
 }
@@ -1427,6 +1402,13 @@ interface WithKeyErrors {
 interface ObtainsTs {
     readonly obtainsTs?: boolean | undefined;
 }
+/** The reads of a serializable transaction, for the leader to check and commit in one phase (docs/design/serializable.md). */
+interface CarriedReads {
+    readonly readTs?: Ts | undefined;
+    readonly readKeys?: readonly Uint8Array[] | undefined;
+    /** The start and end of each range, in engine keys. */
+    readonly readBounds?: readonly Uint8Array[] | undefined;
+}
 /** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
 interface WithReadTs {
     readonly readTs?: Ts | undefined;
@@ -1486,7 +1468,7 @@ interface TxnRequests {
         readonly sampleStep: number;
     };
     /** `waitMs`: how long it may wait in the queue of a locked key. */
-    KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & {
+    KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & CarriedReads & {
         readonly waitMs?: number | undefined;
     };
     /** Only the gateway sets `tag`, and it is not part of the frame. */
@@ -1532,6 +1514,7 @@ interface TxnRequests {
     KvDeleteRange: InRegion & {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
+        readonly isUnsafe?: boolean | undefined;
     };
     KvBufferGet: InRegion & {
         readonly keys: readonly Uint8Array[];
@@ -2937,6 +2920,9 @@ interface KvPrewriteRequest {
     readonly txnSource: bigint;
     readonly waitMs?: number | undefined;
     readonly obtainsTs?: boolean | undefined;
+    readonly readTs?: bigint | undefined;
+    readonly readKeys?: readonly Uint8Array[] | undefined;
+    readonly readBounds?: readonly Uint8Array[] | undefined;
 }
 interface KvPrewriteResponse {
     readonly errors: readonly (KeyError)[];
@@ -3090,6 +3076,7 @@ interface KvDeleteRangeRequest {
     readonly context: RequestContext;
     readonly start: Uint8Array;
     readonly end: Uint8Array;
+    readonly isUnsafe?: boolean | undefined;
 }
 interface ReportWaitsRequest {
     readonly regionId: number;
@@ -5016,6 +5003,14 @@ declare class AbortWatch {
     remove(signal: AbortSignal, listener: () => void): void;
 }
 
+/** `{ prefix }`, `{ start, end }` or `{ all: true }`. No bound may be empty. One alone needs `unbounded: true`, or a key with a codec. */
+type DeleteRangeInput<K extends Bytes = Bytes> = (KeyRangeInput<K> & {
+    readonly unbounded?: boolean;
+    readonly all?: undefined;
+}) | {
+    readonly all: true;
+};
+
 /** Opens a channel to the node at `target`, through the node at `via` (transport/incoming/tunnel.ts). */
 type OpenTunnel = (via: string, target: string) => RpcChannel;
 
@@ -5728,6 +5723,36 @@ interface Explained<T> {
     readonly waterfall: Waterfall | undefined;
 }
 
+type WarningCode = 'KARST_MISSING_INDEX' | 'KARST_NO_ADDON';
+type WarningSink = (code: WarningCode, text: string) => void;
+/** The fields that an options object may have. */
+interface OptionNames {
+    /** What takes the options, for the error: `raw.put`. */
+    readonly owner: string;
+    readonly names: ReadonlySet<string>;
+    /** The call never fails, and takes no option on which a program could rely. */
+    readonly ignoresAll?: boolean;
+    /** `keys.forEach(method)` passes an index in place of the options. */
+    readonly ignoresIndex?: boolean;
+    /** A lock in place of these options is meant as a fence, and not only as the source of a `signal`. */
+    readonly writes?: boolean;
+}
+declare class Warnings {
+    constructor(sink?: WarningSink);
+    /** The same warnings for the calls of a fenced transaction, which may repeat the fences that it enforces. */
+    fenced(fences: unknown): Warnings;
+    /** Reports a warning, unless the same text was reported before. */
+    readonly warn: WarningSink;
+    /**
+     * Refuses options that the call would ignore. An unknown field whose value is undefined sets nothing, so it passes.
+     * Hot path: valid options cost one set lookup per field, and no allocation.
+     * @throws InvalidArgumentError
+     */
+    checkOptions(known: OptionNames, options: unknown): void;
+    /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields */
+    knownOptions<T extends object | undefined>(known: OptionNames, options: T): T;
+}
+
 interface ScanShape {
     /** The scan's bounds, as wire keys. Neither is open. */
     readonly start: Uint8Array;
@@ -5872,10 +5897,10 @@ declare class RawClient {
     reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan$1<V, In, V | undefined>;
     reverseScan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan;
     /**
-     * Deletes [start, end) or a prefix, region by region. The timeout covers all regions. The range needs a prefix or at least one
-     * non-empty bound; `{ prefix: '' }` deletes all raw keys of the keyspace.
+     * Deletes [start, end) or a prefix, region by region. The timeout covers all regions. An empty or missing bound
+     * is refused: `{ start, unbounded: true }` leaves a side open, and `{ all: true }` deletes all raw keys of the keyspace.
      */
-    deleteRange(range: KeyRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void>;
+    deleteRange(range: DeleteRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void>;
 }
 
 /** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
@@ -6032,6 +6057,57 @@ interface History extends Bounds {
     readonly keyspace: number;
 }
 
+/** One GC barrier at PD for all watches and slow scans of a client: old versions stay until the slowest has delivered them. */
+declare class WatchBarrier {
+    constructor(env: Env, pd: PdClient);
+    /** Resolves when PD has the current state, or cannot be reached. undefined: no request is in flight. */
+    get updating(): Promise<void> | undefined;
+    /** Records that a watch has delivered all changes up to `ts`, and lowers the GC barrier to it if needed. */
+    hold(watch: object, ts: Ts): void;
+    release(watch: object): void;
+}
+
+/** Keeps GC from collecting the snapshot of a scan or query that is still being read. */
+
+/** What the holds need of `TxnCalls`. */
+interface HoldingClient {
+    readonly env: Env;
+    readonly nowMs: number;
+    readonly about: Ts;
+    readonly barrier: WatchBarrier;
+    readonly scanHolds: ScanHolds;
+}
+/** What the open scans at one timestamp share. */
+interface ScannedSnapshot {
+    readonly ts: Ts;
+    readonly sinceMs: number;
+    scans: number;
+    /** A scan has advanced since the last check. Rows come too often to read the clock for each. */
+    isRead: boolean;
+    readAtMs: number;
+    isHeld: boolean;
+    isForgotten: boolean;
+}
+/** The snapshots that a client is scanning. One timer adds those of slow scans to the client's GC barrier. */
+declare class ScanHolds {
+    constructor(calls: HoldingClient);
+    /** @returns undefined if the client is closed, or tracks too many snapshots */
+    join(ts: Ts): ScannedSnapshot | undefined;
+    leave(snapshot: ScannedSnapshot): void;
+    close(): void;
+}
+/** One iteration of a scan or query. */
+declare class ScanHold {
+    /** Call it as soon as the scan's timestamp is known. */
+    begin(source: {
+        readonly calls: HoldingClient;
+        readonly ts: Ts;
+    }): void;
+    /** The scan has sent a request, or the program has taken a row. A scan that counted as abandoned is held again. */
+    touch(): void;
+    end(): void;
+}
+
 type TxnRpc = keyof TxnRequests;
 /** The deadline of an operation, shared by all its requests. */
 interface Deadline {
@@ -6059,8 +6135,11 @@ interface TxnParts {
 declare class TxnCalls {
     readonly env: Env;
     readonly router: Router;
+    readonly scanHolds: ScanHolds;
     constructor(parts: TxnParts);
     get nowMs(): number;
+    /** The one GC barrier of the client's watches and slow scans. */
+    get barrier(): WatchBarrier;
     get aborts(): AbortWatch;
     /** An estimate of PD's time, from the last timestamp. It is too low if there has been none, or if PD's clock has jumped since. */
     get about(): Ts;
@@ -6130,6 +6209,8 @@ interface Attempt {
     commitTs?: bigint;
     /** The wire keys of a commit that failed. */
     written?: readonly Uint8Array[];
+    /** A commit that failed held pessimistic locks. */
+    hadLocks?: boolean;
     /** The wire keys that a serializable commit has checked one by one, and that a retry may lock. */
     checked?: readonly Uint8Array[];
 }
@@ -6158,6 +6239,13 @@ declare class Background {
 interface CommitTsOption {
     /** Return the result together with a commit timestamp. */
     readonly withCommitTs: true;
+}
+interface SnapshotReadOption {
+    /**
+     * A snapshot read: a serializable commit does not check it, so other transactions may change what it has read. A write of such a key
+     * still conflicts with their changes. It makes no difference at other isolation levels. Default false.
+     */
+    readonly snapshot?: boolean;
 }
 /** A value and the commit timestamp of the transaction that wrote it. */
 interface Versioned<V> {
@@ -6226,7 +6314,7 @@ declare class Keeper {
     close(): void;
 }
 
-interface TxnScanOptions {
+interface TxnScanOptions extends SnapshotReadOption {
     /** The maximum number of rows. Default: all. */
     readonly limit?: number;
     /** Return keys with empty values. */
@@ -6243,10 +6331,13 @@ type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In> & Er
 type WithValues = TxnScanOptions & {
     readonly keysOnly?: false;
 };
-/** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */
+/**
+ * The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again.
+ * A slow scan holds back GC, until nobody has read it for 1 h or its snapshot is 24 h old.
+ */
 declare class TxnScan<R = Row> implements AsyncIterable<R> {
     /** @param onRow  called for each row that an iterator returns */
-    constructor(open: () => AsyncGenerator<Row[], void, undefined>, warnings: Warnings, { limit, keysOnly }: ScanSettings, family: ValueFamily | undefined, onRow?: () => void);
+    constructor(open: (hold: ScanHold) => AsyncGenerator<Row[], void, undefined>, warnings: Warnings, { limit, keysOnly }: ScanSettings, family: ValueFamily | undefined, onRow?: () => void);
     /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
     toArray(): Promise<R[]>;
     [Symbol.asyncIterator](): AsyncIterableIterator<R>;
@@ -6311,22 +6402,6 @@ interface OwnScan {
     readonly pageRows: number;
 }
 
-/** All keys are wire keys. */
-declare class PlainReads {
-    /** @param isOwn  whether the transaction has written or locked the key, so that no read of it is stale */
-    constructor(warnings: Warnings, isOwn: (key: Uint8Array) => boolean);
-    onRead(key: Uint8Array): void;
-    /** Records the first `limit` rows of a scan, whose keys are the program's own. */
-    recording(pages: AsyncIterable<Row[]>, keyspace: number, limit: number): AsyncGenerator<Row[], void>;
-    /** Records a read of unknown keys of a range. @param own  the keys that it took from the transaction's write buffer */
-    onRangeRead(start: Uint8Array, end: Uint8Array, own: readonly {
-        readonly key: Uint8Array;
-    }[]): void;
-    /** The program has read the key again, under a lock. */
-    onLockedRead(key: Uint8Array): void;
-    onWrite(key: Uint8Array): void;
-}
-
 /**
  * Remembers where a transaction's recent scans found their first row. A loop that scans for the first row and deletes it would
  * otherwise read all the rows that it has deleted again in each iteration. Valid only while all reads use one snapshot.
@@ -6370,6 +6445,10 @@ declare class WriteBuffer {
     get(key: Uint8Array): Entry | undefined;
     /** All entries, in insertion order. */
     all(): Entry[];
+    /** The keys that the commit writes or guards, or those with a pessimistic lock. */
+    keysWith(field: 'op' | 'forUpdateTs'): Uint8Array[];
+    /** The latest for-update timestamp of its pessimistic locks; 0 if it has none. */
+    latestLockTs(): Ts;
     get isEmpty(): boolean;
     get bytes(): number;
     put(key: Uint8Array, value: Uint8Array): void;
@@ -6386,19 +6465,44 @@ declare class WriteBuffer {
     runs(): readonly Run[];
 }
 
+/** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
+declare class PlainReads {
+    get hasLocks(): boolean;
+    onRead(key: Uint8Array): void;
+    onRangeRead(start: Uint8Array, end: Uint8Array): void;
+    /** The program has read the value that came with the key's lock, or its own write. */
+    onLockedRead(key: Uint8Array): void;
+    /** The key's lock came with its value, which reads return from now on. */
+    onLock(key: Uint8Array): void;
+    /** The program asks for a write. A table calls it before its own read of the row, which the program does not see. */
+    onWrite(key: Uint8Array): void;
+    /** The write is buffered, so reads return it from now on. */
+    onWritten(key: Uint8Array): void;
+    /** Begins a scan or a query, which shows the locks taken so far, and no later ones. @returns a function to call with each row's key */
+    beginScan(): (name: string) => void;
+    /** Records a scan. @param onRow  from `beginScan` */
+    scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, onRow: (name: string) => void): AsyncGenerator<Row[], void, undefined>;
+    /** The keys that were written when their last read was from the snapshot, and that were locked after it. */
+    unprotected(buffer: WriteBuffer, readTs: Ts): Uint8Array[];
+}
+
 /** Wire keys and ranges of them. The ranges are sorted and disjoint, and hold none of the keys. */
 interface CheckedReads {
     readonly keys: readonly Uint8Array[];
     readonly ranges: readonly KeyRange[];
 }
-/** What a serializable transaction has read from its snapshot: wire keys, present or absent, and ranges of them. */
+/** What a transaction has read from its snapshot: wire keys, present or absent, and ranges of them. */
 declare class ReadSet {
+    /** The caller wrote `serializable`, so a feature that skips the check is refused. */
+    isRequested: boolean;
     constructor(bytesMax?: number);
     addKey(key: Uint8Array): void;
     /** Adds a key that many transactions read and hardly any writes, such as a table's definition. A retry must not lock it. */
     addShared(key: Uint8Array): void;
     isShared(key: Uint8Array): boolean;
     addRange(start: Uint8Array, end: Uint8Array): void;
+    /** @param name  a wire key, with one character for each byte */
+    has(name: string): boolean;
     /** Records the range that each page covers. It ends at the page's last row, or at the limit's, until the scan is exhausted. */
     scanning(pages: AsyncIterable<Row[]>, scan: OwnScan): AsyncGenerator<Row[], void, undefined>;
     /**
@@ -6415,6 +6519,8 @@ interface PageRange {
     readonly isReverse: boolean;
     readonly keysOnly: boolean;
     readonly pageRows: number;
+    /** Holds back GC for a scan that the program reads at its own pace. */
+    readonly hold?: ScanHold | undefined;
 }
 interface SnapshotSource {
     /** `ts` is the start timestamp of a large transaction, whose flushed writes are read too. */
@@ -6427,7 +6533,7 @@ interface SnapshotSource {
 interface ReadAccess {
     readonly keyspace: number;
     readonly warnings: Warnings;
-    /** Undefined except in a pessimistic transaction. */
+    /** Records the reads that `readSet` does not. Undefined in a snapshot, and with read committed. */
     readonly plainReads: PlainReads | undefined;
     /** Undefined except in a serializable transaction. A read through `reads` must add what it depends on. */
     readonly readSet: ReadSet | undefined;
@@ -6559,8 +6665,9 @@ interface TxnOptions extends FenceOption {
     /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
     readonly pessimistic?: boolean;
     /**
-     * `snapshot`: all reads use one timestamp. `serializable`: in addition, the commit fails if anything that was read has changed.
-     * `committed`: each read uses a new timestamp (read committed). Default: the client's `isolation`.
+     * `serializable`: all reads use one timestamp, and the commit fails if anything that was read has changed. `snapshot`: it fails only
+     * if a key that it writes has changed, which allows write skew. `committed`: each read uses a new timestamp (read committed).
+     * Default: the client's `isolation`, or else `serializable`.
      */
     readonly isolation?: Isolation;
     /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
@@ -6571,7 +6678,7 @@ interface TxnOptions extends FenceOption {
     readonly onePc?: boolean;
     /**
      * Require only causal consistency, which saves a round trip to PD. The commit may then be ordered before unrelated transactions that
-     * finished earlier. A serializable transaction refuses it. Default false.
+     * finished earlier. It implies snapshot isolation, and is refused with `isolation: 'serializable'`. Default false.
      */
     readonly causal?: boolean;
     /** Default `normal`. The cleanup after a commit always runs at `normal`, because other transactions wait for it. */
@@ -6590,6 +6697,8 @@ interface TxnOptions extends FenceOption {
     /** A transaction that holds locks and is unused for this long is rolled back with a warning. Default 60 s. */
     readonly idleMs?: number;
 }
+/** The options of a transaction's `get` and `batchGet`. */
+type TxnReadOptions = ReadOptions & SnapshotReadOption;
 interface LockOptions extends ReadOptions {
     /**
      * How long to wait for other transactions' locks; 0: do not wait. Unless the call sets `timeoutMs`, this time is added to its
@@ -6644,17 +6753,17 @@ declare class Snapshot {
     /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
     get ts(): bigint | undefined;
     /** @returns undefined if the key does not exist */
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
-    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
-    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    get(key: Plain<TxnKeyInput>, options: TxnReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<TxnKeyInput>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
+    get(key: UntypedKey, options?: TxnReadOptions): Promise<Uint8Array | undefined>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<V>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options?: TxnReadOptions): Promise<V | undefined>;
+    get(key: Plain<TxnKeyInput>, options?: TxnReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
-    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly UntypedKey[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: TxnReadOptions): Promise<ValuesOf<K>>;
+    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
     scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
     scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
@@ -6677,9 +6786,7 @@ interface TxnServices extends TxnContext {
 /**
  * A transaction. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
  * The first read takes the snapshot. Only reads may run concurrently. The commit waits for calls that were not awaited.
- *
- * Snapshot isolation, the default, allows write skew: two transactions each read what the other writes, and both commit. To prevent it,
- * use `isolation: 'serializable'`, or call `getForUpdate` or `lock` on the keys that must not change.
+ * By default it is serializable: a transaction that writes commits only if nothing that it has read has changed.
  */
 declare class Transaction {
     /** The number of this attempt in `transact`, from 1. */
@@ -6691,20 +6798,20 @@ declare class Transaction {
     get startTs(): bigint | undefined;
     get isOpen(): boolean;
     /**
-     * Reads a key from the snapshot, or the value that this transaction wrote or locked. Only a serializable commit checks it again.
+     * Reads a key from the snapshot, or the value that this transaction wrote or locked. A serializable commit checks it again.
      * @returns undefined if the key does not exist
      */
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
-    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
-    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    get(key: Plain<TxnKeyInput>, options: TxnReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<TxnKeyInput>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
+    get(key: UntypedKey, options?: TxnReadOptions): Promise<Uint8Array | undefined>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: TxnReadOptions & CommitTsOption): Promise<Versioned<V>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options?: TxnReadOptions): Promise<V | undefined>;
+    get(key: Plain<TxnKeyInput>, options?: TxnReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
-    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly UntypedKey[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: TxnReadOptions): Promise<ValuesOf<K>>;
+    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order. It includes the writes that this transaction made before the scan began. */
     scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
     scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
@@ -6731,7 +6838,7 @@ declare class Transaction {
     delete(key: TxnKeyInput): void;
     /**
      * Adds to a counter, which starts at 0, and returns its new value. It locks the key until the transaction ends, so concurrent adds
-     * queue and do not conflict. A key without a codec holds decimal digits.
+     * queue and do not conflict, unless the transaction has read the key before. A key without a codec holds decimal digits.
      */
     add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: LockOptions): Promise<number>;
     add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: LockOptions): Promise<bigint>;
@@ -6762,16 +6869,6 @@ declare class Transaction {
     rollback(): Promise<void>;
     /** For `await using`: rolls back, unless the transaction has ended. */
     [Symbol.asyncDispose](): Promise<void>;
-}
-
-/** One GC barrier at PD for all watches of a client: old versions stay until the slowest watch has delivered them. */
-declare class WatchBarrier {
-    constructor(env: Env, pd: PdClient);
-    /** Resolves when PD has the current state, or cannot be reached. undefined: no request is in flight. */
-    get updating(): Promise<void> | undefined;
-    /** Records that a watch has delivered all changes up to `ts`, and lowers the GC barrier to it if needed. */
-    hold(watch: object, ts: Ts): void;
-    release(watch: object): void;
 }
 
 /** Deals with the transactions that hold watches back, for all watches of a client. */
@@ -6917,8 +7014,8 @@ declare class WatchFeeds {
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
- * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
- * writes by an unsafe recovery or a start from a copy of its folders, or `from` is a position of another history.
+ * point, or with MissedIngestError if an import or a restore adds versions behind its position, or its keys are destroyed, or the cluster
+ * has lost writes by an unsafe recovery or a start from a copy of its folders, or `from` is a position of another history.
  */
 declare class Watch<C = Change> implements AsyncIterable<C> {
     constructor(feeds: WatchFeeds, options: WatchOptions);
@@ -7025,13 +7122,13 @@ declare class LargeTransaction {
     put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): Promise<void>;
     put(key: Plain<TxnKeyInput>, value: Bytes): Promise<void>;
     delete(key: TxnKeyInput): Promise<void>;
-    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
-    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
-    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    get(key: UntypedKey, options?: TxnReadOptions): Promise<Uint8Array | undefined>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options?: TxnReadOptions): Promise<V | undefined>;
+    get(key: Plain<TxnKeyInput>, options?: TxnReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
-    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly UntypedKey[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: TxnReadOptions): Promise<ValuesOf<K>>;
+    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: TxnReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
     scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
     scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
@@ -7063,24 +7160,32 @@ type TxnFate = {
     readonly isCommitted: false;
 };
 interface BeginLargeOptions extends LargeTxnOptions {
-    /** A large transaction cannot be serializable, so a client with that default must pass `snapshot`. */
+    /** A large transaction has snapshot isolation. If `connect` was given `serializable`, pass `snapshot` here. */
     readonly isolation?: Isolation;
 }
 
 interface ClientOptions {
     /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
     readonly keyspace?: number;
-    /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
+    /** Opens keyspace 16777214, which is reserved for TiDB and other clients of TiKV's API V1. Default false. */
     readonly allowV1Keys?: boolean;
     /** The timeout of operations that do not set their own. Default 10 s. */
     readonly timeoutMs?: number;
     /** The default replica for reads of transactions and snapshots. Default `leader`. */
     readonly readFrom?: ReadFrom;
-    /** The default isolation level of `begin` and `transact`. Default `snapshot`. */
+    /** The default isolation level of `begin` and `transact`. Default `serializable`. */
     readonly isolation?: Isolation;
     /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
     readonly labels?: Labels;
 }
+interface DestroyKeysOptions extends DestroyOptions {
+    /** Lets the range hold the keys of tables, locks and elections. `{ all: true }` always includes them. Default false. */
+    readonly includeInternal?: boolean;
+}
+/** Two engine keys. An empty one leaves its side open, and needs `unbounded: true`. */
+type EngineRange = KeyRange & {
+    readonly unbounded?: boolean;
+};
 /** What a program may request from PD directly. */
 interface ClientPd {
     /**
@@ -7151,19 +7256,19 @@ declare class KarstClient {
     fateOf(txn: TxnTicket | TxnTicketJson, options?: ReadOptions): Promise<TxnFate>;
     /**
      * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. It bypasses
-     * transactions, and concurrent writes to the range may partly survive. The range needs a prefix or at least one non-empty bound.
+     * transactions, and concurrent writes to the range may partly survive. It takes a range as `raw.deleteRange` does.
      *
      * Rejects with PartialWriteError if only some regions were emptied.
      */
-    destroyKeys(range: KeyRangeInput, options?: DestroyOptions): Promise<void>;
+    destroyKeys(given: DeleteRangeInput, options?: DestroyKeysOptions): Promise<void>;
     /**
      * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
      * bypasses transactions, and concurrent writes to the range may partly survive.
      *
-     * A bound is empty, a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
+     * A bound is a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
      * InvalidArgumentError: `destroyKeys` takes a program's own keys. Rejects with PartialWriteError if only some regions were emptied.
      */
-    destroyRange(range: KeyRange, timeoutMs?: number): Promise<void>;
+    destroyRange(range: EngineRange, timeoutMs?: number): Promise<void>;
     /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
     metrics(): Readonly<Record<string, number>>;
     /**
@@ -7185,5 +7290,5 @@ declare class KarstClient {
     [Symbol.asyncDispose](): Promise<void>;
 }
 
-export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
-export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
+export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Watch, WriteConflictError, codecs };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DeleteRangeInput, DestroyKeysOptions, DestroyOptions, EngineRange, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, SnapshotReadOption, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnReadOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
