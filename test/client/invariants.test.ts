@@ -164,11 +164,117 @@ test('a read under the lock replaces an earlier one, except in a serializable tr
   t.equal(await outcomeAfter([getOther, change, lockDuringScan, put], pessimistic), conflict, 'an older scan')
 })
 
+test('a scan that lacks a key which is locked while it is open has read its absence', async t => {
+  for (const [options, read] of [
+    [{ isolation: 'snapshot', pessimistic: true }, { pageRows: 1 }],
+    [{ pessimistic: true }, { pageRows: 1, snapshot: true }],
+  ] as const)
+    for (const method of ['scan', 'reverseScan'] as const)
+      for (const take of [lock, forUpdate]) {
+        const open = (txn: Transaction, key: string) => txn[method]({ prefix: key.slice(0, -1) }, read)
+        const inLoop: Step = async (txn, key) => {
+          let count = 0
+          for await (const _ of open(txn, key)) if (count++ === 0) await take(txn, key)
+        }
+        const beside: Step = (txn, key) => Promise.all([open(txn, key).toArray(), take(txn, key)])
+        const addLast: Step = (_, key) => set(`${key}z`, '')
+        const race = (...steps: Step[]): Promise<string> => outcomeAfter([...steps, put], options, null)
+        const getFirst: Step = txn => txn.get('other', snapshot)
+        t.equal(await race(addLast, getFirst, change, inLoop), conflict, `${method}, between two rows`)
+        t.equal(await race(addLast, getFirst, inLoop), committed, `${method}, unchanged`)
+        if (take === lock) t.equal(await race(getFirst, change, beside), conflict, `${method}, concurrently`)
+        if (method === 'scan') t.equal(await race(getFirst, change, inLoop), conflict, 'after the last row')
+      }
+  const lockEach: Step = async (txn, key) => {
+    for await (const row of txn.reverseScan({ prefix: key.slice(0, -1) }, { pageRows: 1 }))
+      await txn.getForUpdate(row.key)
+  }
+  const pessimistic = { isolation: 'snapshot', pessimistic: true } as const
+  t.equal(await outcomeAfter([getOther, change, lockEach, put], pessimistic), committed, 'a row that it has passed')
+  const keysOnly: Step = (txn, key) => txn.scan({ prefix: key }, { keysOnly: true }).toArray()
+  t.equal(await outcomeAfter([get, change, lock, keysOnly, put], pessimistic), conflict, 'keys replace no value')
+})
+
+test('a query replaces an earlier read only with a whole row from under its lock', async t => {
+  const stock = await openStock()
+  const id = 9
+  const setRow = (at: number, shelf: string): Promise<void> =>
+    rival.transact(txn => stock.upsert(txn, { id: at, shelf, count: 0 }))
+  async function race(isNew: boolean, after: (txn: Transaction) => Promise<unknown>): Promise<string> {
+    await (isNew ? rival.transact(txn => stock.delete(txn, { id })) : setRow(id, 'old'))
+    const txn = client.begin({ isolation: 'snapshot', pessimistic: true })
+    await (isNew ? txn.get('other') : stock.get(txn, { id }))
+    await setRow(id, 'new')
+    await after(txn)
+    await stock.upsert(txn, { id, shelf: 'mine', count: 1 })
+    return await outcomeOf(txn.commit())
+  }
+  await setRow(1, 'first')
+  const all = (txn: Transaction) => stock.query(txn)
+  const old = (txn: Transaction) => all(txn).where(row => row.shelf.eq('old'))
+  t.equal(await race(false, txn => all(txn).select('id').forUpdate().toArray()), conflict, 'some columns')
+  t.equal(await race(false, txn => old(txn).forUpdate().toArray()), conflict, 'a row that no longer matches')
+  for (const [outcome, read] of [
+    [conflict, (txn: Transaction) => all(txn).select('id').toArray()],
+    [conflict, (txn: Transaction) => all(txn).count()],
+    [committed, (txn: Transaction) => all(txn).toArray()],
+  ] as const)
+    t.equal(
+      await race(false, txn =>
+        old(txn)
+          .forUpdate()
+          .toArray()
+          .then<unknown>(() => read(txn)),
+      ),
+      outcome,
+      'after its lock',
+    )
+  for (const limit of [undefined, 100]) {
+    const lockInLoop = async (txn: Transaction): Promise<void> => {
+      for await (const _ of (limit === undefined ? all(txn) : all(txn).limit(limit)).rows())
+        await stock.getForUpdate(txn, { id })
+    }
+    t.equal(await race(true, lockInLoop), conflict, 'an older query lacks the row')
+    t.equal(await race(false, lockInLoop), committed, 'it has returned the row before the last read')
+  }
+})
+
+test('transactions that lock a guard key before they read queue without a retry', async t => {
+  let attempts = 0
+  await many(30, at =>
+    client.transact(
+      async txn => {
+        attempts++
+        await txn.getForUpdate('guard')
+        const rows = await txn.scan({ prefix: 'guarded/' }).toArray()
+        await pause(20)
+        txn.put(`guarded/${at}`, String(rows.length))
+        txn.put('guard', '')
+      },
+      { pessimistic: true },
+    ),
+  )
+  const rows = await client.snapshot().scan({ prefix: 'guarded/' }).toArray()
+  t.equal(new Set(rows.map(({ value }) => fromUtf8(value))).size, 30)
+  t.equal(attempts, 30)
+})
+
+test('under snapshot isolation, the snapshot stays at the start timestamp after a lock', async t => {
+  await set('fixed', 'old')
+  const txn = client.begin({ isolation: 'snapshot', pessimistic: true })
+  await txn.lock(['other'])
+  await set('fixed', 'new')
+  t.equal(fromUtf8((await txn.get('fixed'))!), 'old')
+  t.equal(await txn.commit(), txn.startTs)
+})
+
 test('a key that was not read before its lock may have changed', async t => {
   for (const options of modes) {
     t.equal(await outcomeAfter([getOther, change, add, get], options), committed)
     if (options.pessimistic !== true) continue
     t.equal(await outcomeAfter([getOther, change, lock, put], options), committed)
+    const lockOther: Step = txn => txn.lock(['other'])
+    t.equal(await outcomeAfter([lockOther, change, lock, scan, put], options), committed, 'the snapshot follows locks')
   }
   t.equal(
     await outcomeAfter([getOther, change, lock, scan, put], { isolation: 'snapshot', pessimistic: true }),

@@ -211,3 +211,16 @@ t.test('exact reads: what is committed at or below the start timestamp, and noth
   t.equal(checked(10, 'x:'), 'a read of x at 10 lacks 1, which was committed at 10')
   t.equal(checked(9, 'x:1'), 'a read of x at 9 shows 1, which was committed at 10')
 })
+
+t.test('exact reads: a later snapshot is checked at its own timestamp, within its transaction', async t => {
+  const checked = (readTs: number, read: string): string =>
+    checkExactReads([
+      { process: 0, type: 'ok', f: 'txn', value: micros('x: x+1 x:1'), start_ts: '5', commit_ts: '10' },
+      { process: 1, type: 'ok', f: 'txn', value: micros(read), start_ts: '7', read_ts: `${readTs}`, commit_ts: '20' },
+    ])
+      .map(({ text }) => text)
+      .join()
+  t.same([checked(9, 'x:'), checked(10, 'x:1')], ['', ''])
+  t.equal(checked(10, 'x:'), 'a read of x at 10 lacks 1, which was committed at 10')
+  t.match([checked(6, 'x:'), checked(21, 'x:1')], [/before its start or after/, /before its start or after/])
+})

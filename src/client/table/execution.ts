@@ -62,13 +62,14 @@ export async function* execute(
   const [access, left, { layout }] = [open(), new AbortController(), given]
   const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
   const each = { ...(timeoutMs !== undefined && { timeoutMs }), signal: either }
-  const { keyspace, warnings, plainReads } = access
+  const { keyspace, warnings, plainReads, isPessimistic } = access
   const readSet = isSnapshotRead(options) ? undefined : access.readSet
   warnings.checkOptions(queryNames, options)
   const own = access.ownWrites(
     wireKeyOf(keyspace, layout.rows.prefix),
     wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)),
   )
+  const recording = plainReads && { reads: plainReads, open: plainReads.beginScan(), isPessimistic }
   const progress = newProgress()
   try {
     const run = {
@@ -93,9 +94,10 @@ export async function* execute(
     const search = (from: Sources): AsyncGenerator<Cell[][], void> =>
       readSet === undefined ? rowsFrom(from) : serializableRows(from, readSet, rowsFrom)
     let pages: AsyncIterable<Cell[][]>
-    if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search })
-    else if (readSet !== undefined || plainReads === undefined) pages = search(sources)
-    else pages = recordingReads(search(sources), sources, plainReads)
+    const reads = isPessimistic ? plainReads : undefined
+    if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search, reads })
+    else if (readSet !== undefined || recording === undefined) pages = search(sources)
+    else pages = recordingReads(search(sources), sources, recording)
     for await (const page of access.pages(typedPages(statement, pages))) {
       if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
       yield page

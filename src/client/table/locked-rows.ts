@@ -10,10 +10,12 @@ import type { Row } from '../../common/encoding/rows.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { LockTimeoutError } from '../txn/errors.js'
+import type { PlainReads } from '../txn/plain-reads.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { notSerializable } from '../txn/txn-options.js'
 import { choosePath } from './access-path.js'
 import { HeldRows } from './held-rows.js'
+import { hasAllColumns, rowKeysOf } from './query-reads.js'
 import { checkedChunk, Sources, wireKeyOf } from './sources.js'
 import { rowsOf } from './result-chunks.js'
 import type { Locking, Statement } from './statement.js'
@@ -46,6 +48,8 @@ export interface LockingRun {
   readonly bufferRows: number
   /** Runs a query without locks. */
   readonly search: (sources: Sources) => AsyncIterable<Cell[][]>
+  /** The unchecked reads of a pessimistic transaction. */
+  readonly reads: PlainReads | undefined
 }
 
 export async function* lockedRows(given: LockingRun): AsyncGenerator<Cell[][], void> {
@@ -66,13 +70,13 @@ export async function* lockedRows(given: LockingRun): AsyncGenerator<Cell[][], v
     group.push({ key: wireKeyOf(run.keyspace, key), value })
     bytes += value.length
     if (group.length < Math.min(wanted, groupRowsMax) && bytes < groupBytesMax) continue
-    const rows = await evaluated(given.sources, group)
+    const rows = await evaluated(given, group)
     yield rows
     if ((wanted -= rows.length) === 0) return
     group = []
     bytes = 0
   }
-  if (group.length > 0) yield await evaluated(given.sources, group)
+  if (group.length > 0) yield await evaluated(given, group)
 }
 
 /** The keys of the rows that match in the snapshot, in the query's order, each once. */
@@ -102,11 +106,19 @@ async function* candidates(
 }
 
 /** @returns the row; undefined if it has been deleted; the error if it is skipped */
-async function lock({ locking, each }: LockingRun, key: string): Promise<Uint8Array | LockTimeoutError | undefined> {
+async function lock(
+  { sources, locking, each, reads }: LockingRun,
+  key: string,
+): Promise<Uint8Array | LockTimeoutError | undefined> {
   const { txn, skipLocked } = locking
   const waitMs = skipLocked === true ? 0 : locking.waitMs
+  const wire = wireKeyOf(sources.run.keyspace, key)
+  const wasStale = reads?.isStale(wire) === true
   try {
-    return await txn.getForUpdate(bytesOf(key), { ...each, ...(waitMs !== undefined && { waitMs }) })
+    const value = await txn.getForUpdate(bytesOf(key), { ...each, ...(waitMs !== undefined && { waitMs }) })
+    // The program sees this value only if the row still matches, and only in the selected columns.
+    if (wasStale && value !== undefined) reads.onUnseen(wire)
+    return value
   } catch (error) {
     if (skipLocked === true && error instanceof LockTimeoutError) return error
     throw error
@@ -114,13 +126,16 @@ async function lock({ locking, each }: LockingRun, key: string): Promise<Uint8Ar
 }
 
 /** The results for those rows that satisfy the conditions, in the given order. */
-async function evaluated({ run, statement }: Sources, rows: readonly Row[]): Promise<Cell[][]> {
+async function evaluated({ sources, reads }: LockingRun, rows: readonly Row[]): Promise<Cell[][]> {
+  const { run, statement } = sources
   const plain: Statement = { ...statement, orderBy: [], limit: Infinity, indexName: 'primary' }
   const path = choosePath(plain, true)
   const types = [...plain.fields.values()].map(({ type }) => type)
   const result: Cell[][] = []
   for await (const chunks of new Sources(run, plain, path, rows).ownPages(resultPlan(plain, path, false)))
     result.push(...chunks.flatMap(chunk => rowsOf(checkedChunk(chunk, types))))
+  if (reads === undefined || !hasAllColumns(statement)) return result
+  for (const key of result.map(rowKeysOf(sources)!)) reads.onLockedRead(key)
   return result
 }
 

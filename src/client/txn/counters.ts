@@ -70,7 +70,7 @@ export class Counters {
     // A key that the transaction has written or locked is already protected.
     if (buffer.get(key) === undefined) {
       await txn.lock(key)
-      timestamps.hasAdded = true
+      timestamps.hasLocked = true
       const lockTs = buffer.get(key)?.forUpdateTs
       const { readTs, hasRead } = timestamps
       if (!txn.isPessimistic && lockTs !== undefined && (readTs === undefined ? hasRead : lockTs > readTs))

@@ -13,11 +13,20 @@ import type { OwnScan } from './own-writes.js'
 import { ReadSet } from './read-set.js'
 import type { WriteBuffer } from './write-buffer.js'
 
+/** An open scan or query. It shows the locks that were taken before it began, and the snapshot's version of keys that were locked later. */
+export interface OpenScan {
+  /** It has returned a row. @param isWhole  with all of its value, so that it can replace an earlier read */
+  onRow(name: string, isWhole: boolean): void
+  /** It has shown the keys that `isShown` accepts, present or absent. It may show those that `isAhead` accepts later. */
+  onKeys(isShown: (name: string) => boolean, isAhead?: (name: string) => boolean): void
+}
+
 /** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
 export class PlainReads {
   readonly #reads = new ReadSet()
   /** The keys whose locks came with their values, each with its position in the order of locking. */
   readonly #locked = new Map<string, number>()
+  readonly #lockOrder: string[] = []
   /** The keys that the program has not read from the snapshot, or has read again since: under a lock, or as its own write. */
   readonly #current = new Set<string>()
   /** The keys that were written when their last read was from the snapshot. */
@@ -43,14 +52,25 @@ export class PlainReads {
   /** The key's lock came with its value, which reads return from now on. */
   onLock(key: Uint8Array): void {
     const name = textKey(key)
-    this.#locked.set(name, this.#locked.size)
-    if (!this.#reads.has(name)) this.#current.add(name)
+    this.#locked.set(name, this.#lockOrder.push(name) - 1)
+    if (this.#reads.has(name)) this.#current.delete(name)
+    else this.#current.add(name)
+  }
+
+  /** Whether the program's last read of the key was from the snapshot. */
+  isStale(key: Uint8Array): boolean {
+    const name = textKey(key)
+    return !this.#current.has(name) && this.#reads.has(name)
+  }
+
+  /** Takes back `onLockedRead`, for a value that the client has read and the program has not seen. */
+  onUnseen(key: Uint8Array): void {
+    this.#current.delete(textKey(key))
   }
 
   /** The program asks for a write. A table calls it before its own read of the row, which the program does not see. */
   onWrite(key: Uint8Array): void {
-    const name = textKey(key)
-    if (!this.#current.has(name) && this.#reads.has(name)) this.#derived.add(name)
+    if (this.isStale(key)) this.#derived.add(textKey(key))
   }
 
   /** The write is buffered, so reads return it from now on. */
@@ -59,30 +79,46 @@ export class PlainReads {
     this.onLockedRead(key)
   }
 
-  /** Begins a scan or a query, which shows the locks taken so far, and no later ones. @returns a function to call with each row's key */
-  beginScan(): (name: string) => void {
-    const count = this.#locked.size
-    return name => {
-      const position = this.#locked.get(name)
-      if (position === undefined) return
-      if (position < count) this.#current.add(name)
-      else this.#current.delete(name)
+  /** Call it when the scan or query takes its copy of the write buffer. */
+  beginScan(): OpenScan {
+    const count = this.#lockOrder.length
+    let next = count
+    let late: string[] = []
+    return {
+      onRow: (name, isWhole) => {
+        const position = this.#locked.get(name)
+        if (position === undefined) return
+        if (position >= count) this.#current.delete(name)
+        else if (isWhole) this.#current.add(name)
+      },
+      onKeys: (isShown, isAhead = () => false) => {
+        while (next < this.#lockOrder.length) late.push(this.#lockOrder[next++]!)
+        for (const name of late) if (isShown(name)) this.#current.delete(name)
+        late = late.filter(isAhead)
+      },
     }
   }
 
-  /** Records a scan. @param onRow  from `beginScan` */
-  async *scanning(
-    pages: AsyncIterable<Row[]>,
-    scan: OwnScan,
-    onRow: (name: string) => void,
-  ): AsyncGenerator<Row[], void, undefined> {
+  /** Records a scan. */
+  async *scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, open: OpenScan): AsyncGenerator<Row[], void, undefined> {
     const prefix = textKey(scan.start.subarray(0, wirePrefixBytes))
+    // The part of the range that no page has covered yet.
+    let [start, end] = [textKey(scan.start), textKey(scan.end)]
+    const isAhead = (name: string): boolean => start <= name && name < end
     let left = scan.limit
     for await (const rows of this.#reads.scanning(pages, scan)) {
-      if (this.hasLocks) for (const { key } of rows.slice(0, left)) onRow(prefix + textKey(key))
+      const [from, to] = [start, end]
+      const last = prefix + textKey(rows[Math.min(left, rows.length) - 1]!.key)
+      if (scan.isReverse) end = last
+      else start = `${last}\0`
+      if (this.hasLocks) {
+        open.onKeys(name => from <= name && name < to && !isAhead(name), isAhead)
+        for (const { key } of rows.slice(0, left)) open.onRow(prefix + textKey(key), !scan.keysOnly)
+      }
       left -= rows.length
       yield rows
     }
+    if (left > 0) open.onKeys(isAhead)
   }
 
   /** The keys that were written when their last read was from the snapshot, and that were locked after it. */

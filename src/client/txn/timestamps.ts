@@ -18,8 +18,8 @@ export class Timestamps {
   readTs: Ts | undefined
   /** A read has let a store obtain its timestamp. */
   hasRead = false
-  /** A counter was read at its latest version. A snapshot that is taken afterwards must not be older. */
-  hasAdded = false
+  /** A key was locked at its latest version. A snapshot that is taken afterwards must not be older. */
+  hasLocked = false
   #starting: Promise<void> | undefined
   #reads: SnapshotReads | undefined
 
@@ -39,7 +39,7 @@ export class Timestamps {
   /** The snapshot's timestamp. */
   async snapshot(deadline: Deadline): Promise<Ts> {
     const startTs = await this.start(deadline)
-    if (this.#lockFirst === undefined && !this.hasAdded) return (this.readTs ??= startTs)
+    if (this.#lockFirst === undefined && !this.hasLocked) return (this.readTs ??= startTs)
     while (this.readTs === undefined) {
       // A concurrent read waits within its own deadline, and takes over if the first one fails.
       if (this.#starting !== undefined)
@@ -75,7 +75,7 @@ export class Timestamps {
       start: own => this.reads(own),
       adopt: ts => {
         this.startTs ??= ts
-        this.readTs ??= this.hasAdded ? ts : this.startTs
+        this.readTs ??= this.hasLocked ? ts : this.startTs
         return this.readsAt(this.#options.isolation === 'committed' ? ts : this.readTs)
       },
     })

@@ -142,6 +142,9 @@ export class Transaction {
     }
   }
 
+  /** @internal The snapshot's timestamp. It is above `startTs` if the snapshot waited for locks. */
+  static readonly readTsOf = (txn: Transaction): Ts | undefined => txn.#timestamps.readTs
+
   /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
   static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T> {
     return txn.#track(call)
@@ -260,7 +263,7 @@ export class Transaction {
     const readSet = isSnapshotRead(options) ? undefined : this.#readSet
     const open = (hold: ScanHold): Promise<AsyncIterable<Row[]>> =>
       this.#read(settings, async first => {
-        const [runs, onRow] = [this.#buffer.runs(), this.#plainReads?.beginScan()]
+        const [runs, begun] = [this.#buffer.runs(), this.#plainReads?.beginScan()]
         const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
         const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan), hold)
         const pages = (await this.#timestamps.reader(first)).pages(
@@ -270,7 +273,7 @@ export class Transaction {
         let merged = runs.length === 0 ? pages : overlaid(pages, runs, scan)
         if (runs.length > 0 && this.#options.isolation !== 'committed') merged = withFirstRow(merged, onFirstRow)
         return this.#pages(
-          readSet?.scanning(merged, whole) ?? this.#plainReads?.scanning(merged, whole, onRow!) ?? merged,
+          readSet?.scanning(merged, whole) ?? this.#plainReads?.scanning(merged, whole, begun!) ?? merged,
         )
       })
     return new TxnScan(
@@ -473,6 +476,8 @@ export class Transaction {
     }
     for (const lock of taken) this.#buffer.locked(lock)
     if (wait.withValues) for (const { key } of taken) this.#plainReads?.onLock(key)
+    // A snapshot from before the wait for these locks would fail the check of whatever their last holder wrote.
+    if (this.#readSet !== undefined) this.#timestamps.hasLocked = true
     this.#requested.delete(keys)
   }
 

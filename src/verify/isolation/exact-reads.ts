@@ -10,24 +10,28 @@ interface Append {
 
 /**
  * Checks timestamps in a list-append history: a snapshot read must show an element if and only if it was committed at or below
- * the reader's start timestamp (Percolator §2.2). The list-append check can pass with wrong timestamps, but watches and
+ * the reader's snapshot timestamp (Percolator §2.2). The list-append check can pass with wrong timestamps, but watches and
  * historical reads depend on them. Lines without timestamps, and elements whose commit was not acknowledged, are skipped.
  */
 export function checkExactReads(lines: readonly TxnLine[]): Finding[] {
   const done = lines.filter(({ f, type, value }) => f === 'txn' && type === 'ok' && Array.isArray(value))
   const appends = appendsOf(done)
   const findings: Finding[] = []
-  for (const { value, start_ts: startTs } of done) {
-    if (startTs === undefined) continue
+  for (const { value, start_ts: startTs, read_ts: readTs = startTs, commit_ts: commitTs } of done) {
+    if (startTs === undefined || readTs === undefined) continue
+    if (BigInt(readTs) < BigInt(startTs) || (readTs !== startTs && BigInt(readTs) > BigInt(commitTs ?? readTs))) {
+      const text = `transaction ${startTs} reads at ${readTs}, which is before its start or after its commit`
+      if (findings.push({ kind: 'inexact-read', text }) === findingsMax) return findings
+    }
     const written = new Set<string>()
     for (const [kind, key, list] of value as readonly Micro[]) {
       if (kind !== 'r') written.add(key)
       if (kind !== 'r' || written.has(key)) continue
       const seen = new Set(list)
-      const wrong = appends.get(key)?.find(({ element, commitTs }) => seen.has(element) !== commitTs <= BigInt(startTs))
+      const wrong = appends.get(key)?.find(append => seen.has(append.element) !== append.commitTs <= BigInt(readTs))
       if (wrong === undefined) continue
       const text =
-        `a read of ${key} at ${startTs} ${seen.has(wrong.element) ? 'shows' : 'lacks'} ${wrong.element}, ` +
+        `a read of ${key} at ${readTs} ${seen.has(wrong.element) ? 'shows' : 'lacks'} ${wrong.element}, ` +
         `which was committed at ${wrong.commitTs}`
       if (findings.push({ kind: 'inexact-read', text }) === findingsMax) return findings
     }

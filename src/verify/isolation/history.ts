@@ -11,6 +11,8 @@ export interface TxnLine {
   readonly pessimistic?: boolean
   /** The start timestamp, in decimal. */
   readonly start_ts?: string
+  /** The snapshot's timestamp. Default: `start_ts`. */
+  readonly read_ts?: string
   readonly commit_ts?: string
 }
 

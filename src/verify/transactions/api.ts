@@ -10,6 +10,8 @@ export type Fate =
 /** A transaction as workloads use it, with either client. A failed read aborts it, and nothing is written. */
 export interface CheckedTxn {
   readonly startTs: Ts
+  /** The snapshot's timestamp, if the client can take it later than `startTs`. */
+  readonly readTs?: Ts | undefined
   get(keys: readonly string[]): Promise<ReadonlyMap<string, string>>
   /** Rows of [start, end). */
   scan(start: string, end: string, isReverse: boolean): Promise<ReadonlyMap<string, string>>

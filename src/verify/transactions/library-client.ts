@@ -1,6 +1,6 @@
 import type { KarstClient } from '../../client/client.js'
 import { KarstError } from '../../client/errors.js'
-import type { Transaction } from '../../client/txn/transaction.js'
+import { Transaction } from '../../client/txn/transaction.js'
 import type { Isolation } from '../../client/txn/txn-options.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { ts } from '../../common/ids.js'
@@ -35,6 +35,10 @@ class LibraryTxn implements CheckedTxn {
   /** The start timestamp, which is known after the first read, lock or commit. */
   get startTs(): Ts {
     return ts(this.txn.startTs ?? 0n)
+  }
+
+  get readTs(): Ts | undefined {
+    return Transaction.readTsOf(this.txn)
   }
 
   async get(keys: readonly string[]): Promise<ReadonlyMap<string, string>> {

@@ -43,6 +43,9 @@ export class RecordBook {
       get startTs() {
         return txn.startTs
       },
+      get readTs() {
+        return txn.readTs
+      },
       get: async keys => {
         const values = await txn.get(keys)
         for (const key of keys) record.reads.push({ key, value: values.get(key), isLocked: false })

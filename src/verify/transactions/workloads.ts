@@ -50,6 +50,7 @@ export async function run<T>(
 
 const timesOf = (txn: CheckedTxn, fate?: Fate): object => ({
   start_ts: String(txn.startTs),
+  ...(txn.readTs !== undefined && txn.readTs !== txn.startTs && { read_ts: String(txn.readTs) }),
   ...(fate?.kind === 'committed' && { commit_ts: String(fate.commitTs) }),
 })
 const typeOf = { committed: 'ok', failed: 'fail', unknown: 'info' } as const
