@@ -16,6 +16,8 @@ export interface Mutation {
   readonly pessimisticAction: 'SkipPessimisticCheck' | 'DoPessimisticCheck' | 'DoConstraintCheck'
   /** The pessimistic lock must have this timestamp; another one may come from a delayed duplicate request. undefined: any. */
   readonly expectedForUpdateTs: Ts | undefined
+  /** The transaction has read the key, at `expectedForUpdateTs` or else at its start. A later destruction or ingest is a conflict. */
+  readonly wasRead?: boolean
 }
 
 /** What all keys of a prewrite share. */

@@ -260,7 +260,7 @@ export class Scheduler {
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
         const history = store.ingestHistory(viewed.value.region.regionId)
-        const action = withBulkWriteConflicts(command.action, command.rpc, history)
+        const action = withBulkWriteConflicts(command.action, history)
         let decision: ReturnType<typeof decide<Request, Value>>
         try {
           decision = decide(action, adapted.value, { reads, memory, floors: history.floors }, concurrency)

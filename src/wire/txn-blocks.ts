@@ -36,22 +36,23 @@ export function readTimestamps(r: BodyReader, vector: number): Ts[] {
   return list
 }
 
-// ---- mutations: u32 count, then per mutation: u8 op, u8 pessimistic action, u8 assertion, u8 flags (1: an expected for_update_ts),
-// u32 key bytes, u32 value bytes, u64 expected for_update_ts, key, value
+// ---- mutations: u32 count, then per mutation: u8 op, u8 pessimistic action, u8 assertion, u8 flags (1: an expected for_update_ts,
+// 2: was read), u32 key bytes, u32 value bytes, u64 expected for_update_ts, key, value
 
 const mutationBytes = 20
 const expectsForUpdateTs = 1
+const wasReadFlag = 2
 
 export function writeMutations(w: FrameWriter, slot: number, mutations: readonly Mutation[]): void {
   checkCount('mutations', mutations.length)
   const block = w.beginBytes(slot)
   w.setU32(w.reserve(4), mutations.length)
-  for (const { op, key, value, assertion, pessimisticAction, expectedForUpdateTs } of mutations) {
+  for (const { op, key, value, assertion, pessimisticAction, expectedForUpdateTs, wasRead } of mutations) {
     const at = w.reserve(mutationBytes)
     w.setU8(at, mutationOpNumbers[op])
     w.setU8(at + 1, pessimisticActionNumbers[pessimisticAction])
     w.setU8(at + 2, assertionNumbers[assertion])
-    w.setU8(at + 3, expectedForUpdateTs === undefined ? 0 : expectsForUpdateTs)
+    w.setU8(at + 3, (expectedForUpdateTs === undefined ? 0 : expectsForUpdateTs) | (wasRead === true ? wasReadFlag : 0))
     w.setU32(at + 4, key.length)
     w.setU32(at + 8, value.length)
     w.setBig(at + 12, expectedForUpdateTs ?? 0n)
@@ -74,6 +75,7 @@ export function readMutations(r: BodyReader, vector: number): Mutation[] {
     const assertion = assertionNames[r.u8(at + 2)] ?? 'None'
     if (op === undefined || pessimisticAction === undefined) throw new BodyDamage(`mutations[${i}]: op`)
     const expectedForUpdateTs = (r.u8(at + 3) & expectsForUpdateTs) === 0 ? undefined : (r.big(at + 12) as Ts)
+    const wasRead = (r.u8(at + 3) & wasReadFlag) !== 0
     at += mutationBytes
     if (keyBytes + valueBytes > end - at) throw new BodyDamage(`mutations[${i}]`)
     const key = r.slice(at, keyBytes)
@@ -84,6 +86,7 @@ export function readMutations(r: BodyReader, vector: number): Mutation[] {
       assertion,
       pessimisticAction,
       expectedForUpdateTs,
+      ...(wasRead && { wasRead }),
     })
     at += keyBytes + valueBytes
   }

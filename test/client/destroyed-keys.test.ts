@@ -8,8 +8,8 @@ const world = await TxnWorld.start()
 const { cluster } = world
 const { test, pause } = cluster
 const [client, other] = [world.client(), world.client()]
-const missed = { code: 'MissedIngest', message: /destroyed/ }
-const conflict = { code: 'WriteConflict' }
+const missed = { code: 'MissedIngest', message: /may have been destroyed/ }
+const conflict = { code: 'WriteConflict', message: /may have been destroyed/ }
 
 let prefixes = 0
 /** A new prefix, with the keys `a/1`, `b/1` and `c/1`. */
@@ -74,6 +74,8 @@ const cases: readonly (readonly [name: string, options: Options, read: Read, wri
   ['a key that is read and written', {}, get, 'b/1'],
   ['the same under snapshot isolation', { isolation: 'snapshot' }, get, 'b/1'],
   ['the same in a pessimistic transaction', { isolation: 'snapshot', pessimistic: true }, get, 'b/1'],
+  ['a scan under snapshot isolation', { isolation: 'snapshot' }, scan, 'b/1'],
+  ['a scan of the written key', {}, scan, 'b/1'],
   ['a locked key that is written', { isolation: 'snapshot', pessimistic: true }, lock, 'b/1'],
   ['a locked key that is copied', { isolation: 'snapshot', pessimistic: true }, lock, 'copy'],
 ]
@@ -101,6 +103,79 @@ test('a large transaction cannot write back a destroyed key', async t => {
   await destroy(prefix)
   await txn.put(`${prefix}b/1`, value!)
   await t.rejects(txn.commit(), conflict)
+})
+
+test('nor one that it has scanned, but it can write one that it has not read', async t => {
+  const prefix = await filled()
+  const [scanner, blind] = [await client.beginLarge(), await client.beginLarge()]
+  await scanner.scan({ prefix }).toArray()
+  await blind.get(`${prefix}a/1`)
+  await destroy(prefix)
+  for (const txn of [scanner, blind]) await txn.put(`${prefix}b/1`, 'new')
+  await t.rejects(scanner.commit(), conflict)
+  await t.resolves(blind.commit())
+})
+
+for (const isolation of ['serializable', 'snapshot', 'committed'] as const)
+  for (const pessimistic of [false, true])
+    test(`a body destroys keys and refills them: ${isolation}, pessimistic ${pessimistic}`, async t => {
+      const prefix = await filled()
+      const txn = await client.begin({ isolation, pessimistic })
+      await txn.getForUpdate(`${prefix}a/1`)
+      await destroy(prefix)
+      txn.put(`${prefix}b/1`, 'new')
+      await t.resolves(txn.commit())
+    })
+
+for (const [primary, readsBoth] of [
+  ['a/1', false],
+  ['a/1', true],
+  ['b/1', true],
+] as const)
+  test(`a lost response, a split and a destruction apply nothing twice: primary ${primary}, both read ${readsBoth}`, async t => {
+    const prefix = await filled()
+    let disturbed: Promise<void> | undefined
+    const unlucky = world.client(name => {
+      if (name !== 'KvPrewrite' || disturbed !== undefined) return 'served'
+      disturbed = pause(50)
+        .then(() => world.split(`${prefix}b`))
+        .then(() => destroy(prefix))
+      return 'mute'
+    })
+    const outcome = unlucky.transact(async txn => {
+      const value = await txn.get(`${prefix}a/1`)
+      if (readsBoth) await txn.get(`${prefix}b/1`)
+      txn.put(prefix + primary, '')
+      txn.put(`${prefix}a/1`, `${Buffer.from(value!).toString()}+`)
+      txn.put(`${prefix}b/1`, '')
+    })
+    await (primary === 'a/1' ? t.resolves(outcome) : t.rejects(outcome, { name: 'CommitUndeterminedError' }))
+    t.equal(Buffer.from((await other.snapshot().get(`${prefix}a/1`))!).toString(), 'old+')
+  })
+
+test('nor do they after an async commit', async t => {
+  const prefix = await filled()
+  await world.split(`${prefix}b`)
+  const keys = [`${prefix}a/1`, `${prefix}b/1`] as const
+  let prewrites = 0
+  let isDestroyed = false
+  const unlucky = world.client(name => {
+    if (name === 'KvTxnHeartBeat') return 'deaf'
+    if (name !== 'KvPrewrite' || ++prewrites === 1 || isDestroyed) return 'served'
+    if (prewrites > 2) return 'broken'
+    void pause(50)
+      .then(() => other.snapshot().get(keys[0]))
+      .then(() => destroy(prefix))
+      .then(() => (isDestroyed = true))
+    return 'mute'
+  })
+  await unlucky.transact(async txn => {
+    const [value] = await txn.batchGet(keys)
+    txn.put(keys[0], `${Buffer.from(value!).toString()}+`)
+    txn.put(keys[1], '')
+  })
+  t.ok(isDestroyed)
+  t.equal(Buffer.from((await other.snapshot().get(keys[0]))!).toString(), 'old+')
 })
 
 test('transact runs again, and transactions of other keys commit', async t => {
@@ -136,6 +211,8 @@ test('a table watch ends, and so does one of a keyspace that is emptied by engin
   await t.rejects(rows.next(), missed)
 
   const keys = client.watch({ prefix: 'k' })[Symbol.asyncIterator]()
+  // The other client must write after the watch has its start timestamp.
+  await pause(100)
   await put('k1')
   await keys.next()
   await other.destroyRange({ start: engineKey(''), end: engineKey('z') })

@@ -7,6 +7,7 @@ import type { Region } from '../../src/common/cluster/region.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { ConcurrencyManager } from '../../src/mvcc/concurrency-manager.js'
 import { Timestamps } from '../../src/txn/timestamps.js'
+import type { RpcHandlerContext } from '../../src/transport/api.js'
 import { tsAt } from './action-store.js'
 
 const hour = 3_600_000
@@ -49,6 +50,21 @@ t.test("after an idle hour, PD's current timestamp is accepted, and one of next 
   setup.nowMs += hour
   setup.timestamps.confirm(tsZero, () => {})
   t.equal(setup.concurrency.raiseMaxTs(setup.pdNow), true, 'PD may be away meanwhile')
+  t.end()
+})
+
+t.test("neither a tenant nor one of TiKV's clients can vouch for a timestamp", t => {
+  const setup = new Setup()
+  const { timestamps } = setup
+  timestamps.confirm(tsZero, () => {})
+  setup.answer()
+  setup.nowMs += 10
+  timestamps.confirm(setup.pdNow, () => {})
+  const counts = (rpc: object): boolean => {
+    timestamps.vouch(setup.pdNow, rpc as RpcHandlerContext)
+    return timestamps.isReached(setup.pdNow)
+  }
+  t.same([{ identity: { standing: 'tenant' } }, { protocol: 'kvproto' }, {}].map(counts), [false, false, true])
   t.end()
 })
 

@@ -59,6 +59,7 @@ const mutations: readonly Mutation[] = [
     assertion: 'Exist',
     pessimisticAction: 'DoPessimisticCheck',
     expectedForUpdateTs: commitTs,
+    wasRead: true,
   },
   {
     op: 'CheckNotExists',

@@ -1,10 +1,12 @@
 /** Decides what a transaction's commit writes and checks. committer.ts carries it out. */
+import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
 import type { CommitPlan } from './committer.js'
 import { KeyExistsError, userKey } from './errors.js'
+import type { PlainReads } from './plain-reads.js'
 import type { PrimaryLock } from './primary-lock.js'
 import { carriedReads, readCheck } from './read-check.js'
 import type { ReadsToCheck } from './read-check.js'
@@ -28,6 +30,7 @@ export interface Committing {
   readonly timestamps: Timestamps
   readonly primaryLock: PrimaryLock
   readonly readSet: ReadSet | undefined
+  readonly plainReads: PlainReads | undefined
   readonly checks: readonly CommitCheck[] | undefined
 }
 
@@ -37,7 +40,7 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
   const entries = txn.buffer.all()
   const duplicate = entries.find(entry => entry.existed && requiresAbsence(entry))
   if (duplicate !== undefined) throw new KeyExistsError(userKey(duplicate.key))
-  const mutations = entries.map(mutationOf)
+  const mutations = entries.map(entry => mutationOf(entry, hasRead(txn, textKey(entry.key))))
   const primary = primaryLock.key ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
   const { asyncCommit = true, onePc = true, causal = false } = options
   // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
@@ -59,6 +62,9 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
     forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
   }
 }
+
+const hasRead = ({ readSet, plainReads }: Committing, name: string): boolean =>
+  readSet?.has(name) === true || plainReads?.has(name) === true
 
 /** The reads that a serializable commit must check; undefined if its prewrites cover them all. */
 function readsToCheck(txn: Committing, readSet: ReadSet): ReadsToCheck | undefined {

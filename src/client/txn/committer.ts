@@ -12,7 +12,7 @@ import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } fro
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
-import { CommitUndeterminedError, lockOf, txnErrorOf, userKey } from './errors.js'
+import { CommitUndeterminedError, isBulkWriteConflict, lockOf, txnErrorOf, userKey } from './errors.js'
 import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
@@ -331,10 +331,14 @@ export class Committer {
   /**
    * A write conflict or an existing key is permanent, so no copy of the request can succeed. Other refusals may be temporary. If a prewrite
    * can decide the transaction, a delayed copy could then still commit it, so the outcome is forced at the primary key.
+   *
+   * A destruction may have removed the commit record of a copy whose response was lost. If the primary key does not show a commit, it may
+   * have been destroyed too, so the outcome is unknown.
    */
   async #giveUp(refusal: KeyError, deadline: Deadline): Promise<Ts> {
     const { startTs, primary } = this.#plan
-    const isFinal = refusal.kind === 'WriteConflict' || refusal.kind === 'AlreadyExist'
+    const mayHideCommit = this.#unanswered !== undefined && isBulkWriteConflict(refusal)
+    const isFinal = !mayHideCommit && (refusal.kind === 'WriteConflict' || refusal.kind === 'AlreadyExist')
     if (!isFinal && (this.#isAsync || this.#tryOnePc)) {
       const commitTs = await this.#parts.resolver.end(startTs, primary, deadline).catch((error: unknown) => {
         throw error instanceof KarstError ? this.#undetermined(error) : error
@@ -342,6 +346,10 @@ export class Committer {
       if (commitTs !== tsZero) {
         await this.#commitLater(this.#locking, commitTs)
         return commitTs
+      }
+      if (mayHideCommit) {
+        const reason = 'a response was lost, and its keys may have been destroyed or ingested since'
+        throw new CommitUndeterminedError(startTs, userKey(primary), reason)
       }
     }
     throw txnErrorOf(refusal, startTs)

@@ -23,22 +23,33 @@ export class WriteConflictError extends RetryableTxnError {
   override readonly name = 'WriteConflictError'
   /** Set if a serializable transaction has read the key as part of [start, end). An empty `end` is unbounded. */
   declare readonly range?: { readonly start: Uint8Array; readonly end: Uint8Array }
-  /** @param conflictCommitTs  0 if the other transaction has not committed yet */
+  /**
+   * @param conflictCommitTs  0 if the other transaction has not committed yet
+   * @param isBulkWrite  the cause is a destruction or an ingest, whose recorded range may be wider than the keys that it changed
+   */
   constructor(
     readonly key: Uint8Array,
     readonly startTs: bigint,
     readonly conflictCommitTs: bigint,
+    isBulkWrite = false,
   ) {
-    const what =
+    const change =
       conflictCommitTs === 0n ? 'is being changed by another transaction' : `was changed at ${conflictCommitTs}`
+    const what = isBulkWrite ? 'may have been destroyed, imported or restored since it was read' : change
     super('WriteConflict', `${keyText(key)} ${what}; this transaction began at ${startTs}: run it again`)
   }
 }
 
 /** A key that a serializable transaction has read has changed. It is no public class: programs see a WriteConflictError. */
 export class StaleReadError extends WriteConflictError {
-  constructor(key: Uint8Array, startTs: bigint, conflictCommitTs: bigint, range: WriteConflictError['range']) {
-    super(key, startTs, conflictCommitTs)
+  constructor(
+    key: Uint8Array,
+    startTs: bigint,
+    conflictCommitTs: bigint,
+    range: WriteConflictError['range'],
+    readonly isBulkWrite = false,
+  ) {
+    super(key, startTs, conflictCommitTs, isBulkWrite)
     if (range !== undefined) Object.assign(this, { range })
     const end = range === undefined || range.end.length === 0 ? 'the end' : keyText(range.end)
     const what = range === undefined ? 'that key' : `the range from ${keyText(range.start)} to ${end}`
@@ -49,6 +60,10 @@ export class StaleReadError extends WriteConflictError {
     )
   }
 }
+
+/** A conflict with a destruction or an ingest names no other transaction. */
+export const isBulkWriteConflict = (error: KeyError): boolean =>
+  error.kind === 'WriteConflict' && error.conflictTs === 0n
 
 /** Appends to an error's message, and to the copy in its stack, which is what Node prints. */
 export function extendMessage(error: Error, text: string): void {
@@ -176,7 +191,7 @@ export function txnErrorOf(error: KeyError, startTs: Ts): KarstError {
     case 'WriteConflict':
       return error.reason === 'SelfRolledBack'
         ? new TxnLostError(startTs, 'its locks had expired')
-        : new WriteConflictError(userKey(error.key), startTs, error.conflictCommitTs)
+        : new WriteConflictError(userKey(error.key), startTs, error.conflictCommitTs, isBulkWriteConflict(error))
     case 'Locked':
       return new WriteConflictError(userKey(error.lock.key), startTs, 0n)
     case 'AlreadyExist':

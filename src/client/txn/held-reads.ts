@@ -28,7 +28,9 @@ export async function checkDerivedWrites(
     await readCheck(context, { keys, ranges: [], startTs, readTs })(now, deadline)
   } catch (error) {
     // A StaleReadError advises a snapshot read, which would not help here.
-    throw error instanceof StaleReadError ? new WriteConflictError(error.key, startTs, error.conflictCommitTs) : error
+    throw error instanceof StaleReadError
+      ? new WriteConflictError(error.key, startTs, error.conflictCommitTs, error.isBulkWrite)
+      : error
   }
 }
 

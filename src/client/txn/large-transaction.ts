@@ -1,4 +1,4 @@
-import { compareBytes, emptyBytes, equalBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, emptyBytes, equalBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import type { Row } from '../../common/encoding/rows.js'
@@ -30,6 +30,7 @@ import type { LockAttempts, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
+import { ReadSet } from './read-set.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
 import type { ScanHold } from './scan-holds.js'
@@ -73,6 +74,8 @@ export class LargeTransaction {
   readonly #activity: Activity
   readonly #work: PendingWork
   readonly #onEnd: OnTxnEnd | undefined
+  /** A flush of one of these keys conflicts with a destruction or an ingest of it. */
+  readonly #readSet = new ReadSet()
   #startTs: Ts | undefined
   #reads: SnapshotReads | undefined
   #buffer = new WriteBuffer()
@@ -186,6 +189,7 @@ export class LargeTransaction {
       this.#services.warnings.checkOptions(txnNames.largeGet, options)
       const wire = toTxnKey(this.#services.keyspace, key)
       const own = this.#own(wire)
+      if (own === undefined) this.#readSet.addKey(wire)
       const deadline = this.#deadline(options)
       const decode = decoderOf(key)
       const value = own === undefined ? (await (await this.#at(deadline)).get(wire, deadline)).value : valueOf(own)
@@ -203,6 +207,7 @@ export class LargeTransaction {
       checkList(keys, 'keys')
       const wire = keys.map(key => toTxnKey(this.#services.keyspace, key))
       const own = wire.map(key => this.#own(key))
+      for (const [at, key] of wire.entries()) if (own[at] === undefined) this.#readSet.addKey(key)
       const decode = batchDecoderOf(keys)
       const deadline = this.#deadline(options)
       const values = await (await this.#at(deadline)).batchGet(
@@ -247,11 +252,8 @@ export class LargeTransaction {
         const runs = [...this.#buffer.runs(), ...(this.#sending?.runs() ?? [])]
         const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan), hold)
         const first = deadline()
-        return this.#activity.pages(
-          this.#work.pages(
-            overlaid((await this.#at(first)).pages(requested, pageDeadlines(first, deadline)), runs, scan),
-          ),
-        )
+        const pages = overlaid((await this.#at(first)).pages(requested, pageDeadlines(first, deadline)), runs, scan)
+        return this.#activity.pages(this.#work.pages(this.#readSet.scanning(pages, scan)))
       })
     return new TxnScan(
       async function* rows(hold) {
@@ -307,6 +309,7 @@ export class LargeTransaction {
         assertion: 'None',
         expectedForUpdateTs: undefined,
         pessimisticAction: 'SkipPessimisticCheck',
+        wasRead: this.#readSet.has(textKey(key)),
       }),
     )
     const primary = this.#primary!

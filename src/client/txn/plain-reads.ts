@@ -36,6 +36,11 @@ export class PlainReads {
     return this.#locked.size > 0
   }
 
+  /** Whether a recorded read covers the key. */
+  has(name: string): boolean {
+    return this.#reads.has(name)
+  }
+
   onRead(key: Uint8Array): void {
     this.#reads.addKey(key)
   }

@@ -12,7 +12,7 @@ import { outcomeError } from '../raw-scan.js'
 import { RangeQueue } from '../routing/range-queue.js'
 import type { Router } from '../routing/router.js'
 import type { Deadline } from './calls.js'
-import { lockOf, StaleReadError, txnErrorOf, userKey } from './errors.js'
+import { isBulkWriteConflict, lockOf, StaleReadError, txnErrorOf, userKey } from './errors.js'
 import type { CheckedReads } from './read-set.js'
 import type { TxnContext } from './snapshot.js'
 import type { CommitCheck } from './snapshot-reads.js'
@@ -157,7 +157,8 @@ class ReadCheck {
   async #pass(errors: readonly KeyError[]): Promise<void> {
     const locks = new Map<Ts, LockInfo>()
     for (const error of errors) {
-      if (error.kind === 'WriteConflict') throw this.#conflict(error.key, error.conflictCommitTs)
+      if (error.kind === 'WriteConflict')
+        throw this.#conflict(error.key, error.conflictCommitTs, isBulkWriteConflict(error))
       const lock = lockOf(error)
       if (lock === undefined) throw txnErrorOf(error, this.reads.startTs)
       locks.set(lock.lockVersion, lock)
@@ -190,10 +191,10 @@ class ReadCheck {
     }
   }
 
-  #conflict(key: Uint8Array, commitTs: bigint): StaleReadError {
+  #conflict(key: Uint8Array, commitTs: bigint, isBulkWrite = false): StaleReadError {
     const found = this.reads.ranges.find(range => containsKey(range, key))
     // The end of a keyspace is only the prefix of the next one, so it becomes an empty key.
     const range = found && { start: userKey(found.start), end: userKey(found.end) }
-    return new StaleReadError(userKey(key), this.reads.startTs, commitTs, range)
+    return new StaleReadError(userKey(key), this.reads.startTs, commitTs, range, isBulkWrite)
   }
 }

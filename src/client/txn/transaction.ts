@@ -658,6 +658,7 @@ export class Transaction {
       timestamps: this.#timestamps,
       primaryLock: this.#primary,
       readSet: this.#readSet,
+      plainReads: this.#plainReads,
       checks: this.#commitChecks,
     })
     this.#isPrewriting = true

@@ -22,6 +22,8 @@ export interface Entry {
   readonly forUpdateTs: Ts | undefined
   /** The key had a committed value when the pessimistic lock was taken. */
   readonly existed: boolean
+  /** The transaction relies on the key's committed state: it guards the key, or a lock returned its value or checked its absence. */
+  readonly isReliedOn: boolean
 }
 
 /** A pessimistic lock that a store has granted. */
@@ -97,7 +99,16 @@ export class WriteBuffer {
     const before = this.get(key)
     if (before?.op !== undefined) return
     this.#set(
-      { key, isKnown: false, value: undefined, forUpdateTs: undefined, existed: false, ...before, op: 'Lock' },
+      {
+        key,
+        isKnown: false,
+        value: undefined,
+        forUpdateTs: undefined,
+        existed: false,
+        ...before,
+        op: 'Lock',
+        isReliedOn: true,
+      },
       before,
     )
   }
@@ -105,8 +116,10 @@ export class WriteBuffer {
   /** Records a pessimistic lock and the value under it. An own write of the key takes precedence over that value. */
   locked({ key, forUpdateTs, existed, isKnown, value }: TakenLock): void {
     const before = this.get(key)
-    if (before?.op === undefined) this.#set({ key, op: undefined, isKnown, value, forUpdateTs, existed }, before)
-    else this.#set({ ...before, forUpdateTs, existed }, before)
+    if (before?.op === undefined)
+      this.#set({ key, op: undefined, isKnown, value, forUpdateTs, existed, isReliedOn: isKnown }, before)
+    else
+      this.#set({ ...before, forUpdateTs, existed, isReliedOn: before.isReliedOn || requiresAbsence(before) }, before)
   }
 
   /** @throws LimitExceededError if recording these locks would exceed txnBytesMax */
@@ -120,7 +133,15 @@ export class WriteBuffer {
 
   #write(key: Uint8Array, op: Mutation['op'], value: Uint8Array | undefined, before: Entry | undefined): void {
     this.#set(
-      { key, op, isKnown: true, value, forUpdateTs: before?.forUpdateTs, existed: before?.existed ?? false },
+      {
+        key,
+        op,
+        isKnown: true,
+        value,
+        forUpdateTs: before?.forUpdateTs,
+        existed: before?.existed ?? false,
+        isReliedOn: before?.isReliedOn ?? false,
+      },
       before,
     )
   }
@@ -163,7 +184,8 @@ export const valueOf = ({ value }: Entry): Uint8Array | undefined => value && co
 /** The prewrite operation for a key with a pessimistic lock. It omits the existence check, which was made when the key was locked. */
 const lockedOps = { Put: 'Put', Insert: 'Put', Del: 'Del', Lock: 'Lock', CheckNotExists: 'Lock' } as const
 
-export function mutationOf({ key, op = 'Lock', value, forUpdateTs }: Entry): Mutation {
+/** @param wasRead  the transaction has read the key from its snapshot */
+export function mutationOf({ key, op = 'Lock', value, forUpdateTs, isReliedOn }: Entry, wasRead = false): Mutation {
   const isWritten = value !== undefined && (op === 'Put' || op === 'Insert')
   return {
     key,
@@ -172,5 +194,6 @@ export function mutationOf({ key, op = 'Lock', value, forUpdateTs }: Entry): Mut
     assertion: 'None',
     expectedForUpdateTs: forUpdateTs,
     pessimisticAction: forUpdateTs === undefined ? 'SkipPessimisticCheck' : 'DoPessimisticCheck',
+    wasRead: wasRead || isReliedOn,
   }
 }

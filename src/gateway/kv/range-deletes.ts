@@ -19,7 +19,8 @@ export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Del
     const context = calls.contextOf(clientContext)
     const end = boundOf(deleteEndOf(startKey, endKey))
     try {
-      if (!notifyOnly) await calls.send('KvDeleteRange', { context, start: boundOf(startKey), end }, caller)
+      if (!notifyOnly)
+        await calls.send('KvDeleteRange', { context, start: boundOf(startKey), end, isUnsafe: true }, caller)
     } catch (error) {
       // The request may be repeated. Every client does so after a region error, and none takes that for a failure of the store.
       const isUndetermined = error instanceof Refused && error.refusal.kind === 'Undetermined'

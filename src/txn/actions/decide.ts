@@ -6,6 +6,7 @@ import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { Mutation } from '../../mvcc/commands.js'
 import type { ConcurrencyManager, MemoryLock } from '../../mvcc/concurrency-manager.js'
 import { KeyView, Unread } from '../../mvcc/key-view.js'
 import type { KeyMemory, KeyRead } from '../../mvcc/prefetch.js'
@@ -26,6 +27,8 @@ export interface Action<Request, Value> {
   readonly readTs?: (request: Request) => Ts
   /** For commands that create locks: the start timestamp. Below the GC safe point, rollbacks and conflicts may have been deleted. */
   readonly beganAt?: (request: Request) => Ts
+  /** For prewrites and flushes: the mutations, in the order of `reads`. */
+  readonly mutations?: (request: Request) => readonly Mutation[]
   /** For commands whose locks can be committed: a timestamp below their commit's. */
   readonly commitsAbove?: (request: Request) => Ts
   /** For commands that create locks: the client may rely on the response without a prewrite. */

@@ -26,6 +26,7 @@ export const flush: Action<Guardable<FlushRequest>, Ts | undefined> = {
   name: 'flush',
   reads: ({ mutations, startTs }) => mutations.map(({ key }) => readVersions(key, startTs)),
   beganAt: ({ startTs }) => startTs,
+  mutations: ({ mutations }) => mutations,
   commitsAbove: ({ startTs }) => startTs,
   latestTs: ({ startTs }) => startTs,
   readTs: ({ mutations, startTs }) => (mutations.some(requiresAbsence) ? startTs : tsZero),

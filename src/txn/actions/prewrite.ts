@@ -32,6 +32,7 @@ export const prewrite: Action<Guardable<PrewriteRequest>, PrewriteOutcome> = {
       pessimisticAction === 'DoPessimisticCheck' ? readLock(key, startTs) : readVersions(key, startTs),
     ),
   beganAt: ({ startTs }) => startTs,
+  mutations: ({ mutations }) => mutations,
   commitsAbove: ({ startTs }) => startTs,
   latestTs: ({ startTs, forUpdateTs, minCommitTs }) => laterTs(startTs, laterTs(forUpdateTs, minCommitTs)),
   /** Checking that a key is absent is a read, so it must raise max_ts. */

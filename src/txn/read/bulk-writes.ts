@@ -13,13 +13,12 @@ import { err } from '../../common/result.js'
 import { isOpen } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { userKey } from '../../mvcc/keys.js'
-import type { RpcHandlerContext } from '../../transport/api.js'
 import type { Action } from '../actions/decide.js'
 
 /**
  * Whether keys or ranges of a region may have been destroyed or ingested after a timestamp. One in progress counts.
  * @param ranges  of engine keys
- * @returns the WriteConflict of a transaction that read them at `afterTs`
+ * @returns the WriteConflict of a transaction that read them at `afterTs`. Its `conflictTs` is 0, which tells it from others
  */
 export function bulkWriteConflict(
   history: IngestHistory,
@@ -49,27 +48,27 @@ export function bulkWriteConflict(
 }
 
 /**
- * Makes a prewrite or a flush conflict with the bulk writes since its transaction began, because it may have read its keys before them. A
- * repeated request that finds its locks or its commit writes nothing, and keeps its result. TiKV's clients get no such conflict.
- *
- * @param rpc  undefined for a command without mutations
+ * Makes a prewrite or a flush conflict with the bulk writes since its transaction read its keys. Only mutations with `wasRead` count,
+ * which TiKV's clients never send. A repeated request that finds its locks or its commit writes nothing, and keeps its result.
  */
 export function withBulkWriteConflicts<Request, Value>(
   action: Action<Request, Value>,
-  rpc: RpcHandlerContext | undefined,
   history: IngestHistory,
 ): Action<Request, Value> {
-  const { beganAt } = action
+  const { beganAt, mutations } = action
   const isEmpty = history.ranges.length === 0 && history.floorTs === tsZero
-  if (isEmpty || beganAt === undefined || rpc === undefined || rpc.protocol === 'kvproto') return action
+  if (isEmpty || beganAt === undefined || mutations === undefined) return action
   return {
     ...action,
     run(request, views, changes, concurrency) {
       const outcome = action.run(request, views, changes, concurrency)
       if (!outcome.ok || changes.modifies.length === 0) return outcome
-      const keys = views.map(view => view.engineKey)
-      const conflict = bulkWriteConflict(history, beganAt(request), keys)
-      return conflict === undefined ? outcome : err([conflict])
+      for (const [at, { wasRead, expectedForUpdateTs }] of mutations(request).entries()) {
+        if (wasRead !== true) continue
+        const conflict = bulkWriteConflict(history, expectedForUpdateTs ?? beganAt(request), [views[at]!.engineKey])
+        if (conflict !== undefined) return err([conflict])
+      }
+      return outcome
     },
   }
 }
