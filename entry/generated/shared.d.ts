@@ -1050,6 +1050,8 @@ interface Mutation$1 {
     readonly pessimisticAction: 'SkipPessimisticCheck' | 'DoPessimisticCheck' | 'DoConstraintCheck';
     /** The pessimistic lock must have this timestamp; another one may come from a delayed duplicate request. undefined: any. */
     readonly expectedForUpdateTs: Ts | undefined;
+    /** The transaction has read the key, at `expectedForUpdateTs` or else at its start. A later destruction or ingest is a conflict. */
+    readonly wasRead?: boolean;
 }
 /** What all keys of a prewrite share. */
 interface PrewriteTxn {
@@ -6429,6 +6431,8 @@ interface Entry {
     readonly forUpdateTs: Ts | undefined;
     /** The key had a committed value when the pessimistic lock was taken. */
     readonly existed: boolean;
+    /** The transaction relies on the key's committed state: it guards the key, or a lock returned its value or checked its absence. */
+    readonly isReliedOn: boolean;
 }
 /** A pessimistic lock that a store has granted. */
 interface TakenLock {
@@ -6468,6 +6472,8 @@ declare class WriteBuffer {
 /** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
 declare class PlainReads {
     get hasLocks(): boolean;
+    /** Whether a recorded read covers the key. */
+    has(name: string): boolean;
     onRead(key: Uint8Array): void;
     onRangeRead(start: Uint8Array, end: Uint8Array): void;
     /** The program has read the value that came with the key's lock, or its own write. */
@@ -6597,8 +6603,11 @@ declare class WriteConflictError extends RetryableTxnError {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
     };
-    /** @param conflictCommitTs  0 if the other transaction has not committed yet */
-    constructor(key: Uint8Array, startTs: bigint, conflictCommitTs: bigint);
+    /**
+     * @param conflictCommitTs  0 if the other transaction has not committed yet
+     * @param isBulkWrite  the cause is a destruction or an ingest, whose recorded range may be wider than the keys that it changed
+     */
+    constructor(key: Uint8Array, startTs: bigint, conflictCommitTs: bigint, isBulkWrite?: boolean);
 }
 interface DeadlockEdge {
     readonly txn: bigint;

@@ -94,8 +94,8 @@ export function destructionRefusal(
   const destruction = destructionsAfter(history, cursor.ts).find(one => overlaps(one, range))
   if (destruction === undefined) return undefined
   const reason =
-    `keys of the watched range may have been destroyed at ${destruction.ingestedTs}, after the watch's position ${cursor.ts}, and a watch ` +
-    "cannot report them: read the range again, and start a new watch from that read's timestamp"
+    `keys of the watched range may have been destroyed at ${destruction.ingestedTs}, after the watch's position ${cursor.ts}, and a ` +
+    "watch cannot report them: read the range again, and start a new watch from that read's timestamp"
   return { kind: 'InvalidArgument', code: 'MissedIngest', reason }
 }
 
