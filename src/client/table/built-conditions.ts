@@ -37,8 +37,16 @@ export class BuiltConditions {
     termsOf: (result: unknown) => readonly Term[],
   ): unknown {
     const source = Function.prototype.toString.call(callback)
-    const operator = /\|\||&&|\?/.test(source) ? new CallbackSource(source).misusedOperator : undefined
-    if (operator !== undefined) throw refusal(operation, `applies ${operator} to a condition or a column`, source)
+    const columnNames = fields.map(([name]) => name)
+    const parsed = (): CallbackSource =>
+      new CallbackSource(source, columnNames, operation === 'where' ? 'condition' : 'expression')
+    const operator = /\|\||&&|\?|[=!]=|\bif\b/.test(source) ? parsed().misusedOperator : undefined
+    if (operator !== undefined)
+      throw refusal(
+        operation,
+        `applies ${operator} to a condition or a column, where the query needs an expression`,
+        source,
+      )
     // A boolean column is a condition that needs no building, so reading it counts. A spread reads all columns, and says nothing.
     const read = new Map<string, Term>()
     let isSpread = false as boolean
@@ -68,7 +76,7 @@ export class BuiltConditions {
     if (built.some(term => !used.has(term)))
       throw refusal(operation, 'builds a condition that is not part of its result', source)
     for (const [name, term] of isSpread ? [] : read) {
-      if (!used.has(term) && !new CallbackSource(source).destructured.has(name))
+      if (!used.has(term) && !parsed().setAside.has(name))
         throw refusal(operation, `reads the boolean column ${name}, which is not part of its result`, source)
     }
     return result
@@ -78,6 +86,8 @@ export class BuiltConditions {
 const refusal = (operation: string, mistake: string, source: string): InvalidArgumentError =>
   new InvalidArgumentError(
     `the function of ${operation} ${mistake}. JavaScript's &&, ||, ! and ?: do not work on conditions: use .and(), .or() and ` +
-      '.not(). To choose between conditions, test a plain value with if or ?:, and build only the chosen one. The function: ' +
+      '.not(), and .eq() or .isNull() to test a column. To choose, test a plain value with if or ?: before you read a column or ' +
+      "build a condition. To give an optional condition a default, use ??. To ask whether a column exists, use 'name' in row. " +
+      'The function: ' +
       source.replace(/\s+/g, ' ').slice(0, sourceCharsMax),
   )

@@ -166,6 +166,14 @@ export class Expr<T> {
     return new Aggregate('max', comparable(this.term, 'max'))
   }
 
+  /** Refuses `row.id > 1`, `row.name + 'x'` and template strings, which would compute with the text "[object Object]". */
+  [Symbol.toPrimitive](): never {
+    throw new InvalidArgumentError(
+      'a column or condition is not a plain value, because the stores compute it for each row: use its methods, such as ' +
+        '.gt(), .eq() and .plus(), or compute with the rows that the query returns',
+    )
+  }
+
   #derived<Result>(term: Term): Expr<Result> {
     this.#built.add(term)
     return new Expr(term, this.#built)
