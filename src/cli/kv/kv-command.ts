@@ -210,12 +210,20 @@ function addBatches(kv: Command): void {
     })
 }
 
+/** Commander keeps only the last value of a repeated option. */
+const once =
+  (flag: string) =>
+  (value: string, previous: string | undefined): string => {
+    if (previous !== undefined) throw usageError(`${flag} is given twice: run one command for each range`)
+    return value
+  }
+
 function addDeleteRange(kv: Command): void {
   kv.command('del-range')
     .description('delete all keys of a range or prefix')
-    .option('--start <key>', 'start key (inclusive)')
-    .option('--end <key>', 'end key (exclusive)')
-    .option('--prefix <key>', 'all keys with this prefix')
+    .option('--start <key>', 'start key (inclusive)', once('--start'))
+    .option('--end <key>', 'end key (exclusive)', once('--end'))
+    .option('--prefix <key>', 'all keys with this prefix', once('--prefix'))
     .option('--unbounded', 'allow --start without --end, or the reverse')
     .option('--all', 'delete all keys of the mode and keyspace, with its tables and locks')
     .option('--include-internal', 'allow the range to hold the keys of tables, locks and elections')

@@ -145,3 +145,8 @@ await t.test('tables and locks are deleted only with a word that says so', async
   await client.destroyKeys({ prefix: 't' }, { includeInternal: true })
   t.strictSame(await rest(), [])
 })
+
+await t.test('del-range refuses a repeated bound', async t => {
+  for (const bounds of ['--prefix ab --prefix b', '--start a --start b --end c', '--start a --end b --end c'])
+    t.match(JSON.stringify(await delRange(...bounds.split(' '))), /is given twice/, bounds)
+})
