@@ -97,3 +97,12 @@ t.test('a scan beyond the limit of snapshots is held once there is space', async
   await holder.pass(1)
   t.equal(holder.heldTs, composeTs(epochMs, 65_536))
 })
+
+t.test('an abandoned scan leaves no timer', async t => {
+  const holder = new Holder()
+  await holder.rows(holder.about).next()
+  await holder.pass(61)
+  const timers = t.capture(holder.env, 'setTimer', holder.env.setTimer.bind(holder.env))
+  await holder.pass(10)
+  t.equal(timers().length, 0)
+})
