@@ -250,6 +250,12 @@ export function toLabels(labels: Labels): Labels {
   )
 }
 
+/** @throws InvalidArgumentError unless the option is a boolean or absent */
+export function checkBoolean(name: string, value: unknown): void {
+  if (value === undefined || typeof value === 'boolean') return
+  throw new InvalidArgumentError(`the option ${name} must be true or false, not ${describe(value)}`)
+}
+
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (
     signal === undefined ||

@@ -396,6 +396,6 @@ for (const reader of [Snapshot, Transaction, LargeTransaction]) {
   limitArguments<Record<'scan' | 'reverseScan', unknown>>(reader, 'throws', { scan: 2, reverseScan: 2 })
   limitArguments<Record<'get' | 'batchGet', unknown>>(reader, 'rejects', { get: 2, batchGet: 2 })
 }
-limitArguments(Transaction, 'throws', { put: 3, insert: 3 })
+limitArguments(Transaction, 'throws', { put: 3, insert: 3, delete: 2 })
 limitArguments(Transaction, 'rejects', { add: 3, getForUpdate: 2, lock: 2 })
-limitArguments(LargeTransaction, 'rejects', { put: 3 })
+limitArguments(LargeTransaction, 'rejects', { put: 3, delete: 2 })

@@ -4,7 +4,7 @@
  */
 import { compareBytes, prefixEnd } from '../common/encoding/bytes.js'
 import { wirePrefixBytes } from '../rawkv/codec.js'
-import { checkRangeShape, toWireRange } from './arguments.js'
+import { checkBoolean, checkRangeShape, toWireRange } from './arguments.js'
 import type { Bytes, KeyRangeInput } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 import { lockKeys } from './lock/records.js'
@@ -22,6 +22,8 @@ export function toDeleteRange<K extends Bytes>(call: string, given: DeleteRangeI
   checkRangeShape(given as KeyRangeInput, fields)
   const { prefix, start, end, all, unbounded } = given as Partial<Record<(typeof bounds)[number], K>> &
     Record<'all' | 'unbounded', unknown>
+  checkBoolean('all', all)
+  checkBoolean('unbounded', unbounded)
   const range = { prefix, start, end }
   const refuse = (problem: string): never => {
     throw new InvalidArgumentError(

@@ -5,6 +5,10 @@ import { InvalidArgumentError } from './errors.js'
 export const hasSurplus = (list: readonly unknown[], count: number): boolean =>
   list.length > count && list.slice(count).some(element => element !== undefined)
 
+/** `keys.forEach(method)` passes an index and the array. The method's check of its options decides whether it accepts that. */
+const isArrayCallback = (args: readonly unknown[]): boolean =>
+  args.length === 3 && typeof args[1] === 'number' && Array.isArray(args[2])
+
 type Method = (this: unknown, ...args: unknown[]) => unknown
 
 /**
@@ -22,7 +26,8 @@ export function limitArguments<T extends object>(
     const method = Reflect.get(prototype, name) as Method
     const most = count === 0 ? 'no arguments' : count === 1 ? 'one argument' : `at most ${count} arguments`
     const checked: Method = function (...args) {
-      if (args.length <= count || !hasSurplus(args, count)) return method.apply(this, args)
+      if (args.length <= count || !hasSurplus(args, count) || (count === 2 && isArrayCallback(args)))
+        return method.apply(this, args)
       const error = new InvalidArgumentError(`${name} takes ${most}, and got ${args.length}: ${advice}`)
       if (failure === 'throws') throw error
       return Promise.reject(error)

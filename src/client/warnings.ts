@@ -5,7 +5,7 @@
  * emit process warnings itself. It also runs in the simulator, which must see no real I/O, so its creator supplies that function.
  */
 import { nearestName } from '../common/did-you-mean.js'
-import { checkOptions } from './arguments.js'
+import { checkBoolean, checkOptions } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 
 export type WarningCode = 'KARST_MISSING_INDEX' | 'KARST_NO_ADDON'
@@ -41,6 +41,28 @@ export const writeOptionNames = <T>(owner: string, fields: FieldsOf<T>): OptionN
 /** The most warnings with one code. */
 const warningsMax = 256
 const nameCharsMax = 64
+
+/** These options are booleans in every call that has them. The text `'false'`, as from an environment variable, would count as true. */
+const booleanOptions: ReadonlySet<string> = new Set([
+  'allowV1Keys',
+  'alterable',
+  'asyncCommit',
+  'cache',
+  'causal',
+  'explain',
+  'includeInternal',
+  'keysOnly',
+  'onePc',
+  'pessimistic',
+  'prefersStoreTimestamps',
+  'retryUndetermined',
+  'skipLocked',
+  'snapshot',
+  'unique',
+  'withCommitTs',
+  'withOldValues',
+  'withState',
+])
 
 /** Options that programs pass to the wrong call, each with its right place. */
 const places: readonly (readonly [name: RegExp, advice: string])[] = [
@@ -150,7 +172,7 @@ export class Warnings {
 
   /**
    * Refuses options that the call would ignore. An unknown field whose value is undefined sets nothing, so it passes.
-   * Hot path: valid options cost one set lookup per field, and no allocation.
+   * Hot path: valid options cost two set lookups per field, and no allocation.
    * @throws InvalidArgumentError
    */
   checkOptions(known: OptionNames, options: unknown): void {
@@ -165,7 +187,10 @@ export class Warnings {
       if (looksLikeFence(options)) return this.#checkLock(known, options as Fields)
       checkInherited(known, options as Fields)
     }
-    for (const field in options) if (!known.names.has(field)) this.#checkUnknown(known, field, options as Fields)
+    for (const field in options) {
+      if (!known.names.has(field)) this.#checkUnknown(known, field, options as Fields)
+      else if (booleanOptions.has(field)) checkBoolean(field, (options as Fields)[field])
+    }
   }
 
   /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields */

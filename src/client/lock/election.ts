@@ -4,6 +4,7 @@ import { inCaller, withCallerStack } from '../caller-stack.js'
 import { TimeoutError } from '../errors.js'
 import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
+import { limitArguments } from '../surplus-arguments.js'
 import { optionNames } from '../warnings.js'
 import type { Contender } from './contender.js'
 import type { Fence } from './fence.js'
@@ -187,3 +188,7 @@ function leaderOf({ name, view: { leader } }: LockQueue): Leader | undefined {
 
 const isInDoubt = (queue: LockQueue): boolean =>
   queue.view.leader !== undefined && queue.isOverdue(queue.view.leader.ticket)
+
+limitArguments(Leadership, 'rejects', { proclaim: 1, resign: 0 })
+limitArguments(Election, 'rejects', { campaign: 2, leader: 1 })
+limitArguments(Election, 'throws', { observe: 1 })

@@ -1,3 +1,4 @@
+import { limitArguments } from '../surplus-arguments.js'
 import type { Contender } from './contender.js'
 import type { Fence } from './fence.js'
 
@@ -47,3 +48,5 @@ export class Lock implements Fence {
     return { name: this.name, token: String(this.token) }
   }
 }
+
+limitArguments(Lock, 'rejects', { release: 0 })

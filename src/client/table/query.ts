@@ -244,7 +244,11 @@ export class Query<Row> extends QueryRows<Row> {
 
 const oneFunction = 'return all aggregates from one function'
 const oneOrder = [2, 'call orderBy once for each key'] as const
-limitArguments(QueryRows, 'throws', { limit: [1, 'there is no offset, so continue with a condition'], forUpdate: 1 })
+limitArguments(QueryRows, 'throws', {
+  limit: [1, 'there is no offset, so continue with a condition'],
+  forUpdate: 1,
+  explain: 0,
+})
 limitArguments(AggregateQuery, 'throws', { orderBy: oneOrder })
 limitArguments(Query, 'throws', {
   where: [1, 'write where(a).where(b), or combine the conditions with .and()'],

@@ -4,7 +4,7 @@ import { foreignFunction, shareFunction } from '../copies.js'
 import { InvalidArgumentError } from '../errors.js'
 import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
-import { limitArguments } from '../surplus-arguments.js'
+import { hasSurplus, limitArguments } from '../surplus-arguments.js'
 import { toTxnKey } from '../txn/keys.js'
 import { Snapshot } from '../txn/snapshot.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
@@ -60,11 +60,18 @@ const names = {
  * Opens a table in the client's keyspace, and creates it if it does not exist. If it exists, the definition may differ from the stored
  * one only in nullable columns. That of an alterable table may also leave out indexes.
  */
+export function openTable<const Columns extends ColumnSpecs, const Key extends keyof Columns & string>(
+  client: KarstClient,
+  definition: TableDefinition<Columns, Key>,
+  options?: ReadOptions,
+): Promise<Table<RowOf<Columns>, Key>>
 export async function openTable<const Columns extends ColumnSpecs, const Key extends keyof Columns & string>(
   client: KarstClient,
   definition: TableDefinition<Columns, Key>,
   options: ReadOptions = {},
+  ...surplus: unknown[]
 ): Promise<Table<RowOf<Columns>, Key>> {
+  if (hasSurplus(surplus, 0)) throw new InvalidArgumentError('openTable takes at most 3 arguments: remove the rest')
   const foreign = foreignFunction(client, 'openTable', openTable)
   if (foreign !== undefined) return await foreign(client, definition, options)
   const access = Snapshot.accessOf(client.snapshot())
@@ -389,7 +396,26 @@ export class Table<Row, Key extends keyof Row> {
   #keyOf(key: unknown): Uint8Array {
     if (!isRecord(key))
       throw new InvalidArgumentError(`a primary key must be an object of its columns, not ${describe(key)}`)
-    return bytesOf(this.#layout.rows.keyOf(column => this.#cellOf(column, key)))
+    const bytes = bytesOf(this.#layout.rows.keyOf(column => this.#cellOf(column, key)))
+    if (Object.keys(key).length > this.#layout.primaryKey.length) this.#checkWholeRow(key)
+    return bytes
+  }
+
+  /**
+   * A row may stand for its key, but a key with a few other columns looks like a condition. A row from another definition of the table
+   * can have more or fewer nullable columns, so those count only if there are no others.
+   */
+  #checkWholeRow(key: Readonly<Record<string, unknown>>): void {
+    const { columns, primaryKey } = this.#layout
+    const keyNames = primaryKey.map(({ name }) => name)
+    const extra = Object.keys(key).find(name => key[name] !== undefined && !keyNames.includes(name))
+    const others = columns.filter(({ name }) => !keyNames.includes(name))
+    const required = others.some(column => !column.isNullable) ? others.filter(column => !column.isNullable) : others
+    if (extra === undefined || required.every(({ name }) => ownValue(key, name) !== undefined)) return
+    throw new InvalidArgumentError(
+      `${describe(extra)} is not in the primary key of table ${this.name}, and would be ignored: pass { ${keyNames.join(', ')} } ` +
+        'or a whole row. To match other columns, use a query',
+    )
   }
 
   #rowOf(row: StoredRow): Row {

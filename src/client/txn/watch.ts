@@ -462,14 +462,14 @@ export class Watch<C = Change> implements AsyncIterable<C> {
 
 function checked(options: WatchOptions): WatchOptions {
   checkOptions(options)
-  const { key, from, withState, withOldValues, signal, prefix, start, end } = options
+  const { key, from, withState, signal, prefix, start, end } = options
   checkSignal(signal)
+  if ('key' in options && (key ?? prefix ?? start ?? end) === undefined)
+    throw new InvalidArgumentError("the watch's key is undefined: pass a key, or leave the field out to watch all keys")
   if ([key, prefix, start ?? end].filter(one => one !== undefined).length > 1) {
     throw new InvalidArgumentError('a watch takes only one of key, prefix, or start and end')
   }
   if (from !== undefined && withState === true) throw new InvalidArgumentError('withState cannot be combined with from')
-  if (withOldValues !== undefined && typeof withOldValues !== 'boolean')
-    throw new InvalidArgumentError('withOldValues must be true or false')
   if (options.onProgress !== undefined && typeof options.onProgress !== 'function')
     throw new InvalidArgumentError('onProgress must be a function')
   return options

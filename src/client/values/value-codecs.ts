@@ -1,3 +1,4 @@
+import { nearestName } from '../../common/did-you-mean.js'
 import { utf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ValueIssue } from '../errors.js'
@@ -67,11 +68,21 @@ export function checkCodec(codec: unknown): void {
   const { encode, decode } = (codec ?? {}) as Partial<ValueCodec<unknown>>
   // The key elements `text` and `integer` have functions of the same names, and so have Zod's schemas.
   if (typeof encode === 'function' && typeof decode === 'function') {
-    if (!('noun' in (codec as object)) && !('~standard' in (codec as object))) return
+    if (!('noun' in (codec as object)) && !('~standard' in (codec as object))) return checkFields(codec as object)
   }
   throw new InvalidArgumentError(
     'a codec must be codecs.text, codecs.integer, codecs.json(), codecs.json(schema), or your own { encode, decode }',
   )
+}
+
+/** A codec may have fields of its own, as a Protobuf type has, so only a near miss is refused. */
+function checkFields(codec: Partial<ValueCodec<unknown>>): void {
+  if (codec.checksWrites !== undefined && typeof codec.checksWrites !== 'boolean')
+    throw new InvalidArgumentError('checksWrites of a codec must be true or false')
+  for (const [name, value] of Object.entries(codec)) {
+    if (name !== 'checksWrites' && typeof value !== 'function' && nearestName(name, ['checksWrites']) !== undefined)
+      throw new InvalidArgumentError(`a codec has no option "${name}": did you mean "checksWrites"?`)
+  }
 }
 
 function refuse(noun: string, value: unknown): never {
@@ -126,8 +137,9 @@ type Storing<Stored> = Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>
 
 function json<V = unknown>(): ValueCodec<V>
 function json<In, V>(schema: StandardSchema<In, V>, options?: SchemaOptions): ValueCodec<V, In>
-function json(schema?: StandardSchema, options?: SchemaOptions): ValueCodec<unknown> {
-  return schema === undefined && options === undefined ? anyJson : validated(anyJson, schema!, options)
+function json(...args: [schema?: StandardSchema, options?: SchemaOptions | undefined]): ValueCodec<unknown> {
+  // An undefined schema, as from an import cycle, must not turn validation off.
+  return args.length === 0 ? anyJson : validated(anyJson, args[0]!, args[1])
 }
 
 function validated<Stored, In, V extends Stored>(
@@ -151,11 +163,22 @@ function validated(codec: Storing<unknown>, schema: StandardSchema, options?: Sc
   if (!storesOutput(options)) return { decode, encode: value => codec.encode(value), checksWrites: true }
   const encode = (value: unknown): string | Uint8Array => {
     const output = synchronous(parse(value))
-    const encoded = codec.encode(output)
+    const encoded = encodeOutput(codec, output)
     checkReadBack(output, () => synchronous(decode(encodedBytes(encoded))))
     return encoded
   }
   return { decode, encode }
+}
+
+function encodeOutput(codec: Storing<unknown>, output: unknown): string | Uint8Array {
+  try {
+    return codec.encode(output)
+  } catch (cause) {
+    if (!(cause instanceof TypeError)) throw cause
+    throw new TypeError(`${cause.message}. If the schema produces this value, give the codec { store: 'input' }`, {
+      cause,
+    })
+  }
 }
 
 const encodedBytes = (encoded: string | Uint8Array): Uint8Array =>
