@@ -5747,7 +5747,7 @@ declare class Warnings {
     readonly warn: WarningSink;
     /**
      * Refuses options that the call would ignore. An unknown field whose value is undefined sets nothing, so it passes.
-     * Hot path: valid options cost one set lookup per field, and no allocation.
+     * Hot path: valid options cost two set lookups per field, and no allocation.
      * @throws InvalidArgumentError
      */
     checkOptions(known: OptionNames, options: unknown): void;
@@ -6469,6 +6469,13 @@ declare class WriteBuffer {
     runs(): readonly Run[];
 }
 
+/** An open scan or query. It shows the locks that were taken before it began, and the snapshot's version of keys that were locked later. */
+interface OpenScan {
+    /** It has returned a row. @param isWhole  with all of its value, so that it can replace an earlier read */
+    onRow(name: string, isWhole: boolean): void;
+    /** It has shown the keys that `isShown` accepts, present or absent. It may show those that `isAhead` accepts later. */
+    onKeys(isShown: (name: string) => boolean, isAhead?: (name: string) => boolean): void;
+}
 /** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
 declare class PlainReads {
     get hasLocks(): boolean;
@@ -6480,14 +6487,18 @@ declare class PlainReads {
     onLockedRead(key: Uint8Array): void;
     /** The key's lock came with its value, which reads return from now on. */
     onLock(key: Uint8Array): void;
+    /** Whether the program's last read of the key was from the snapshot. */
+    isStale(key: Uint8Array): boolean;
+    /** Takes back `onLockedRead`, for a value that the client has read and the program has not seen. */
+    onUnseen(key: Uint8Array): void;
     /** The program asks for a write. A table calls it before its own read of the row, which the program does not see. */
     onWrite(key: Uint8Array): void;
     /** The write is buffered, so reads return it from now on. */
     onWritten(key: Uint8Array): void;
-    /** Begins a scan or a query, which shows the locks taken so far, and no later ones. @returns a function to call with each row's key */
-    beginScan(): (name: string) => void;
-    /** Records a scan. @param onRow  from `beginScan` */
-    scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, onRow: (name: string) => void): AsyncGenerator<Row[], void, undefined>;
+    /** Call it when the scan or query takes its copy of the write buffer. */
+    beginScan(): OpenScan;
+    /** Records a scan. */
+    scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, open: OpenScan): AsyncGenerator<Row[], void, undefined>;
     /** The keys that were written when their last read was from the snapshot, and that were locked after it. */
     unprotected(buffer: WriteBuffer, readTs: Ts): Uint8Array[];
 }

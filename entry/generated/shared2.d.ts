@@ -483,6 +483,8 @@ declare class Expr<T> {
     avg(this: Numeric): Aggregate<number | null>;
     min(): Aggregate<T | null>;
     max(): Aggregate<T | null>;
+    /** Refuses `row.id > 1`, `row.name + 'x'` and template strings, which would compute with the text "[object Object]". */
+    [Symbol.toPrimitive](): never;
 }
 
 interface SortKey {
