@@ -31,7 +31,7 @@ t.test('region boundaries are valid keys, whoever requests the split', t => {
   const leader = cluster.elect()
   for (const bad of [
     utf8('m'),
-    engineKeyOf(utf8('m')),
+    engineKeyOf(utf8('nn')),
     engineKeyOf(utf8('s')),
     engineKeyOf(utf8('rr')),
     engineKeyOf(new Uint8Array(9_000).fill(0x72)),

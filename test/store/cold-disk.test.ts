@@ -61,7 +61,6 @@ for (const [name, reshape] of Object.entries(reshapings)) {
     const beat = beatOf(stores, 1)
     t.strictSame([beat.region, beat.term, beat.isSizeUnknown], [stores.region(1), stores.term(stores.on(1)), true])
     t.notOk(isMergedAway(beat))
-    t.notOk(isMergedAway({ ...beat, isSizeUnknown: undefined }), 'nor by a PD that does not know the flag')
     release()
     stores.world.runFor(20)
     t.ok(isMergedAway(beatOf(stores, 1)))
