@@ -1,8 +1,9 @@
 /** The checks of a commit that holds pessimistic locks, which may be newer than its snapshot. */
 import type { Ts } from '../../common/ids.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
+import { keyText } from '../errors.js'
 import type { Committing } from './commit-plan.js'
-import { StaleReadError, WriteConflictError } from './errors.js'
+import { StaleReadError, TxnLostError, WriteConflictError } from './errors.js'
 import type { PlainReads } from './plain-reads.js'
 import { readCheck } from './read-check.js'
 import type { ReadSet } from './read-set.js'
@@ -38,7 +39,7 @@ export async function checkDerivedWrites(
  * Gives the reads of a serializable transaction without writes one place in the serial order: a new timestamp, at which they are checked.
  * Committing its locks would do too, but their records would make other writers conflict. The caller must confirm the locks afterwards.
  * @returns the commit timestamp
- * @throws StaleReadError
+ * @throws StaleReadError, TxnLostError
  */
 export async function checkHeldReads(
   context: TxnContext,
@@ -55,7 +56,14 @@ export async function checkHeldReads(
   await Promise.all([
     readCheck(context, { ...reads, startTs, readTs })(now, deadline),
     // This raises the leaders' `max_ts`, so that the next writer of a locked key commits above the timestamp.
-    readCheck(context, { keys: held.map(({ key }) => key), ranges: [], startTs, readTs: lockedTs })(now, deadline),
+    readCheck(context, { keys: held.map(({ key }) => key), ranges: [], startTs, readTs: lockedTs })(
+      now,
+      deadline,
+    ).catch((error: unknown) => {
+      // Another transaction can change a locked key only after the lock is lost.
+      if (!(error instanceof StaleReadError) || error.isBulkWrite) throw error
+      throw new TxnLostError(startTs, `the lock on ${keyText(error.key)} was lost`)
+    }),
   ])
   return now.ts
 }
