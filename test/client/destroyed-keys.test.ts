@@ -178,6 +178,35 @@ test('nor do they after an async commit', async t => {
   t.equal(Buffer.from((await other.snapshot().get(keys[0]))!).toString(), 'old+')
 })
 
+test('a lost commit is found at a surviving key, after its primary was destroyed and written again', async t => {
+  for (const [isSplit, pessimistic] of [
+    [false, false],
+    [true, false],
+    [false, true],
+  ] as const) {
+    const prefix = await filled()
+    let meanwhile: Promise<void> | undefined
+    const unlucky = world.client(name => {
+      if (name !== 'KvPrewrite' || meanwhile !== undefined) return 'served'
+      meanwhile = pause(50).then(async () => {
+        if (isSplit) await world.split(`${prefix}b`)
+        await destroy(prefix)
+        await put(`${prefix}b/1`)
+      })
+      return 'mute'
+    })
+    await unlucky.transact(
+      async txn => {
+        const [value] = await txn.batchGet([`${prefix}a/1`, `${prefix}b/1`])
+        txn.put(`${prefix}b/1`, 'mine')
+        txn.put(`${prefix}a/1`, `${Buffer.from(value!).toString()}+`)
+      },
+      { pessimistic },
+    )
+    t.equal(Buffer.from((await other.snapshot().get(`${prefix}a/1`))!).toString(), 'old+')
+  }
+})
+
 test('transact runs again, and transactions of other keys commit', async t => {
   const prefix = await filled()
   const beside = await client.begin()

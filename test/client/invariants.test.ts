@@ -195,6 +195,34 @@ test('a scan that lacks a key which is locked while it is open has read its abse
   t.equal(await outcomeAfter([get, change, lock, keysOnly, put], pessimistic), conflict, 'keys replace no value')
 })
 
+test('a row of the current page is still stale after its key has been read under a lock', async t => {
+  const pessimistic = { isolation: 'snapshot', pessimistic: true } as const
+  const lockAhead: Step = async (txn, key) => {
+    for await (const row of txn.scan({ prefix: key.slice(0, -1) }))
+      if (fromUtf8(row.key) !== key) await txn.getForUpdate(key)
+  }
+  const lockEach: Step = async (txn, key) => {
+    for await (const row of txn.scan({ prefix: key.slice(0, -1) })) await txn.getForUpdate(row.key)
+  }
+  t.equal(await outcomeAfter([getOther, change, lockAhead, put], pessimistic), conflict)
+  t.equal(await outcomeAfter([getOther, change, lockEach, put], pessimistic), committed)
+
+  const columns = { id: 'integer', count: 'integer' } as const
+  const table = await openTable(client, { name: 'paged', columns, primaryKey: ['id'] })
+  for (const [outcome, lockedAt] of [
+    [conflict, 1],
+    [committed, 2],
+  ] as const) {
+    for (const id of [1, 2]) await rival.transact(txn => table.upsert(txn, { id, count: 0 }))
+    const txn = client.begin(pessimistic)
+    await txn.get('other')
+    await rival.transact(other => table.upsert(other, { id: 2, count: 10 }))
+    for await (const { id } of table.query(txn)) if (id === lockedAt) await table.getForUpdate(txn, { id: 2 })
+    await table.upsert(txn, { id: 2, count: 1 })
+    t.equal(await outcomeOf(txn.commit()), outcome, `a query, with the lock at row ${lockedAt}`)
+  }
+})
+
 test('a query replaces an earlier read only with a whole row from under its lock', async t => {
   const stock = await openStock()
   const id = 9

@@ -1,6 +1,5 @@
 /** The dashboard's data in an outage, and its search, on the model of PD. */
 import t from 'tap'
-import { screenOf } from '../../src/cli/top/top-screen.js'
 import { concatBytes, fromHex, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { KeyCodec } from '../../src/common/keys/key-codec.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'

@@ -225,8 +225,9 @@ export class CallbackSource {
       if (isWord(before) || typeof before === 'object' || first < at) return undefined
     } else if (isDot(before) || before === 'typeof' || !this.#isColumn(part.slice(first, at + 1), names))
       return undefined
-    if (next === '?') return '?:'
-    if (next === '&&' || next === '??') return next
+    // In `other === row.name ? a : b`, the operand of `?` is the comparison.
+    if (next === '?' && !isEquality(before)) return '?:'
+    if ((next === '&&' || next === '??') && !isEquality(before)) return next
     if (isDot(next) || typeof next === 'object') return undefined
     const [operator, other] = isEquality(next) ? [next, part[at + 2]] : [before, part[first - 2]]
     // A program may ask whether the row has this column, or whether a variable holds it.

@@ -69,7 +69,7 @@ export async function* execute(
     wireKeyOf(keyspace, layout.rows.prefix),
     wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)),
   )
-  const recording = plainReads && { reads: plainReads, open: plainReads.beginScan(), isPessimistic }
+  const recording = plainReads && { reads: plainReads, open: plainReads.beginScan(hold), isPessimistic }
   const progress = newProgress()
   try {
     const run = {
@@ -120,7 +120,7 @@ export async function* executeRows(
   const hold = new ScanHold()
   for await (const page of execute(statement, open, options, hold)) {
     for (const row of page) {
-      hold.touch()
+      hold.take()
       yield row
     }
   }

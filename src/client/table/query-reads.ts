@@ -68,6 +68,7 @@ export async function* recordingReads(
     recordRanges()
     for await (const rows of pages) {
       open.onKeys(isShown)
+      open.onPage(() => open.onKeys(isShown))
       yield rows
     }
     return
@@ -84,6 +85,7 @@ export async function* recordingReads(
       if (isPessimistic) returned.addKey(key)
       open.onRow(textKey(key), isComplete)
     }
+    open.onPage(at => open.onRow(textKey(keyOf(rows[at]!)), isComplete))
     wanted -= rows.length
     yield rows
   }

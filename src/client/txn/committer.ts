@@ -12,7 +12,15 @@ import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } fro
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
-import { CommitUndeterminedError, isBulkWriteConflict, lockOf, txnErrorOf, userKey } from './errors.js'
+import {
+  CommitUndeterminedError,
+  isBulkWriteConflict,
+  KeyExistsError,
+  lockOf,
+  RetryableTxnError,
+  txnErrorOf,
+  userKey,
+} from './errors.js'
 import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
@@ -135,8 +143,21 @@ export class Committer {
       return await this.#run(deadline)
     } catch (error) {
       if (error instanceof CommitUndeterminedError) void this.#parts.background.run(() => this.#settle())
-      throw error
+      const isRefused = error instanceof RetryableTxnError || error instanceof KeyExistsError
+      const commitTs = isRefused ? await this.#survivingCommit(deadline) : undefined
+      if (commitTs === undefined) throw error
+      return commitTs
     }
+  }
+
+  /**
+   * A prewrite whose response was lost may have committed. A destruction can then remove the commit records of some keys, so that its
+   * repetition is refused like a new transaction. Any other key still shows the commit.
+   */
+  async #survivingCommit(deadline: Deadline): Promise<Ts | undefined> {
+    if (this.#unanswered === undefined || (!this.#triedOnePc && this.#secondaries === undefined)) return undefined
+    const found = await Promise.all(this.#locking.map(key => this.#commitTsAt(key, deadline)))
+    return found.find(commitTs => commitTs !== undefined)
   }
 
   /** Decides an undetermined commit in the background, so that other transactions need not wait for its locks to expire. */
@@ -359,15 +380,19 @@ export class Committer {
 
   /** @returns the commit timestamp if an earlier one-phase request has already committed the transaction */
   async #committedInOnePhase(deadline: Deadline): Promise<Ts | undefined> {
-    if (!this.#mayHaveCommitted) return undefined
-    const { startTs, primary } = this.#plan
+    return this.#mayHaveCommitted ? await this.#commitTsAt(this.#plan.primary, deadline) : undefined
+  }
+
+  /** The timestamp of this transaction's commit record at a key. It changes nothing. */
+  async #commitTsAt(key: Uint8Array, deadline: Deadline): Promise<Ts | undefined> {
+    const { startTs } = this.#plan
     const { commitTs } = await this.#calls
       .ask(
         'KvCheckTxnStatus',
-        primary,
+        key,
         context => ({
           context,
-          primary,
+          primary: key,
           lockTs: startTs,
           callerStartTs: tsZero,
           currentTs: startTs,

@@ -11,6 +11,7 @@ import type { Ts } from '../../common/ids.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
 import type { OwnScan } from './own-writes.js'
 import { ReadSet } from './read-set.js'
+import type { ScanHold } from './scan-holds.js'
 import type { WriteBuffer } from './write-buffer.js'
 
 /** An open scan or query. It shows the locks that were taken before it began, and the snapshot's version of keys that were locked later. */
@@ -19,6 +20,8 @@ export interface OpenScan {
   onRow(name: string, isWhole: boolean): void
   /** It has shown the keys that `isShown` accepts, present or absent. It may show those that `isAhead` accepts later. */
   onKeys(isShown: (name: string) => boolean, isAhead?: (name: string) => boolean): void
+  /** It returns a page. The program can lock a key before it takes that key's row, so `onTake` is called as it takes each. */
+  onPage(onTake: (at: number) => void): void
 }
 
 /** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
@@ -85,7 +88,7 @@ export class PlainReads {
   }
 
   /** Call it when the scan or query takes its copy of the write buffer. */
-  beginScan(): OpenScan {
+  beginScan(hold: Pick<ScanHold, 'onTake'>): OpenScan {
     const count = this.#lockOrder.length
     let next = count
     let late: string[] = []
@@ -100,6 +103,13 @@ export class PlainReads {
         while (next < this.#lockOrder.length) late.push(this.#lockOrder[next++]!)
         for (const name of late) if (isShown(name)) this.#current.delete(name)
         late = late.filter(isAhead)
+      },
+      onPage: onTake => {
+        let taken = 0
+        hold.onTake = () => {
+          if (this.#lockOrder.length > count) onTake(taken)
+          taken++
+        }
       },
     }
   }
@@ -120,6 +130,7 @@ export class PlainReads {
         open.onKeys(name => from <= name && name < to && !isAhead(name), isAhead)
         for (const { key } of rows.slice(0, left)) open.onRow(prefix + textKey(key), !scan.keysOnly)
       }
+      open.onPage(at => open.onRow(prefix + textKey(rows[at]!.key), !scan.keysOnly))
       left -= rows.length
       yield rows
     }

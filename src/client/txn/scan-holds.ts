@@ -108,6 +108,8 @@ export class ScanHolds {
 export class ScanHold {
   #source: { readonly calls: HoldingClient; readonly ts: Ts } | undefined
   #snapshot: ScannedSnapshot | undefined
+  /** Set by a transaction that must know when the program receives each row of a page (plain-reads.ts). */
+  onTake: (() => void) | undefined
 
   /** Call it as soon as the scan's timestamp is known. */
   begin(source: { readonly calls: HoldingClient; readonly ts: Ts }): void {
@@ -119,6 +121,12 @@ export class ScanHold {
   touch(): void {
     if (this.#snapshot?.isForgotten !== false) this.#snapshot = this.#source?.calls.scanHolds.join(this.#source.ts)
     if (this.#snapshot !== undefined) this.#snapshot.isRead = true
+  }
+
+  /** The program takes the next row from an iterator. */
+  take(): void {
+    this.touch()
+    this.onTake?.()
   }
 
   end(): void {

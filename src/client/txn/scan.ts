@@ -94,7 +94,7 @@ export class TxnScan<R = Row> implements AsyncIterable<R> {
   [Symbol.asyncIterator](): AsyncIterableIterator<R> {
     const hold = new ScanHold()
     return new RowIterator(this.#pages(hold) as AsyncGenerator<R[], void, undefined>, () => {
-      hold.touch()
+      hold.take()
       this.#onRow?.()
     })
   }

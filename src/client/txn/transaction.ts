@@ -263,7 +263,7 @@ export class Transaction {
     const readSet = isSnapshotRead(options) ? undefined : this.#readSet
     const open = (hold: ScanHold): Promise<AsyncIterable<Row[]>> =>
       this.#read(settings, async first => {
-        const [runs, begun] = [this.#buffer.runs(), this.#plainReads?.beginScan()]
+        const [runs, begun] = [this.#buffer.runs(), this.#plainReads?.beginScan(hold)]
         const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
         const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan), hold)
         const pages = (await this.#timestamps.reader(first)).pages(

@@ -41,6 +41,7 @@ await t.test('valid conditions work', async t => {
     `r => (r[opts.column] || r.id).eq(1)`,
     `r => (r.absent ?? r.id).eq(1)`,
     `r => r.name === undefined ? r.id.eq(2) : r.id.eq(1)`,
+    `r => void 0 === r.name ? r.id.eq(2) : r.id.eq(1)`,
     `r => 'name' in r ? r.id.eq(1) : r.id.eq(2)`,
     `r => { const cs = [r.id.eq(1)]; if (cs.length === 0 || no) return r.id.gt(0); return cs[0] }`,
     `r => { var id = r.id, paid = r.paid; return yes ? id.eq(1) : paid }`,
