@@ -60,14 +60,14 @@ async function keysOf(...args: Parameters<typeof splitKeys>): Promise<Uint8Array
   return all
 }
 
-for (const [regions, version, pieces] of [
-  [256, 2, 0],
-  [257, 4, 2],
+for (const [regions, pieces] of [
+  [256, 0],
+  [257, 2],
 ] as const)
-  t.test(`a backup of ${regions} regions has format version ${version}`, async t => {
+  t.test(`a backup of ${regions} regions has format version 4, and ${pieces} pieces`, async t => {
     const { storage, backup } = await backUp(t, regions)
     const stored = JSON.parse(String(await storage.read(`${backup.folder.name}/manifest.json`))) as { version: number }
-    t.strictSame([stored.version, backup.manifest.pieces?.length ?? 0], [version, pieces])
+    t.strictSame([stored.version, backup.manifest.pieces?.length ?? 0], [4, pieces])
     t.has(await listBackups(storage), [{ status: 'complete', rows: regions * filesPerRegion * rowsPerFile }])
   })
 
