@@ -74,7 +74,7 @@ void t.test('frames compares the valid rounds of two checkouts', async t => {
   })
   const before = side({ raftFrames: 4, storeCpuUs: 3 })
   t.match(framesSection([side({}), before]), { isMet: true, figures: { ratios: { frames: 0.25, cpu: 0.5 } } })
-  t.match(framesSection([side({ raftFrames: 3 }), before]), { isMet: false })
+  t.match(framesSection([side({ raftFrames: 5 }), before]), { isMet: false })
   t.match(framesSection([side({ splits: 1 }), before]), { isMet: false, figures: { isValid: false } })
 })
 

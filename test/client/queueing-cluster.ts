@@ -125,8 +125,13 @@ export class QueueingCluster {
     }
     if (name === 'KvGet')
       return { errors: [], rows: PackedRows.of([]), commitTs: [], keysRead: (request as Requests['KvGet']).keys.length }
-    if (name === 'KvPrewrite')
-      return { errors: [], minCommitTs: (request as Requests['KvPrewrite']).minCommitTs, onePcCommitTs: 0n }
+    if (name === 'KvPrewrite') {
+      // A prewrite that carries its reads commits in one phase, as on a real store without conflicts.
+      const { minCommitTs, startTs, readTs } = request as Requests['KvPrewrite']
+      return readTs === undefined
+        ? { errors: [], minCommitTs, onePcCommitTs: 0n }
+        : { errors: [], minCommitTs: 0n, onePcCommitTs: startTs + 1n }
+    }
     if (name === 'KvPessimisticLock') {
       const { keys } = request as Requests['KvPessimisticLock']
       return { errors: [], locked: keys.map(() => ({ value: utf8('v'), exists: true })) }

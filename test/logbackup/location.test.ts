@@ -337,7 +337,7 @@ t.test("a task of br log writes only beside its cluster's backupmeta, and not be
     settings.maxFlushIntervalMs = 2_500
     await c.pd.tso(1)
     bucket.files.set('backupmeta', backupmeta(c.pd.clusterId!))
-    const client = connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe })
+    const client = connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe, allowV1Keys: true })
     const metaFiles = (): number => [...bucket.files.keys()].filter(path => path.endsWith('.meta')).length
     const directories = [new Map(), new Map([['backupmeta', backupmeta(c.pd.clusterId! ^ 1n)]]), new Map(bucket.files)]
     for (const [at, files] of (directories as Files[]).entries()) {

@@ -291,7 +291,7 @@ const keys = keysOfTask('pitr')
 const tableKey = (id: number, rest = ''): Uint8Array =>
   Uint8Array.of(0x74, 0x80, 0, 0, 0, 0, 0, id >> 8, id, ...utf8(rest))
 const tidbClient = (c: Cluster): ReturnType<Cluster['client']> =>
-  connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe })
+  connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe, allowV1Keys: true })
 
 async function startBrTask(c: Cluster): Promise<Ts> {
   const startTs = await c.pd.tso(1)

@@ -1,4 +1,4 @@
-/** Loads of karst's client on stores that only take time. A store without reports stands for one before 0.7.0. */
+/** Loads of karst's client on stores that only take time. */
 import type { KarstClient } from '../../../src/client/client.js'
 import { OverloadedError, TimeoutError } from '../../../src/client/errors.js'
 import { WindowSize } from '../../../src/client/flow/window-size.js'
@@ -24,7 +24,7 @@ const workloads: Record<string, { requests: number; call: (client: KarstClient) 
       ),
   },
   'transactions of five steps': {
-    requests: 6,
+    requests: 5,
     call: client =>
       client.transact(
         async txn => {
@@ -302,7 +302,7 @@ export const windowLoads: Loads = {
     const [store, client] = [cluster.stores[0], cluster.client()]
     store.delayMs = () => 1_200
     await cluster.closedLoop(2, 1_000, () => client.raw.get('k'))
-    Object.assign(store, { delayMs: () => 1, costMs: () => 25 / 6 })
+    Object.assign(store, { delayMs: () => 1, costMs: () => 25 / 5 })
     const outcomes = cluster.offer(100, 0, 12_000, () => workloads['transactions of five steps']!.call(client))
     await cluster.advance(15_000)
     return { succeeded: [succeeded(outcomes), '>=', 250] }
