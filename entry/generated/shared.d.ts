@@ -6100,6 +6100,8 @@ declare class ScanHolds {
 }
 /** One iteration of a scan or query. */
 declare class ScanHold {
+    /** Set by a transaction that must know when the program receives each row of a page (plain-reads.ts). */
+    onTake: (() => void) | undefined;
     /** Call it as soon as the scan's timestamp is known. */
     begin(source: {
         readonly calls: HoldingClient;
@@ -6107,6 +6109,8 @@ declare class ScanHold {
     }): void;
     /** The scan has sent a request, or the program has taken a row. A scan that counted as abandoned is held again. */
     touch(): void;
+    /** The program takes the next row from an iterator. */
+    take(): void;
     end(): void;
 }
 
@@ -6475,6 +6479,8 @@ interface OpenScan {
     onRow(name: string, isWhole: boolean): void;
     /** It has shown the keys that `isShown` accepts, present or absent. It may show those that `isAhead` accepts later. */
     onKeys(isShown: (name: string) => boolean, isAhead?: (name: string) => boolean): void;
+    /** It returns a page. The program can lock a key before it takes that key's row, so `onTake` is called as it takes each. */
+    onPage(onTake: (at: number) => void): void;
 }
 /** All keys are wire keys. The transaction's write buffer bounds the collections beside the read set. */
 declare class PlainReads {
@@ -6496,7 +6502,7 @@ declare class PlainReads {
     /** The write is buffered, so reads return it from now on. */
     onWritten(key: Uint8Array): void;
     /** Call it when the scan or query takes its copy of the write buffer. */
-    beginScan(): OpenScan;
+    beginScan(hold: Pick<ScanHold, 'onTake'>): OpenScan;
     /** Records a scan. */
     scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, open: OpenScan): AsyncGenerator<Row[], void, undefined>;
     /** The keys that were written when their last read was from the snapshot, and that were locked after it. */

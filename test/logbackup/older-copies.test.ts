@@ -75,7 +75,11 @@ class Scene {
   async put(): Promise<void> {
     const key = `t${this.#rows++}`
     if (this.kind === 'karst backup') return void (await put(this.c, key))
-    const client = connectFrom(this.c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe, allowV1Keys: true })
+    const client = connectFrom(this.c.env, ['pd-1:2379'], {
+      pdTimeoutMs: 10_000,
+      keyspace: 0xfffffe,
+      allowV1Keys: true,
+    })
     await client.transact(txn => Promise.resolve(txn.put(encodeBytes(utf8(key)), 'v')))
   }
 
