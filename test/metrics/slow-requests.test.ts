@@ -160,7 +160,10 @@ t.test('explain: true returns the waterfall with the reply', t =>
     })
     const { value, waterfall } = await client.begin().get('t', { explain: true })
     t.same([value, waterfall?.versionsSkipped], [undefined, 1])
-    t.equal(await refusalOf(client.raw.get('k', { explain: 1 as unknown as true })), 'explain must be true or false')
+    t.equal(
+      await refusalOf(client.raw.get('k', { explain: 1 as unknown as true })),
+      'the option explain must be true or false, not a number',
+    )
   }),
 )
 
