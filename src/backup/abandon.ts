@@ -72,14 +72,8 @@ export async function abandonRestore(
   // A log may have written to any transactional keyspace.
   const logRanges = record.point === undefined ? [] : destroyableRanges
   await state.whileOwn(async () => {
-    for (const space of contents.spaces) {
-      await state.confirm()
-      await deleteSpace(state.fenced, space)
-    }
-    for (const range of logRanges) {
-      await state.confirm()
-      await destroyRange(state.fenced.router, link.pd, range, link.timeoutMs)
-    }
+    for (const space of contents.spaces) await deleteSpace(state.fenced, space)
+    for (const range of logRanges) await destroyRange(state.fenced.router, link.pd, range, link.timeoutMs)
   })
   const emptied = [
     ...contents.spaces.map(({ kind, prefix }) => [kind, prefixRange(prefix)] as const),

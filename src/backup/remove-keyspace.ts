@@ -8,9 +8,10 @@
 import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError } from '../client/errors.js'
 import { restoreLost } from '../meta/files/restore-record.js'
-import { incarnationOf, removalRuns } from '../meta/keyspace-restores.js'
+import { incarnationOf } from '../meta/keyspace-restores.js'
 import { keyspaceRanges } from '../meta/keyspaces.js'
 import type { Registry } from '../meta/registry.js'
+import { removalRunOf } from '../meta/restore-machine.js'
 import type { KeyspaceInfo } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { ClusterLink } from './cluster-link.js'
@@ -75,7 +76,7 @@ export async function removeKeyspace(
 ): Promise<void> {
   const { id, name } = keyspace
   // A later restore may fill the same number, and a late destruction must not reach its rows.
-  const fenced = link.forRestore(() => removalRuns + id)
+  const fenced = link.forRestore(() => removalRunOf(id))
   const { pd, router } = fenced
   const [raw, txn] = keyspaceRanges(id)
   if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)

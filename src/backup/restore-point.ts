@@ -8,8 +8,10 @@
  */
 import { destroyRange } from '../client/destroy-range.js'
 import type { KeyRange } from '../common/keys/key-range.js'
+import { tsZero } from '../common/keys/ts-codec.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
-import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
+import type { PointRecord } from '../meta/files/restore-record.js'
+import { clusterPhaseOf, pointAfter, resumes } from '../meta/restore-machine.js'
 import type { Ts } from '../common/ids.js'
 import { chainOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
@@ -69,7 +71,10 @@ export async function restorePoint(
   const restore = await Restore.open(link, chain, options, { log, base, toTs })
   await checkKeyView(link, chain.at(-1)!.manifest)
   const earlier = await restore.state.read()
-  const isResumed = isSamePoint(earlier, { log, base, toTs })
+  const isResumed = resumes(
+    { clusterId: log.checkpoint.clusterId, name: base.name, ts: String(toTs), point: {} },
+    earlier,
+  )
   if (!isResumed) await restore.checkEmpty(earlier, true)
 
   const startedMs = link.router.nowMs
@@ -93,7 +98,7 @@ export async function restorePoint(
   if (!isResumed) await restore.checkStillEmpty(true)
   return await restore.whileUnfinished(async () => {
     if (isResumed) await steps.checkUnchanged('the restore was interrupted', isIntact ? pauseTs : undefined)
-    if (!isIntact) await steps.prepare()
+    await steps.prepare()
     const warnings = await steps.restoreBase(isResumed, destructions)
     const baseDoneMs = link.router.nowMs
     const replayed = await steps.replay(destructions)
@@ -142,12 +147,6 @@ async function failAtHole(log: Point['log'], error: unknown): Promise<never> {
   throw new BackupError(error.code, `${error.message}. The log can restore ${texts.join(', and ')}`, { cause: error })
 }
 
-const isSamePoint = (record: RestoreRecord | undefined, { log, base, toTs }: Point): boolean =>
-  record?.point !== undefined &&
-  record.clusterId === log.checkpoint.clusterId &&
-  record.name === base.name &&
-  record.ts === String(toTs)
-
 /** The owner of the barrier that PD sets for a client that raises the safe point. */
 const externalCollector = 'gc_worker'
 
@@ -166,19 +165,19 @@ class PointRestore {
   }
 
   async prepare(): Promise<void> {
-    const { pd } = this.link
+    if (clusterPhaseOf(this.#point) !== 'clearing') return
     await this.#destroy(destroyableRanges)
-    const pauseTs = await pd.tso(1)
+    const pauseTs = await this.link.pd.tso(1)
     await this.link.pdWrites.setGcBarrier(gcPauseBarrier(gcPauseOwners.karst, pauseTs))
-    await this.record({ pauseTs: String(pauseTs) })
+    await this.record(pointAfter(this.#point, { pauseTs }))
   }
 
   /** Restores the base without the ranges that were destroyed after it, unless that is done. @returns warnings */
   async restoreBase(isResumed: boolean, destructions: Destructions): Promise<readonly string[]> {
-    if (this.#point.nextTs !== undefined) return []
+    if (clusterPhaseOf(this.#point) !== 'base') return []
     const { warnings } = await this.restore.restoreData(isResumed)
     await this.#destroy(destroyableRanges.flatMap(range => destructions.within(range)))
-    await this.record({ ...this.#point, nextTs: '0' })
+    await this.record(pointAfter(this.#point, { nextTs: tsZero }))
     return warnings
   }
 
@@ -195,7 +194,7 @@ class PointRestore {
     const changes = await replayLog({ ...this.interval, files }, destructions, {
       write: round => writeChanges(link, round, { lanes: tasks.lanes, pace: size => tasks.pace(size) }),
       onRound: async ({ files: count, nextTs }) => {
-        if (nextTs !== undefined) await this.record({ ...this.#point, nextTs: String(nextTs) })
+        if (nextTs !== undefined) await this.record(pointAfter(this.#point, { nextTs }))
         done = count
         await tasks.pace(0)
       },
@@ -229,10 +228,7 @@ class PointRestore {
     if (ranges.length === 0) return
     const { router, pd, timeoutMs } = this.link
     await this.restore.state.seal()
-    await inLanes(ranges.values(), this.options.concurrency, async range => {
-      await this.restore.state.confirm()
-      await destroyRange(router, pd, range, timeoutMs)
-    })
+    await inLanes(ranges.values(), this.options.concurrency, range => destroyRange(router, pd, range, timeoutMs))
     await this.restore.state.seal()
   }
 }

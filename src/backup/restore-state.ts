@@ -9,6 +9,7 @@ import type { Ts } from '../common/ids.js'
 import { gcPauseOwners } from '../meta/files/gc-pause.js'
 import { parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
+import { displacedText } from '../meta/restore-machine.js'
 import { shellWord } from '../common/shell.js'
 import { isFenceRefusal } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
@@ -28,10 +29,7 @@ export const locationArguments = (storage: BackupStorage): string =>
 
 export class DisplacedError extends BackupError {
   constructor() {
-    super(
-      'TargetMismatch',
-      'another `karst backup` command has taken over or ended this restore. Run only one at a time',
-    )
+    super('TargetMismatch', displacedText)
   }
 }
 
@@ -136,7 +134,6 @@ export class RestoreState {
 
   /** Ends the restore, after the command's last write. */
   async clear(): Promise<void> {
-    await this.confirm()
     await this.seal()
     await this.unmark()
   }

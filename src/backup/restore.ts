@@ -5,6 +5,7 @@ import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-r
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import { keyspaceIdOf } from '../meta/keyspaces.js'
+import { resumes } from '../meta/restore-machine.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { backupFolders, chainOf } from './catalog.js'
 import type { Backup } from './catalog.js'
@@ -254,14 +255,9 @@ export class Restore {
 
   /** Marks the target as unfinished. @returns whether it was marked for this backup before */
   async begin(): Promise<boolean> {
-    const { clusterId, ts } = this.#backup.manifest
+    const { folder, manifest } = this.#backup
     const earlier = await this.state.read()
-    if (
-      earlier?.clusterId === clusterId &&
-      earlier.ts === ts &&
-      earlier.point === undefined &&
-      earlier.keyspace === this.#options.keyspace
-    ) {
+    if (earlier && resumes({ ...manifest, name: folder.name, keyspace: this.#options.keyspace }, earlier)) {
       this.#hasNeighbours = earlier.hasNeighbours === true
       await this.claim(earlier.firstTs)
       return true
@@ -328,7 +324,6 @@ export class Restore {
    */
   async finish(writtenTs: Ts): Promise<readonly string[]> {
     const { withMetadata, withWithdrawnGrants = false, keyspace } = this.#options
-    await this.state.confirm()
     // Stores refuse older snapshots of a keyspace with a history of its own. After a restore to a point, the safe point does that.
     const own = this.record.point === undefined ? this.registry.keyspaces : []
     const histories = this.#hasNeighbours ? own : ['all' as const, ...own]

@@ -45,94 +45,104 @@ export interface RestoreJob {
   readonly steps: number
   /** The log's changes up to here are written. */
   readonly replayedTs: string
-  /** The command has written all rows, so its delayed writes are refused too. */
-  readonly isWritten?: boolean
 }
 
-export interface KeyspaceRestore {
-  /** The name that the keyspace gets at the end. */
+interface Restore {
+  /** The number that gets the rows, and the name that it gets at the end. */
+  readonly id: number
   readonly name: string
-  /** Identifies the command that works on the restore. PD and the stores refuse any other. 0: the restore is being abandoned. */
+  /** Identifies the command that works on the restore. PD and the stores refuse any other. */
   readonly run: number
   readonly hasRaw: boolean
-  /** Absent once the restore has finished. */
-  readonly job?: RestoreJob | undefined
+}
+
+export interface UnfinishedRestore extends Restore {
+  /** `written`: the command has written all rows, so its delayed writes are refused too. */
+  readonly phase: 'writing' | 'written' | 'abandoning'
+  readonly job: RestoreJob
   /** The keyspace that PD has disabled for the last step, and enables again if the restore stops there. */
   readonly closedId?: number | undefined
-  readonly finishedTs?: string | undefined
-  /** What a finished restore has restored, as `pointOf` returns it. */
+}
+
+export interface FinishedRestore extends Restore {
+  readonly phase: 'restored'
+  readonly finishedTs: Ts
+  /** What it has restored, as `pointOf` returns it. */
   readonly point?: string | undefined
-  /** The keyspace that had the name until then. */
+  /** The keyspace that had the name until then, and the first in the line of those that have replaced each other. */
   readonly replacedId?: number | undefined
-  /** The first in the line of keyspaces that have replaced each other. */
   readonly originId?: number | undefined
 }
 
-/** The `restoreRun` of any command that removes a keyspace is this plus the keyspace's number. The runs of restores are lower. */
-export const removalRuns = 2 ** 49
+type KeyspaceRestore = UnfinishedRestore | FinishedRestore
 
 export const restoreLengthMax = 4_096
 
-const isDecimal = (value: unknown): boolean => typeof value === 'string' && /^\d{1,20}$/.test(value)
+const isDecimal = (value: unknown): value is string => typeof value === 'string' && /^\d{1,20}$/.test(value)
 
-const isJob = (job: unknown): boolean =>
+const isJob = (job: unknown): job is Record<string, unknown> =>
   isObject(job) &&
   restoreModes.some(mode => mode === job['mode']) &&
   ['location', 'flags', 'backup', 'source'].every(field => typeof job[field] === 'string') &&
   ['clusterId', 'pointTs', 'beganTs', 'replayedTs'].every(field => isDecimal(job[field])) &&
   Number.isSafeInteger(job['steps'])
 
-/** @returns undefined if the text is not such an entry */
-export function parseKeyspaceRestore(text: string | undefined): KeyspaceRestore | undefined {
-  const parsed = parseJson(text ?? '')
-  if (!parsed.ok || !isObject(parsed.value)) return undefined
-  const { name, run, job, finishedTs } = parsed.value
-  const isValid =
-    typeof name === 'string' && Number.isSafeInteger(run) && (job === undefined ? isDecimal(finishedTs) : isJob(job))
-  return isValid ? (parsed.value as unknown as KeyspaceRestore) : undefined
+/** An entry has no field for its phase. A finished one lacks `job`, and the run of an abandoned one is 0. */
+export function restoreChange({ id, ...restore }: KeyspaceRestore): RegistryChange & { readonly value: string } {
+  const { phase, ...fields } = restore
+  const stored =
+    restore.phase === 'restored'
+      ? { finishedTs: String(restore.finishedTs) }
+      : { run: phase === 'abandoning' ? 0 : restore.run, job: { ...restore.job, isWritten: phase === 'written' } }
+  return { table: 'restores', key: String(id), value: JSON.stringify({ ...fields, ...stored }) }
 }
 
-export const restoreChange = (id: number, restore: KeyspaceRestore | undefined): RegistryChange => ({
-  table: 'restores',
-  key: String(id),
-  value: restore && JSON.stringify(restore),
-})
+/** @returns undefined if the text is not such an entry */
+export function parseKeyspaceRestore(id: number, text: string): KeyspaceRestore | undefined {
+  const parsed = parseJson(text)
+  const fields = parsed.ok && isObject(parsed.value) ? parsed.value : {}
+  const { name, run, job, finishedTs } = fields
+  if (typeof name !== 'string' || !Number.isSafeInteger(run)) return undefined
+  if (job === undefined && isDecimal(finishedTs))
+    return { ...fields, id, phase: 'restored', finishedTs: BigInt(finishedTs) } as FinishedRestore
+  if (!isJob(job)) return undefined
+  const phase = Number(run) <= 0 ? 'abandoning' : job['isWritten'] === true ? 'written' : 'writing'
+  return { ...fields, id, phase } as UnfinishedRestore
+}
 
 /** Keyed by the registry, so nodes that share a process share no state. */
-const indexes = new WeakMap<Registry, { readonly index: ReadonlyMap<number, KeyspaceRestore>; readonly at: number }>()
+const indexes = new WeakMap<Registry, { readonly all: readonly KeyspaceRestore[]; readonly at: number }>()
 
-export function restoresOf(registry: Registry): ReadonlyMap<number, KeyspaceRestore> {
+function restoresOf(registry: Registry): readonly KeyspaceRestore[] {
   const [known, at] = [indexes.get(registry), registry.revisionOf('restores')]
-  if (known?.at === at) return known.index
-  const index = new Map<number, KeyspaceRestore>()
-  for (const [key, value] of registry.table('restores')) {
-    const restore = parseKeyspaceRestore(value)
-    if (restore !== undefined) index.set(Number(key), restore)
-  }
-  indexes.set(registry, { index, at })
-  return index
-}
-
-/** Changes when a restore of the keyspace or of the cluster may have given a number other rows. */
-export const incarnationOf = (registry: Registry, id: number): string =>
-  `${historyStartOf(registry, id).beganTs}/${restoresOf(registry).get(id)?.job?.beganTs ?? ''}`
-
-export interface UnfinishedRestore extends KeyspaceRestore {
-  readonly id: number
-  readonly job: RestoreJob
+  if (known?.at === at) return known.all
+  const all = [...registry.table('restores')].flatMap(([key, text]) => parseKeyspaceRestore(Number(key), text) ?? [])
+  indexes.set(registry, { all, at })
+  return all
 }
 
 export const unfinishedRestores = (registry: Registry): UnfinishedRestore[] =>
-  [...restoresOf(registry)].flatMap(([id, { job, ...rest }]) => (job === undefined ? [] : { ...rest, id, job }))
+  restoresOf(registry).filter(one => one.phase !== 'restored')
+export const finishedRestores = (registry: Registry): FinishedRestore[] =>
+  restoresOf(registry).filter(one => one.phase === 'restored')
+export const unfinishedOf = (registry: Registry, id: number): UnfinishedRestore | undefined =>
+  unfinishedRestores(registry).find(one => one.id === id)
+export const finishedOf = (registry: Registry, id: number): FinishedRestore | undefined =>
+  finishedRestores(registry).find(one => one.id === id)
 
-export const abandonCommand = ({ name, job }: Omit<UnfinishedRestore, 'id'>): string =>
+/** Changes when a restore of the keyspace or of the cluster may have given a number other rows. */
+export const incarnationOf = (registry: Registry, id: number): string =>
+  `${historyStartOf(registry, id).beganTs}/${unfinishedOf(registry, id)?.job.beganTs ?? ''}`
+
+export const abandonCommand = ({ name, job }: UnfinishedRestore): string =>
   `\`karst backup abandon ${job.location} --keyspace ${shellWord(name)}\``
 
-export function unfinishedKeyspaceText(restore: Omit<UnfinishedRestore, 'id'>): string {
-  const { name, run, job, closedId } = restore
+export function unfinishedKeyspaceText(restore: UnfinishedRestore): string {
+  const { name, phase, job, closedId } = restore
   const { mode, location, flags, backup, source, pointTs, hasLog } = job
   const abandon = abandonCommand(restore)
-  if (run === 0) return `the restore of keyspace "${name}" is being abandoned. If that is not running, run ${abandon}`
+  if (phase === 'abandoning')
+    return `the restore of keyspace "${name}" is being abandoned. If that is not running, run ${abandon}`
   const point = hasLog ? ` --to ${pointTs}` : ''
   const flag = { copy: ` --as ${shellWord(name)}`, replace: ' --replace', fill: '' }[mode]
   const closed = closedId === undefined ? '' : `. The present keyspace "${name}" is disabled until you do either`
@@ -146,12 +156,11 @@ export function unfinishedKeyspaceText(restore: Omit<UnfinishedRestore, 'id'>): 
 export const pointOf = ({ clusterId, source, pointTs }: RestoreJob): string => `${clusterId}/${source}/${pointTs}`
 
 /** Keyspaces with the same origin are versions of one tenant's rows. */
-export const originOf = (registry: Registry, id: number): number => restoresOf(registry).get(id)?.originId ?? id
+export const originOf = (registry: Registry, id: number): number => finishedOf(registry, id)?.originId ?? id
 
 /** For a disabled keyspace whose name has moved to another number. Enabling it would not help its clients. */
 export function lostNameText(registry: Registry, { id, name, state }: Keyspace): string | undefined {
-  const restores = restoresOf(registry)
-  const lost = (restores.get(id) ?? [...restores.values()].find(({ originId }) => originId === id))?.name
+  const lost = (finishedOf(registry, id) ?? finishedRestores(registry).find(({ originId }) => originId === id))?.name
   return state === 'disabled' && lost !== undefined && lost !== name
     ? `keyspace "${lost}" no longer has the number ${id}, which is now the disabled keyspace "${name}": connect again`
     : undefined
@@ -186,10 +195,10 @@ export const movedGrants = (registry: Registry, fromId: number, toId: number): R
     keyspace === fromId ? [grantChange(name, fromId, undefined), grantChange(name, toId, access)] : [],
   )
 
-const finishedAfter = (registry: Registry, ts: Ts): (KeyspaceRestore & { readonly id: number })[] =>
-  [...restoresOf(registry)]
-    .flatMap(([id, restore]) => (BigInt(restore.finishedTs ?? 0) > ts ? { ...restore, id } : []))
-    .sort((left, right) => Number(BigInt(right.finishedTs!) - BigInt(left.finishedTs!)))
+const finishedAfter = (registry: Registry, ts: Ts): FinishedRestore[] =>
+  finishedRestores(registry)
+    .filter(({ finishedTs }) => finishedTs > ts)
+    .sort((left, right) => Number(right.finishedTs - left.finishedTs))
 
 /**
  * The registry for a backup that has the rows of `ts`. A keyspace whose restore finished later may have only some of its rows there, so

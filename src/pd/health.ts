@@ -1,7 +1,7 @@
 import type { RegionId, StoreId } from '../common/ids.js'
 import { keepsVote } from '../common/cluster/region.js'
 import type { PeerRef } from '../common/cluster/region.js'
-import { parseRestoreRecord, restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
+import { markOf, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { unfinishedKeyspaceText, unfinishedRestores } from '../meta/keyspace-restores.js'
 import type { KnownProblem, ProblemKind } from '../meta/problems.js'
@@ -266,7 +266,7 @@ export class Health {
   }
 
   #restoreProblems(): readonly KnownProblem[] {
-    const record = parseRestoreRecord(this.#port.state().etcd.history.get(restoreRecordKey)?.value)
+    const record = markOf(this.#port.state())
     const ofKeyspaces = unfinishedRestores(this.#port.state().registry).map(unfinishedKeyspaceText)
     const text = [...(record === undefined ? [] : [unfinishedRestoreText(record)]), ...ofKeyspaces].join('; ')
     return text === '' ? [] : [{ kind: 'restore-unfinished', subject: 0, text }]

@@ -42,8 +42,16 @@ t.test('a client is not advised to enable a keyspace that a restore is replacing
   const job = { ...texts, clusterId: '1', pointTs: '1', beganTs: '2', replayedTs: '0', steps: 0 } as RestoreJob
   const shop = { ...defaultKeyspace, id: 5, name: 'shop', state: 'disabled' } as const
   const textWith = (mode: RestoreJob['mode'], closedId?: number): string => {
-    const restore = { name: 'shop', run: 7, hasRaw: true, job: { ...job, mode }, closedId }
-    return closedText(Registry.of(1, [keyspaceChange(shop), restoreChange(6, restore)]), shop)
+    const restore = {
+      id: 6,
+      phase: 'written',
+      name: 'shop',
+      run: 7,
+      hasRaw: true,
+      job: { ...job, mode },
+      closedId,
+    } as const
+    return closedText(Registry.of(1, [keyspaceChange(shop), restoreChange(restore)]), shop)
   }
   for (const text of [textWith('replace', 5), textWith('fill')])
     t.equal(text, 'keyspace "shop" (5) is disabled while a restore replaces it: connect again when that has finished')

@@ -1,8 +1,8 @@
 /** A command's hold on the restore of a keyspace. PD keeps the record (meta/keyspace-restores.ts). */
 import { errorText } from '../../common/error-text.js'
 import type { Ts } from '../../common/ids.js'
-import { restoresOf } from '../../meta/keyspace-restores.js'
-import type { KeyspaceRestore, RestoreJob, UnfinishedRestore } from '../../meta/keyspace-restores.js'
+import { restoreChange, unfinishedOf } from '../../meta/keyspace-restores.js'
+import type { RestoreJob, UnfinishedRestore } from '../../meta/keyspace-restores.js'
 import { keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import { PdRefusedError } from '../../pd/api.js'
@@ -12,17 +12,23 @@ import { drainRestores } from '../drain.js'
 import { BackupError } from '../errors.js'
 import { fetchRegistry } from '../registry.js'
 
-type Unfinished = KeyspaceRestore & { readonly job: RestoreJob }
-
 export class Claim {
-  /** The number that gets the rows; 0 until `begin` or `resume`. */
-  id = 0
-  record: Unfinished
+  record: UnfinishedRestore
   readonly #link: ClusterLink
 
-  constructor(link: ClusterLink, record: Omit<Unfinished, 'run'>) {
+  constructor(link: ClusterLink, record: Pick<UnfinishedRestore, 'name' | 'hasRaw' | 'job'>) {
     this.#link = link
-    this.record = { ...record, run: 1 + Buffer.from(link.env.random.bytes(6)).readUIntBE(0, 6) }
+    this.record = {
+      ...record,
+      id: 0,
+      phase: 'writing',
+      run: 1 + Buffer.from(link.env.random.bytes(6)).readUIntBE(0, 6),
+    }
+  }
+
+  /** The number that gets the rows; 0 until `begin` or `resume`. */
+  get id(): number {
+    return this.record.id
   }
 
   /** Fails if the cluster cannot begin this restore. */
@@ -33,18 +39,15 @@ export class Claim {
   /** @param wantedId  the number to keep if that is safe, or 0 */
   async begin(wantedId: number, config: Keyspace['config']): Promise<void> {
     const { id, ts } = await this.#send('begin', wantedId, config)
-    this.id = id
-    this.#change({ beganTs: String(ts) })
+    this.#change({ beganTs: String(ts) }, { id })
   }
 
   /** Takes over from the command that had the restore. */
   async resume({ id, job: { beganTs } }: UnfinishedRestore): Promise<void> {
-    this.id = id
-    this.#change({ beganTs })
+    this.#change({ beganTs }, { id })
     await this.#send('resume')
     // That command may have gone on until now. If a third has taken over, the next request fails.
-    const { job } = restoresOf(await fetchRegistry(this.#link)).get(id) ?? {}
-    if (job !== undefined) this.#change(job)
+    this.#change(unfinishedOf(await fetchRegistry(this.#link), id)?.job ?? {})
   }
 
   /** Records the progress. @returns a timestamp for the next write, which is above those of all earlier ones */
@@ -55,7 +58,7 @@ export class Claim {
 
   /** Voids this command's own delayed requests, such as attempts that have timed out. It cannot write afterwards. */
   async seal(): Promise<void> {
-    this.#change({ isWritten: true })
+    this.#change({}, { phase: 'written' })
     await this.#send('advance')
     await this.drain()
   }
@@ -70,13 +73,14 @@ export class Claim {
     await this.#send('finish')
   }
 
-  #change(fields: Partial<RestoreJob>): void {
-    this.record = { ...this.record, job: { ...this.record.job, ...fields } }
+  #change(job: Partial<RestoreJob>, fields: Partial<UnfinishedRestore> = {}): void {
+    this.record = { ...this.record, ...fields, job: { ...this.record.job, ...job } }
   }
 
   async #send(action: string, id = this.id, config = {}): Promise<Responses['RestoreKeyspace']> {
+    const restore = restoreChange(this.record).value
     try {
-      return await this.#link.callPd('RestoreKeyspace', { action, id, restore: JSON.stringify(this.record), config })
+      return await this.#link.callPd('RestoreKeyspace', { action, id, restore, config })
     } catch (cause) {
       if (!(cause instanceof PdRefusedError)) throw cause
       throw new BackupError('TargetMismatch', errorText(cause.error), { cause })

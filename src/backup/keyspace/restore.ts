@@ -10,7 +10,8 @@ import type { Ts } from '../../common/ids.js'
 import { shellWord } from '../../common/shell.js'
 import { unfinishedRestoreText } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
-import { abandonCommand, restoresOf, unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { abandonCommand, finishedOf, unfinishedKeyspaceText } from '../../meta/keyspace-restores.js'
+import { unfinishedOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import type { RestoreJob, RestoreMode, UnfinishedRestore } from '../../meta/keyspace-restores.js'
 import { defaultKeyspace, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
@@ -64,22 +65,16 @@ const wantsLatest = ({ to, name }: KeyspaceOptions): boolean => to === 'latest' 
 /** The same command resumes its restore, even if the location has got a later point or a newer backup since. */
 function resumedOptions(earlier: UnfinishedRestore, mode: RestoreMode, options: KeyspaceOptions): KeyspaceOptions {
   const { job } = earlier
+  const isSameJob = earlier.phase !== 'abandoning' && job.mode === mode && job.source === options.keyspace
   // The caller refuses it then, unless the newest point is still that of the restore.
-  if (
-    earlier.run !== 0 &&
-    job.mode === mode &&
-    job.source === options.keyspace &&
-    wantsLatest(options) &&
-    !job.isLatest
-  )
-    return options
+  if (isSameJob && wantsLatest(options) && !job.isLatest) return options
   const { to, name = job.backup } = options
   const ts = BigInt(job.pointTs) as Ts
   const isSamePoint =
     to === undefined
       ? !job.hasLog || (mode !== 'fill' && options.name === undefined)
       : job.hasLog && (to === 'latest' || (to.fromTs <= ts && ts <= to.toTs))
-  if (earlier.run === 0 || !isSamePoint || job.mode !== mode || job.source !== options.keyspace || job.backup !== name)
+  if (!isSameJob || !isSamePoint || job.backup !== name)
     throw new BackupError('RestoreUnfinished', unfinishedKeyspaceText(earlier))
   return { ...options, name, to: job.hasLog ? { fromTs: ts, toTs: ts } : undefined }
 }
@@ -222,12 +217,12 @@ class KeyspaceRestore {
   async #adviceAfter(error: unknown): Promise<string> {
     const { id, record } = this.#claim
     const registry = await fetchRegistry(this.link).catch(() => undefined)
-    const stored = registry === undefined ? record : restoresOf(registry).get(id)
-    if (stored === undefined) return `the restore of keyspace "${record.name}" was abandoned`
-    if (stored.job === undefined) return `the restore of keyspace "${record.name}" has finished, so do not run it again`
+    const stored = registry === undefined ? record : unfinishedOf(registry, id)
+    const end = registry && finishedOf(registry, id) ? 'has finished, so do not run it again' : 'was abandoned'
+    if (stored === undefined) return `the restore of keyspace "${record.name}" ${end}`
     return error instanceof FinalError
       ? `this restore cannot finish. Delete its rows with ${abandonCommand(record)}`
-      : unfinishedKeyspaceText({ ...stored, job: stored.job })
+      : unfinishedKeyspaceText(stored)
   }
 
   get #isOwnCluster(): boolean {
@@ -274,7 +269,7 @@ class KeyspaceRestore {
     const { backup, contents, pointTs, keyspace: original } = this.source
     const registry = await fetchRegistry(this.link)
     const { id, name, state } = keyspacesOf(registry).byId(this.#claim.id)!
-    const { replacedId, hasRaw } = restoresOf(registry).get(id) ?? {}
+    const { replacedId, hasRaw } = finishedOf(registry, id) ?? {}
     const replaced = replacedId === undefined ? undefined : keyspacesOf(registry).byId(replacedId)
     const notes = [
       state === 'disabled' &&
@@ -371,7 +366,7 @@ export async function restoreToAbandon(
 /** Deletes the rows of an unfinished restore. No client could write there. @returns warnings */
 export async function abandonKeyspace(link: ClusterLink, { id, name, job }: UnfinishedRestore): Promise<string[]> {
   const registry = await fetchRegistry(link)
-  if (restoresOf(registry).get(id)?.job?.beganTs !== job.beganTs)
+  if (unfinishedOf(registry, id)?.job.beganTs !== job.beganTs)
     throw new BackupError('NoRestore', `the restore of keyspace "${name}" has ended meanwhile. Nothing was changed`)
   const warnings: string[] = []
   await removeKeyspace(link, keyspacesOf(registry).byId(id)!, {

@@ -2,7 +2,7 @@
  * Changes of PD's replicated state. They are found by comparing states, so the text of a request, which may hold anything,
  * never enters the history.
  */
-import { restoresOf } from '../../meta/keyspace-restores.js'
+import { unfinishedOf } from '../../meta/keyspace-restores.js'
 import { keyspacesOf } from '../../meta/keyspaces.js'
 import type { StoreId } from '../../common/ids.js'
 import { bundlesJson, placementDigest } from '../../pd/core/rules/placement-json.js'
@@ -150,7 +150,7 @@ const keyspaces: Watch = {
     const keyspace = keyspacesOf(node.state.registry).byId(Number(subject))
     if (keyspace === undefined) return undefined
     const { name, state } = keyspace
-    if (restoresOf(node.state.registry).get(keyspace.id)?.job !== undefined)
+    if (unfinishedOf(node.state.registry, keyspace.id) !== undefined)
       return info('config-keyspace', `keyspace ${name} (${subject}) is being restored`)
     const text = `keyspace ${name} (${subject}) ${state === 'tombstone' ? 'is a tombstone' : `was ${state}`}`
     return (state === 'enabled' ? info : warn)('config-keyspace', text)

@@ -37,14 +37,7 @@ export interface PointRecord {
   readonly nextTs?: string
 }
 
-const fields = [
-  'clusterId',
-  'ts',
-  'name',
-  'location',
-  'firstTs',
-  'run',
-] as const satisfies readonly (keyof RestoreRecord)[]
+const fields: readonly (keyof RestoreRecord)[] = ['clusterId', 'ts', 'name', 'location', 'firstTs', 'run']
 
 /** @returns undefined if the bytes are not a restore record */
 export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord | undefined {
@@ -57,6 +50,11 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   const { prefixes, ...rest } = value
   return (Array.isArray(prefixes) && prefixes.every(isPrefix) ? value : rest) as unknown as RestoreRecord
 }
+
+/** The record in PD's state. */
+export const markOf = (state: { readonly etcd: { readonly history: EtcdKeys } }): RestoreRecord | undefined =>
+  parseRestoreRecord(state.etcd.history.get(restoreRecordKey)?.value)
+type EtcdKeys = Pick<ReadonlyMap<string, { readonly value: Uint8Array }>, 'get'>
 
 const isPrefix = (text: unknown): boolean => typeof text === 'string' && text !== '' && fromHex(text) !== undefined
 

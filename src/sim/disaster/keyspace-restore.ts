@@ -9,7 +9,7 @@ import type { KeyspaceOptions } from '../../backup/keyspace/restore.js'
 import { fetchRegistry } from '../../backup/registry.js'
 import type { KarstClient } from '../../client/client.js'
 import type { Ts } from '../../common/ids.js'
-import { restoresOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { finishedRestores, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import type { RestoreMode } from '../../meta/keyspace-restores.js'
 import { connectFrom } from '../cluster/connect-from.js'
 import { pause } from '../cluster/drill.js'
@@ -67,9 +67,7 @@ export class KeyspaceRestores {
     const { world } = site
     const sinceTs = await world.now()
     const finishedId = async (link: ClusterLink): Promise<number | undefined> =>
-      [...restoresOf(await fetchRegistry(link))].find(
-        ([, { name, finishedTs = 0 }]) => name === plan.name && BigInt(finishedTs) > sinceTs,
-      )?.[0]
+      finishedRestores(await fetchRegistry(link)).find(one => one.name === plan.name && one.finishedTs > sinceTs)?.id
     const finish = async (link: ClusterLink): Promise<number> => {
       for (;;) {
         const id = await finishedId(link)

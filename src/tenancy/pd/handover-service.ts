@@ -5,25 +5,17 @@ import type { StoreId, Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { restoreRecordKey } from '../../meta/files/restore-record.js'
+import { markOf } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
-import {
-  isReplacedName,
-  originOf,
-  parseKeyspaceRestore,
-  pointOf,
-  restoreChange,
-  restoreLengthMax,
-  restoresOf,
-  unfinishedKeyspaceText,
-  unfinishedRestores,
-} from '../../meta/keyspace-restores.js'
-import type { KeyspaceRestore, UnfinishedRestore } from '../../meta/keyspace-restores.js'
+import { finishedOf, isReplacedName, originOf, parseKeyspaceRestore, pointOf } from '../../meta/keyspace-restores.js'
+import { restoreChange, restoreLengthMax, unfinishedOf } from '../../meta/keyspace-restores.js'
+import { unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import type { UnfinishedRestore } from '../../meta/keyspace-restores.js'
 import { keyspaceChange, keyspaceIdMax, keyspacesOf, noKeyspaceText } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import type { Registry, RegistryChange } from '../../meta/registry.js'
-import { beginChanges, exchangeChanges, finishChanges, reopenChanges } from '../../pd/core/keyspace-handover.js'
-import type { Moment } from '../../pd/core/keyspace-handover.js'
+import * as machine from '../../meta/restore-machine.js'
+import type { Planned } from '../../meta/restore-machine.js'
 import { configured, nameProblem } from '../../pd/core/keyspace-rules.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
@@ -33,31 +25,25 @@ import type { Delivery, RegistryService } from './registry-service.js'
 
 type Request = Requests['RestoreKeyspace']
 type Response = RpcResult<'RestoreKeyspace'>
-type Planned = Result<readonly RegistryChange[], ServerError>
-/** Plans a handover. @param holder  the keyspace that has the name now */
-type Handover = (registry: Registry, holder: Keyspace | undefined, moment: Moment) => Planned | Promise<Planned>
+type Delivered = Result<Delivery, ServerError>
+type Move = (ts: Ts) => Planned | Promise<Planned>
 
 interface Steps {
-  /** Runs before each change. false: the handover has been made */
-  readonly check: (registry: Registry, holder: Keyspace | undefined) => Result<boolean, ServerError>
+  /** Runs before each change. @param holder  has the name now @returns how to move the name; undefined if it has moved */
+  readonly check: (registry: Registry, holder: Keyspace | undefined) => Result<Move | undefined, ServerError>
   /** @returns changes to commit with the disabling of the holder */
-  readonly onClose: (registry: Registry, holderId: number) => RegistryChange[]
-  readonly plan: Handover
+  readonly onClose: (holderId: number) => RegistryChange[]
 }
 
 /** For this long after a restore, a command with a relative point is taken for a repetition of it. */
 const repeatMs = 3_600_000
 
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
-const displaced = invalid('another `karst backup` command has taken over or ended this restore. Run only one at a time')
 const needsStores = (name: string, storeIds: readonly StoreId[]): Result<never, ServerError> =>
   invalid(
     `store ${storeIds.join(', ')} does not respond, and could go on serving the present rows of keyspace "${name}". Start it, or ` +
       'remove it from the cluster, and try again',
   )
-
-const ownRestore = (registry: Registry, id: number, run: number): UnfinishedRestore | undefined =>
-  unfinishedRestores(registry).find(one => one.id === id && one.run === run)
 
 export class HandoverService {
   readonly #node: MemberNode
@@ -77,71 +63,61 @@ export class HandoverService {
     },
   }
 
-  async #serve(request: Request): Promise<Response> {
-    const { action, id } = request
-    const restore = request.restore.length > restoreLengthMax ? undefined : parseKeyspaceRestore(request.restore)
-    if (restore?.job === undefined || restore.run <= 0)
+  async #serve({ action, id, restore, config }: Request): Promise<Response> {
+    const sent = restore.length > restoreLengthMax ? undefined : parseKeyspaceRestore(id, restore)
+    if (sent?.phase !== 'writing' && sent?.phase !== 'written')
       return invalid(`the restore's record is malformed, or has over ${restoreLengthMax} characters`)
-    if (action === 'check') return await this.#check(restore)
-    if (action === 'begin') return await this.#begin(request, restore)
-    if (action === 'resume') return await this.#resume(id, restore)
-    if (action === 'advance') return await this.#advance(id, restore)
-    if (action === 'finish') return await this.#finish(id, restore)
-    return invalid('the action must be check, begin, resume, advance or finish')
+    if (action === 'check') return await this.#check(sent)
+    if (action === 'begin') return await this.#begin(sent, config)
+    if (action === 'advance') return await this.#advance(sent)
+    if (action === 'finish') return await this.#finish(sent)
+    if (action !== 'resume') return invalid('the action must be check, begin, resume, advance or finish')
+    const resumed = await this.#registry.change(registry => machine.resume(registry, sent))
+    return resumed.ok ? ok({ id, ts: tsZero }) : resumed
   }
 
   /** Refuses a new restore that could not begin, or could not finish as things are. It changes nothing. */
-  async #check(restore: KeyspaceRestore): Promise<Response> {
-    const { name, job } = restore
-    const probed = await this.#registry.change(registry => {
-      const obstacle = job!.mode === 'fill' ? undefined : this.#beginObstacle(registry, restore)
-      return obstacle === undefined ? ok([]) : invalid(obstacle)
-    })
+  async #check(sent: UnfinishedRestore): Promise<Response> {
+    const { name, job } = sent
+    const probed = await this.#registry.change(registry =>
+      job.mode === 'fill' ? ok([]) : this.#mayBegin(registry, sent),
+    )
     if (!probed.ok) return probed
-    const holder = keyspacesOf(this.#node.state.registry).byName(name)
     const { unconfirmed } = probed.value
-    return job!.mode === 'replace' && holder !== undefined && unconfirmed.length > 0
-      ? needsStores(name, unconfirmed)
-      : ok({ id: 0, ts: tsZero })
+    const needsAll = job.mode === 'replace' && keyspacesOf(this.#node.state.registry).byName(name) !== undefined
+    return needsAll && unconfirmed.length > 0 ? needsStores(name, unconfirmed) : ok({ id: 0, ts: tsZero })
   }
 
-  async #moment(): Promise<Result<Moment, ServerError>> {
-    const issued = await this.#registry.timestamp()
-    return issued.ok ? ok({ ts: issued.value, now: Math.floor(physicalOf(issued.value) / 1_000) }) : issued
-  }
-
-  async #begin({ id: wantedId, config }: Request, restore: KeyspaceRestore): Promise<Response> {
-    const begun = { id: 0, ts: tsZero }
+  /** @param sent  has the number to keep if that is safe, or 0 */
+  async #begin(sent: UnfinishedRestore, config: Keyspace['config']): Promise<Response> {
+    let begun = { id: 0, ts: tsZero }
     const delivered = await this.#registry.change(async registry => {
-      const earlier = unfinishedRestores(registry).find(({ name }) => name === restore.name)
+      const earlier = unfinishedRestores(registry).find(({ name }) => name === sent.name)
       if (earlier !== undefined) {
-        Object.assign(begun, { id: earlier.id, ts: BigInt(earlier.job.beganTs) })
-        return earlier.run === restore.run ? ok([]) : invalid(unfinishedKeyspaceText(earlier))
+        begun = { id: earlier.id, ts: BigInt(earlier.job.beganTs) as Ts }
+        return earlier.run === sent.run ? ok([]) : invalid(unfinishedKeyspaceText(earlier))
       }
       const checked = configured({}, { config, deletedSettings: [] })
       if (!checked.ok) return invalid(checked.error)
-      const obstacle = this.#beginObstacle(registry, restore)
-      if (obstacle !== undefined) return invalid(obstacle)
-      const id = await this.#numberFor(registry, restore.name, wantedId)
+      const allowed = this.#mayBegin(registry, sent)
+      const id = allowed.ok ? await this.#numberFor(registry, sent.name, sent.id) : allowed
       if (!id.ok) return id
-      const moment = await this.#moment()
-      if (!moment.ok) return moment
-      Object.assign(begun, { id: id.value, ts: moment.value.ts })
-      return ok(beginChanges(registry, id.value, restore, checked.value, moment.value))
+      const issued = await this.#registry.timestamp()
+      if (!issued.ok) return issued
+      begun = { id: id.value, ts: issued.value }
+      return machine.begin(registry, { ...sent, id: id.value }, checked.value, issued.value)
     })
     return delivered.ok ? ok(begun) : delivered
   }
 
-  #beginObstacle(registry: Registry, restore: KeyspaceRestore): string | undefined {
-    if ((this.#node.state.etcd.history.get(restoreRecordKey)?.value.length ?? 0) > 0)
-      return 'a restore is unfinished: finish or abandon it before you restore a keyspace'
-    const holder = keyspacesOf(registry).byName(restore.name)
+  #mayBegin(registry: Registry, sent: UnfinishedRestore): Planned {
+    const holder = keyspacesOf(registry).byName(sent.name)
     const nowMs = this.#node.leadership?.timestamps.clockMs ?? 0
-    return (
-      nameProblem(restore.name) ??
-      (holder && repetitionText(registry, restore, holder, nowMs)) ??
-      holderObstacle(restore, holder)
-    )
+    const obstacle =
+      (markOf(this.#node.state) && 'a restore is unfinished: finish or abandon it before you restore a keyspace') ??
+      nameProblem(sent.name) ??
+      (holder && (repetitionText(registry, sent, holder, nowMs) ?? holderObstacle(sent, holder)))
+    return obstacle === undefined ? ok([]) : invalid(obstacle)
   }
 
   /** Clients may still have a number. So one is kept only if it was that of a keyspace with this name, or was never used. */
@@ -157,77 +133,55 @@ export class HandoverService {
     return used.value.size === 0 ? ok(wantedId) : await this.#numbers.free()
   }
 
-  /** The caller takes the restore over, and reads its progress afterwards. */
-  async #resume(id: number, { run, job }: KeyspaceRestore): Promise<Response> {
-    const delivered = await this.#registry.change(registry => {
-      const stored = restoresOf(registry).get(id)
-      if (stored?.job?.beganTs !== job!.beganTs || stored.run === 0) return displaced
-      const isWritten = stored.run === run && stored.job.isWritten === true
-      const resumed = { ...stored, run, job: { ...stored.job, location: job!.location, flags: job!.flags, isWritten } }
-      // The last step closes the present keyspace again, and may be minutes away.
-      return ok(reopenChanges(registry, id, resumed))
-    })
-    return delivered.ok ? ok({ id, ts: tsZero }) : delivered
-  }
-
   /** Records the progress, and issues a timestamp. So a command that was displaced has none above those of its successor. */
-  async #advance(id: number, restore: KeyspaceRestore): Promise<Response> {
-    const changeIn = (registry: Registry): RegistryChange =>
-      restoreChange(id, { ...restore, closedId: restoresOf(registry).get(id)?.closedId })
-    const isNew = (registry: Registry): boolean =>
-      registry.table('restores').get(String(id)) !== changeIn(registry).value
+  async #advance(sent: UnfinishedRestore): Promise<Response> {
     let ts = tsZero
     const plan = async (registry: Registry): Promise<Planned> => {
-      const stored = ownRestore(registry, id, restore.run)
-      // An earlier step is that of a delayed request.
-      if (stored === undefined || stored.job.steps > restore.job!.steps) return displaced
-      if (stored.job.isWritten === true && restore.job!.isWritten !== true) return displaced
       const issued = await this.#registry.timestamp()
       if (issued.ok) ts = issued.value
-      return issued.ok ? ok(isNew(registry) ? [changeIn(registry)] : []) : issued
+      return issued.ok ? machine.advance(registry, sent) : issued
     }
+    const foreseen = machine.advance(this.#node.state.registry, sent)
     // A rebuilt PD takes the progress from the stores.
-    const done = await (isNew(this.#node.state.registry) ? this.#registry.change(plan) : this.#registry.commit(plan))
-    return done.ok ? ok({ id, ts }) : done
+    const done = await this.#registry[foreseen.ok && foreseen.value.length === 0 ? 'commit' : 'change'](plan)
+    return done.ok ? ok({ id: sent.id, ts }) : done
   }
 
-  async #finish(id: number, restore: KeyspaceRestore): Promise<Response> {
-    const { name, run } = restore
+  async #finish(sent: UnfinishedRestore): Promise<Response> {
+    const { id, name, run } = sent
     const delivered = await this.#handOver(name, id, {
       check: (registry, holder) => {
-        const stored = restoresOf(registry).get(id)
-        if (stored?.run !== run) return displaced
-        const obstacle = stored.job && holderObstacle(stored, holder)
-        return obstacle === undefined ? ok(stored.job !== undefined) : invalid(obstacle)
+        const due = machine.toFinish(registry, sent)
+        if (!due.ok) return due
+        const own = due.value
+        if (own === undefined) return ok(undefined)
+        const obstacle = holder && holderObstacle(own, holder)
+        if (obstacle !== undefined) return invalid(obstacle)
+        return ok(async ts => {
+          const used = holder && own.job.mode === 'fill' ? await this.#numbers.used([holder.id]) : undefined
+          if (used?.ok === false) return used
+          return ok(machine.finish(registry, own, holder && { ...holder, isUnused: used?.value.size === 0 }, ts))
+        })
       },
-      onClose: (registry, closedId) => [restoreChange(id, { ...restoresOf(registry).get(id)!, closedId })],
-      plan: async (registry, holder, moment) => {
-        const own = ownRestore(registry, id, run)!
-        const used = holder !== undefined && own.job.mode === 'fill' ? await this.#numbers.used([holder.id]) : undefined
-        if (used?.ok === false) return used
-        return ok(finishChanges(registry, own, holder && { ...holder, isUnused: used?.value.size === 0 }, moment))
-      },
+      onClose: closedId => [restoreChange({ ...unfinishedOf(this.#node.state.registry, id)!, closedId })],
     })
-    if (!delivered.ok) {
-      // An earlier leader may have disabled it.
-      await this.#registry.change(registry => {
-        const stored = restoresOf(registry).get(id)
-        return ok(stored?.run === run && stored.closedId !== undefined ? reopenChanges(registry, id, stored) : [])
-      })
-      return delivered
-    }
-    const finishedTs = restoresOf(this.#node.state.registry).get(id)?.finishedTs
-    return finishedTs === undefined ? displaced : ok({ id, ts: BigInt(finishedTs) as Ts })
+    if (delivered.ok) return ok({ id, ts: finishedOf(this.#node.state.registry, id)?.finishedTs ?? tsZero })
+    // An earlier leader may have disabled it.
+    await this.#registry.change(registry => {
+      const stored = unfinishedOf(registry, id)
+      return ok(stored?.run === run && stored.closedId !== undefined ? machine.reopened(registry, stored) : [])
+    })
+    return delivered
   }
 
   /** Gives the name to the disabled keyspace with this number, which gives its own name to the present holder. */
-  async exchange(name: string, id: number): Promise<Result<Delivery, ServerError>> {
+  async exchange(name: string, id: number): Promise<Delivered> {
     let closedId: number | undefined
     const delivered = await this.#handOver(name, id, {
       check: (registry, holder) => {
         const other = keyspacesOf(registry).byId(id)
         if (holder === undefined) return invalid(noKeyspaceText(name))
-        if (holder === other) return ok(false)
+        if (holder === other) return ok(undefined)
         // A backup lacks the records of restores, so at a restored site only the name shows what was replaced.
         const isNamedSo = other !== undefined && isReplacedName(registry, other.name, name)
         if (other === undefined || (originOf(registry, id) !== originOf(registry, holder.id) && !isNamedSo))
@@ -238,14 +192,12 @@ export class HandoverService {
         if (other.state !== 'disabled')
           return invalid(`keyspace "${other.name}" must be disabled to take the place of "${name}"`)
         const obstacle = replacementObstacle(holder)
-        return obstacle === undefined ? ok(true) : invalid(obstacle)
+        return obstacle ? invalid(obstacle) : ok(ts => ok(machine.exchange(registry, holder, other, ts)))
       },
-      onClose: (_registry, holderId) => {
+      onClose: holderId => {
         closedId = holderId
         return []
       },
-      plan: (registry, holder, moment) =>
-        ok(exchangeChanges(registry, holder!, keyspacesOf(registry).byId(id)!, moment)),
     })
     if (!delivered.ok && closedId !== undefined)
       await this.#registry.change(registry => {
@@ -260,15 +212,15 @@ export class HandoverService {
    * Disables the keyspace that has the name, waits until every store refuses it, and commits the plan. So no client writes to it once
    * its successor is open. If that fails, the caller must enable the keyspace again.
    */
-  async #handOver(name: string, toId: number, { check, onClose, plan }: Steps): Promise<Result<Delivery, ServerError>> {
+  async #handOver(name: string, toId: number, { check, onClose }: Steps): Promise<Delivered> {
     const service = this.#registry
     const holderIn = (registry: Registry): Keyspace | undefined => keyspacesOf(registry).byName(name)
-    const change = (step: Handover): Promise<Result<Delivery, ServerError>> =>
+    const change = (step: (registry: Registry, ts: Ts, move: Move) => ReturnType<Move>): Promise<Delivered> =>
       service.change(async registry => {
-        const isDue = check(registry, holderIn(registry))
-        if (!isDue.ok || !isDue.value) return isDue.ok ? ok([]) : isDue
-        const moment = await this.#moment()
-        return moment.ok ? await step(registry, holderIn(registry), moment.value) : moment
+        const due = check(registry, holderIn(registry))
+        if (!due.ok || due.value === undefined) return due.ok ? ok([]) : due
+        const issued = await this.#registry.timestamp()
+        return issued.ok ? await step(registry, issued.value, due.value) : issued
       })
     const probed = await change(() => ok([]))
     const first = holderIn(this.#node.state.registry)
@@ -281,27 +233,26 @@ export class HandoverService {
     const refusal = wasWritable ? await service.guard(pair) : undefined
     if (refusal !== undefined) return err(refusal)
 
-    const closed = await change((registry, holder, { now }) =>
-      ok(
-        holder?.state === 'enabled'
-          ? [keyspaceChange({ ...holder, state: 'disabled', stateChangedAt: now }), ...onClose(registry, holder.id)]
-          : [],
-      ),
-    )
+    const closed = await change((registry, ts) => {
+      const holder = holderIn(registry)
+      const disabled = { state: 'disabled', stateChangedAt: machine.secondsOf(ts) } as const
+      return ok(holder?.state === 'enabled' ? [keyspaceChange({ ...holder, ...disabled }), ...onClose(holder.id)] : [])
+    })
     if (!closed.ok) return closed
-    const moved = await change((registry, holder, moment) => {
-      if (holder === undefined) return plan(registry, holder, moment)
+    const moved = await change((registry, ts, move) => {
+      const holder = holderIn(registry)
+      if (holder === undefined) return move(ts)
       if (closed.value.unconfirmed.length > 0) return needsStores(name, closed.value.unconfirmed)
       const isUnguarded = isWritable(registry) && !wasWritable
       return holder.state === 'enabled' || holder.id !== first?.id || isUnguarded
         ? err({ kind: 'ServerIsBusy', reason: `keyspace "${name}" was changed meanwhile`, backoffMs: 200 })
-        : plan(registry, holder, moment)
+        : move(ts)
     })
     return this.#settled(moved)
   }
 
   /** Makes the caller repeat its request until the stores have the new history. */
-  #settled(delivered: Result<Delivery, ServerError>): Result<Delivery, ServerError> {
+  #settled(delivered: Delivered): Delivered {
     if (!delivered.ok) return delivered
     const { leadership } = this.#node
     if (leadership === undefined) return err(this.#node.notLeader())
@@ -314,15 +265,15 @@ export class HandoverService {
 /** A command that was interrupted after its last step is run again. A second replacement would take back the commits since. */
 function repetitionText(
   registry: Registry,
-  { name, job }: KeyspaceRestore,
+  sent: UnfinishedRestore,
   holder: Keyspace,
   nowMs: number,
 ): string | undefined {
-  const { finishedTs, point, replacedId } = restoresOf(registry).get(holder.id) ?? {}
-  if (finishedTs === undefined || job!.mode !== 'replace' || job!.isAgain) return undefined
-  const finishedMs = physicalOf(BigInt(finishedTs) as Ts)
-  const isSame = point === pointOf(job!)
-  if (!isSame && !(job!.isRelative && nowMs - finishedMs < repeatMs)) return undefined
+  const { name, job } = sent
+  const { finishedTs, point, replacedId } = finishedOf(registry, holder.id) ?? {}
+  if (finishedTs === undefined || job.mode !== 'replace' || job.isAgain) return undefined
+  const [finishedMs, isSame] = [physicalOf(finishedTs), point === pointOf(job)]
+  if (!isSame && !(job.isRelative && nowMs - finishedMs < repeatMs)) return undefined
   const replaced = replacedId === undefined ? undefined : keyspacesOf(registry).byId(replacedId)
   const undo =
     replaced?.state === 'disabled' ? `, and \`karst ctl keyspace exchange ${name} ${replaced.name}\` undoes it` : ''
@@ -341,10 +292,9 @@ function replacementObstacle({ id, name, state }: Keyspace): string | undefined 
 }
 
 /** Why a restore cannot take its name from the keyspace that has it. */
-function holderObstacle({ name, job }: KeyspaceRestore, holder: Keyspace | undefined): string | undefined {
-  if (holder === undefined) return undefined
-  if (job!.mode === 'copy') return `keyspace already exists: "${name}"`
-  if (job!.mode === 'fill' && holder.state === 'enabled')
+function holderObstacle({ name, job }: UnfinishedRestore, holder: Keyspace): string | undefined {
+  if (job.mode === 'copy') return `keyspace already exists: "${name}"`
+  if (job.mode === 'fill' && holder.state === 'enabled')
     return `keyspace "${name}" is enabled. Disable it, and run the command again`
   return replacementObstacle(holder)
 }

@@ -1,22 +1,13 @@
 /** PD's requests for named keyspaces (docs/design/keyspaces.md). The HTTP and gRPC APIs are translations of these. */
-import { grantChange, grantedNames } from '../../meta/grants.js'
-import { guardChange } from '../../meta/guards.js'
-import {
-  incarnationOf,
-  restoreChange,
-  restoresOf,
-  unfinishedKeyspaceText,
-  unfinishedRestores,
-} from '../../meta/keyspace-restores.js'
+import { unfinishedKeyspaceText, unfinishedOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace, Keyspaces } from '../../meta/keyspaces.js'
-import type { Registry } from '../../meta/registry.js'
 import type { ServerError } from '../../common/errors.js'
-import { restoreLost, restoreRecordKey } from '../../meta/files/restore-record.js'
+import { markOf } from '../../meta/files/restore-record.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { firstHistory, historyChange } from '../../meta/histories.js'
-import { reopenChanges } from '../../pd/core/keyspace-handover.js'
+import { lateRemoval, operate } from '../../meta/restore-machine.js'
 import { changedKeyspace, createdKeyspace } from '../../pd/core/keyspace-rules.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
@@ -30,31 +21,6 @@ type Change = Requests['ChangeKeyspace']
 
 const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
-const restoringText = 'a restore is unfinished: finish or abandon it before you remove a keyspace'
-
-/** Refuses a step of a removal that comes too late. It notices a restore in between only if the request names an incarnation. */
-function lateRefusal(
-  { action, name, id, incarnation }: Change,
-  registry: Registry,
-): Result<never, ServerError> | undefined {
-  if (action !== 'beginRemoval' && action !== 'finishRemoval') return undefined
-  const refusal = (reason: string): Result<never, ServerError> => err({ ...restoreLost, reason })
-  const keyspaces = keyspacesOf(registry)
-  const keyspace = id === undefined ? keyspaces.byName(name) : keyspaces.byId(id)
-  const finished = `another command has finished the removal of keyspace "${name}"`
-  if (keyspace?.state === 'removed') return action === 'beginRemoval' ? refusal(finished) : undefined
-  if (keyspace !== undefined && incarnation !== undefined && incarnation !== incarnationOf(registry, keyspace.id))
-    return refusal(
-      `a restore has changed keyspace "${name}" since this command began, so it was not removed. Another removal would delete the ` +
-        'rows that it has now',
-    )
-  if (action === 'beginRemoval') return undefined
-  // `beginRemoval` sets the run of an unfinished restore to 0.
-  const restore = keyspace && restoresOf(registry).get(keyspace.id)
-  return keyspace?.name === name && keyspace.state === 'tombstone' && (restore?.job === undefined || restore.run === 0)
-    ? undefined
-    : refusal(`${finished}, or it has not begun`)
-}
 
 function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
   if (name !== undefined) return { keyspaces: [keyspaces.byName(name) ?? []].flat(), nextId: undefined }
@@ -95,7 +61,7 @@ export class KeyspaceService {
     }
     const made: { keyspace?: Keyspace; isNew?: boolean } = {}
     const delivered = await this.#registry.change(async registry => {
-      const late = lateRefusal(change, registry)
+      const late = lateRemoval(registry, change)
       if (late !== undefined) return late
       const keyspaces = keyspacesOf(registry)
       const planned = await this.#plan(keyspaces, change)
@@ -103,31 +69,16 @@ export class KeyspaceService {
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       // A restore of the cluster may be filling this keyspace, and begins its history only at the end.
-      const isRemoval = change.action === 'beginRemoval' || change.action === 'finishRemoval'
-      if (isRemoval && made.isNew && this.#isRestoring) return invalid(restoringText)
-      const restore = restoresOf(registry).get(keyspace.id)
-      if (change.action === 'beginRemoval' && restore?.job !== undefined)
-        return ok(reopenChanges(registry, keyspace.id, { ...restore, run: 0 }))
-      // Once the operator has chosen a state, no restore may change it back.
-      const released = [...restoresOf(registry)].flatMap(([id, { closedId, ...rest }]) =>
-        closedId === keyspace.id && change.action !== 'configure' ? restoreChange(id, rest) : [],
-      )
-      if (!made.isNew) return ok(released)
+      const verb = { create: 'create', beginRemoval: 'remove', finishRemoval: 'remove' }[change.action]
+      if (verb !== undefined && (made.isNew || change.action === 'beginRemoval') && markOf(this.#node.state))
+        return invalid(`a restore is unfinished: finish or abandon it before you ${verb} a keyspace`)
       const isNamesake = ({ name }: Keyspace): boolean => name === keyspace.name
-      if (change.action === 'create' && change.id === undefined && [...keyspaces.closed.values()].some(isNamesake)) {
-        // The consumers of the removed keyspace of this name must not continue here.
-        const began = await this.#registry.timestamp()
-        if (!began.ok) return began
-        return ok([keyspaceChange(keyspace), historyChange(keyspace.id, { ...firstHistory, beganTs: began.value })])
-      }
-      if (keyspace.state !== 'removed') return ok([keyspaceChange(keyspace), ...released])
-      return ok([
-        // The number of an abandoned restore stays that of the name which it was to get, so that the next restore can keep it.
-        keyspaceChange(restore?.job === undefined ? keyspace : { ...keyspace, name: restore.name }),
-        ...grantedNames(registry, keyspace.id).map(name => grantChange(name, keyspace.id, undefined)),
-        { ...guardChange(keyspace.id, undefined), value: undefined },
-        ...(restore === undefined ? [] : [restoreChange(keyspace.id, undefined)]),
-      ])
+      if (change.action !== 'create' || change.id !== undefined || ![...keyspaces.closed.values()].some(isNamesake))
+        return ok(operate(registry, change.action, keyspace))
+      // The consumers of the removed keyspace of this name must not continue here.
+      const began = await this.#registry.timestamp()
+      if (!began.ok) return began
+      return ok([keyspaceChange(keyspace), historyChange(keyspace.id, { ...firstHistory, beganTs: began.value })])
     })
     if (!delivered.ok) return delivered
     const keyspace = made.keyspace!
@@ -145,21 +96,16 @@ export class KeyspaceService {
     return ok({ keyspace, unconfirmedStoreIds: delivered.value.unconfirmed })
   }
 
-  get #isRestoring(): boolean {
-    return (this.#node.state.etcd.history.get(restoreRecordKey)?.value.length ?? 0) > 0
-  }
-
   /** A store that still served the keyspace could write to it behind the deletion. */
   async #removalObstacle(change: Change): Promise<Result<never, ServerError> | undefined> {
     const delivered = await this.#registry.change(registry => {
       const changed = changedKeyspace(keyspacesOf(registry), change, 0)
-      return lateRefusal(change, registry) ?? (changed.ok ? ok([]) : invalid(changed.error))
+      return lateRemoval(registry, change) ?? (changed.ok ? ok([]) : invalid(changed.error))
     })
     if (!delivered.ok) return delivered
-    if (this.#isRestoring) return invalid(restoringText)
     const { unconfirmed } = delivered.value
     // No store has served the number of an unfinished restore to the clients of its name.
-    return unconfirmed.length === 0 || unfinishedRestores(this.#node.state.registry).some(({ id }) => id === change.id)
+    return unconfirmed.length === 0 || unfinishedOf(this.#node.state.registry, change.id ?? 0)
       ? undefined
       : invalid(
           `store ${unconfirmed.join(', ')} has not confirmed that keyspace "${change.name}" is disabled. Start it, or remove it from ` +
@@ -179,7 +125,6 @@ export class KeyspaceService {
     const created = createdKeyspace(keyspaces, change, now)
     if (!created.ok) return invalid(created.error)
     if (!this.#node.state.isBootstrapped) return invalid('the cluster has no store yet: start one first')
-    if (this.#isRestoring) return invalid('a restore is unfinished: finish or abandon it before you create a keyspace')
     const restore = unfinishedRestores(this.#node.state.registry).find(({ name }) => name === change.name)
     if (restore !== undefined) return invalid(unfinishedKeyspaceText(restore))
     const id = change.id === undefined ? await this.#numbers.free() : ok(change.id)

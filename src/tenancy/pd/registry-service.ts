@@ -7,7 +7,8 @@
  */
 import { guardChange, guardedSince, isGuarded } from '../../meta/guards.js'
 import { registryLengthMax } from '../../meta/registry.js'
-import type { Registry, RegistryChange } from '../../meta/registry.js'
+import type { Registry } from '../../meta/registry.js'
+import type { Planned } from '../../meta/restore-machine.js'
 import type { ServerError } from '../../common/errors.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
@@ -22,7 +23,6 @@ import type { HandlersOf, RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses, RpcName } from '../../wire/messages.js'
 import { ChannelCache } from '../../transport/outgoing/channel-cache.js'
 
-type Planned = Result<readonly RegistryChange[], ServerError>
 /** Decides on the changes. No other change is made between its call and their commit. It must not throw. */
 export type RegistryPlan = (registry: Registry) => Planned | Promise<Planned>
 

@@ -2,9 +2,8 @@
 import type { ServerError } from '../../common/errors.js'
 import { utf8 } from '../../common/encoding/bytes.js'
 import { err, ok } from '../../common/result.js'
-import { parseRestoreRecord, restoreLost, restoreRecordKey, runNumberOf } from '../../meta/files/restore-record.js'
-import { removalRuns, unfinishedRestores } from '../../meta/keyspace-restores.js'
-import { keyspacesOf } from '../../meta/keyspaces.js'
+import { markOf, restoreLost, restoreRecordKey } from '../../meta/files/restore-record.js'
+import { mayWrite } from '../../meta/restore-machine.js'
 import { etcdErrorOf } from '../../pd/backup-handlers.js'
 import { CompareTarget } from '../../pd/core/etcd/types.js'
 import { compareOf, putOp } from '../../pd/etcd/operations.js'
@@ -78,17 +77,8 @@ export class PdRestoreFence {
   /** It reads after a quorum round, so a leader that was paused cannot admit a command that its successor has replaced. */
   async #refusalOf(run: number): Promise<ServerError | undefined> {
     const obstacle = this.#obstacle ?? (await this.#node.etcd.sync().then(() => this.#obstacle, etcdErrorOf))
-    if (obstacle !== undefined) return obstacle
-    const { etcd, registry } = this.#node.state
-    const record = parseRestoreRecord(etcd.history.get(restoreRecordKey)?.value)
-    const restores = unfinishedRestores(registry)
-    const removedId = run - removalRuns
-    const mayWrite =
-      (record !== undefined && runNumberOf(record) === run) ||
-      restores.some(one => one.run === run && one.job.isWritten !== true) ||
-      (keyspacesOf(registry).byId(removedId)?.state === 'tombstone' &&
-        !restores.some(one => one.id === removedId && one.run !== 0))
-    return mayWrite ? undefined : restoreLost
+    const { state } = this.#node
+    return obstacle ?? (mayWrite(markOf(state), state.registry, run) ? undefined : restoreLost)
   }
 
   /** The key stays when the restore ends. Its revision so never returns to one that a delayed request names. */

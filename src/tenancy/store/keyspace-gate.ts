@@ -8,7 +8,7 @@
  * For a restored keyspace it also refuses snapshots from before the restore.
  */
 import { firstReadTimes } from '../../meta/histories.js'
-import { lostNameText, restoresOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
+import { lostNameText, unfinishedOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import { keyspaceIdOf, keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import type { Registry, RegistrySource } from '../../meta/registry.js'
@@ -35,10 +35,8 @@ export function closedText(registry: Registry, { id, name, state }: Keyspace): s
 }
 
 function restoreText(registry: Registry, keyspace: Keyspace): string | undefined {
-  const own = restoresOf(registry).get(keyspace.id)
-  return own?.job === undefined
-    ? lostNameText(registry, keyspace)
-    : `keyspace "${own.name}" (${keyspace.id}) is being restored`
+  const own = unfinishedOf(registry, keyspace.id)
+  return own ? `keyspace "${own.name}" (${keyspace.id}) is being restored` : lostNameText(registry, keyspace)
 }
 
 /** A range that covers several keyspaces passes over the removed ones, which have no rows. */
