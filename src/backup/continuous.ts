@@ -46,6 +46,8 @@ export interface TaskStatus extends BaseCheck {
   readonly baseTs?: string | null
   /** For `karst backup`: whether the log writes each file once. */
   readonly isWriteOnce?: boolean
+  /** Whether the log has a key. Absent if the task cannot be read. */
+  readonly isEncrypted?: boolean
 }
 
 type Control = Responses['ControlLogBackup']
@@ -88,6 +90,7 @@ function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
     problems: problemsOf(response),
     hasEnded,
     ...(endCause !== undefined && { endCause }),
+    ...(definition !== undefined && { isEncrypted: (definition.logKey ?? definition.keys) !== undefined }),
     ...(name === continuousTaskName && { isWriteOnce: task.publication !== undefined }),
     ...(name === continuousTaskName &&
       baseTs !== undefined &&

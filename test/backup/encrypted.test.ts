@@ -1,6 +1,6 @@
 /** `karst backup --key-file`. */
 import { createHash } from 'node:crypto'
-import { copyFileSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { copyFileSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { createBackup } from '../../src/backup/create.js'
@@ -8,7 +8,6 @@ import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { EncryptedStorage, FileSealer, isEncryptedFile } from '../../src/backup/storage/encrypted.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { readKeyFile } from '../../src/security/encryption/master-key.js'
-import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { sharedKarst } from '../cli/kit.js'
 import { filesIn, filesWith, newKeyFile } from '../security/encryption/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -139,9 +138,9 @@ await t.test('a continuous backup is encrypted, and is listed, verified, restore
 
   t.match(await keyed('list'), { logs: [{ name: log, status: 'restorable' }] })
   t.match(await keyed('verify'), { logs: [{ name: log }] })
-  t.match(await backupAt(place, 'prune', '--keep', '1ms', '--key-file', otherFile), { code: 'WrongKey' })
+  t.match(await backupAt(place, 'prune', '--keep', '1ms', '--yes', '--key-file', otherFile), { code: 'WrongKey' })
   const before = filesIn(place).size
-  t.match(await keyed('prune', '--keep', '1ms'), { backups: { length: 1 } })
+  t.match(await keyed('prune', '--keep', '1ms', '--yes'), { backups: { length: 1 } })
   t.ok(filesIn(place).size < before)
   const later = await startCluster({ stores: 1 })
   t.teardown(() => later.close())
@@ -165,7 +164,7 @@ await t.test('a continuous backup is encrypted, and is listed, verified, restore
   t.match(await keyed('verify'), { code: 'ChecksumMismatch', message: path })
 })
 
-await t.test('a plaintext backup of an encrypted cluster gets a warning', async t => {
+await t.test('an encrypted cluster begins a plaintext location only if that is asked for', async t => {
   const cluster = await startCluster({
     stores: 1,
     dataDir: join(root, 'encrypted'),
@@ -176,10 +175,17 @@ await t.test('a plaintext backup of an encrypted cluster gets a warning', async 
     },
   })
   t.teardown(() => cluster.close())
-  const { pd } = cluster.client()
-  await waitFor('a heartbeat', patienceMs, async () => (await pd.getHealth()).stores[0]?.stats.conditions?.[0])
-  const create = async (name: string, address: string, ...args: string[]): Promise<unknown> =>
-    (await backupAt(join(root, name), 'create', '--pd', address, ...args)).warnings
-  t.match(await create('warned', cluster.pdAddresses[0]!), [/the cluster is encrypted, but this backup is plaintext/])
-  t.same(await create('sealed', cluster.pdAddresses[0]!, '--key-file', keyFile), [])
+  const pd = ['--pd', cluster.pdAddresses[0]!]
+  const create = (name: string, ...args: string[]) => backupAt(join(root, name), 'create', ...pd, ...args)
+  for (const flags of [[], ['--continuous']])
+    t.match(await create('open', ...flags), { code: 'WrongKey', message: /the cluster is encrypted.*--plaintext/ })
+  t.notOk(existsSync(join(root, 'open')), 'nothing was written')
+  t.same((await create('sealed', '--key-file', keyFile)).warnings, [])
+  t.same((await create('open', '--plaintext')).warnings, [])
+  rmSync(join(root, 'open', 'location.json'))
+  t.match((await create('open', '--continuous')).warnings, [/the cluster is encrypted, but this backup is plaintext/])
+  t.match(await karst(['backup', 'status', ...pd]), {
+    code: 0,
+    out: /! the cluster is encrypted, but this log is plaintext/,
+  })
 })

@@ -139,3 +139,15 @@ await t.test(
     t.same(await rowsOf('marked'), saved)
   },
 )
+
+await t.test('without a time, a removed keyspace comes back as it last was', async t => {
+  const [client, location] = [await create('logged'), folder(t)]
+  t.match(await run('backup', 'create', location, '--continuous'), { code: 0 })
+  await client.transact(txn => txn.put('after', 'the base'))
+  const last = await rowsOf('logged')
+  t.match(await run('ctl', 'keyspace', 'disable', 'logged'), { code: 0 })
+  t.match(await run('ctl', 'keyspace', 'remove', 'logged', '--confirm', 'logged'), { code: 0 })
+  t.match(await run('backup', 'stop'), { code: 0 })
+  t.match(await run('backup', 'restore', location, '--keyspace', 'logged'), { code: 0 })
+  t.same(await rowsOf('logged'), last)
+})

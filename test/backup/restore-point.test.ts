@@ -439,6 +439,14 @@ await t.test('the commands', async t => {
     t.equal(await checksumOf(target), sum)
     await reset()
   }
-  t.match(await run('restore', ...pd), /--to latest/)
+  t.match(await run('restore', ...pd), /restoring the log's newest point/)
+  t.equal(await checksumOf(target), late.sum, 'without a time or a name')
   await reset()
+  await run('restore', firstBase, ...pd)
+  t.equal(await checksumOf(target), atBase.sum, 'a name selects that backup alone')
+  await reset()
+  t.match(
+    await run('restore', '--keyspace', 'DEFAULT', ...pd),
+    /give its name[^]*cannot be replaced or restored to a point/,
+  )
 })

@@ -13,6 +13,13 @@ await t.test('a period under a day needs a confirmation on a terminal', async t 
   t.notMatch(await prune('6m', '--yes'), /Continue\?/)
 })
 
+await t.test('without a terminal it needs --yes', async t => {
+  const run = (...args: string[]) => karstProcess(['backup', 'prune', place, '--keep', ...args])
+  for (const period of ['6m', '23h'])
+    t.match(await run(period), { code: 2, err: /less than a day needs --yes. Nothing was deleted/ })
+  for (const args of [['6m', '--yes'], ['6m', '--dry-run'], ['1d']]) t.notMatch((await run(...args)).err, /needs --yes/)
+})
+
 await t.test('a longer one needs none', async t => {
   const text = await prune('6mo')
   t.match(text, /6mo is 186 days/)

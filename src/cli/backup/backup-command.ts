@@ -10,6 +10,7 @@ import type { Created } from '../../backup/create.js'
 import { BackupError } from '../../backup/errors.js'
 import { abandonKeyspace, isFilledInPlace, restoreKeyspace, restoreToAbandon } from '../../backup/keyspace/restore.js'
 import type { RestoredKeyspace } from '../../backup/keyspace/restore.js'
+import { isNewestInLog } from '../../backup/log/default-point.js'
 import { readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { LogSummary } from '../../backup/log/intervals.js'
 import { prune as pruneLocation } from '../../backup/prune.js'
@@ -26,7 +27,7 @@ import { CommandError, exitCodes, usageError } from '../../runtime/process/comma
 import { karstVersion } from '../../runtime/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
 import { printJson, printLine, printNote, printTable } from '../output.js'
-import { plaintextWarnings, withKey } from './backup-key.js'
+import { checkPlaintext, withKey } from './backup-key.js'
 import { approvePeriod, periodOption } from './kept-period.js'
 import type { KeptPeriod } from './kept-period.js'
 import type { LinkOptions } from './link.js'
@@ -46,6 +47,7 @@ interface Options extends LinkOptions {
   readonly rate?: number
   readonly incremental?: true
   readonly continuous?: true
+  readonly plaintext?: true
   readonly nodeCredentials?: true
   readonly hold?: number
   readonly metadata: boolean
@@ -80,7 +82,7 @@ Examples:
   karst backup create /backups --continuous      take a backup, and have the stores log every later change
   karst backup list s3://bucket/karst            list backups
   karst backup verify /backups                   check every file of the newest backup
-  karst backup restore /backups --pd new:2379    restore the newest backup into an empty cluster
+  karst backup restore /backups --pd new:2379    restore the newest point into an empty cluster
   karst backup restore /backups --to '10m ago'   restore a continuous backup to a point in time
   karst backup restore /backups --keyspace shop --to '10m ago' --replace
                                                  take one keyspace of a running cluster back in time
@@ -120,7 +122,7 @@ function addRestoreOptions(command: Command): void {
     .option('--other-cluster', "with --replace: accept another cluster's backup")
     .option(
       '--to <time>',
-      "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest",
+      "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest (default: latest, unless a backup is named)",
       pointOption,
     )
 }
@@ -145,8 +147,8 @@ export function register(program: Command): void {
           .default(60_000, '60s'),
       )
       .action((...args: unknown[]) => run(action, args.at(-1) as Command))
-  const named = (command: Command): Command =>
-    command.argument('[name]', 'as `list` shows it (default: the newest finished backup)')
+  const named = (command: Command, usual = 'the newest finished backup'): Command =>
+    command.argument('[name]', `as \`list\` shows it (default: ${usual})`)
   const paced = (command: Command, rate = 'no limit'): Command =>
     command
       .option(
@@ -182,6 +184,9 @@ export function register(program: Command): void {
     ),
   )
     .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
+    .addOption(
+      new Option('--plaintext', 'let an encrypted cluster begin a location without a key').conflicts('keyFile'),
+    )
     .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
     .addOption(
       new Option('--continuous', 'also start a log of all later transactions, until `karst backup stop`').conflicts(
@@ -203,7 +208,12 @@ export function register(program: Command): void {
   addRestoreOptions(
     direct(
       connected(
-        paced(named(add('restore', 'restore a backup into an empty cluster, or one keyspace into any', restore))),
+        paced(
+          named(
+            add('restore', 'restore a backup into an empty cluster, or one keyspace into any', restore),
+            'the newest point, in a log or a backup',
+          ),
+        ),
       ),
     ),
   )
@@ -213,7 +223,7 @@ export function register(program: Command): void {
       'the period to keep, such as 36h, 14d, 26w, 6mo or 1y; m is minutes',
       periodOption,
     )
-    .option('--yes', 'do not ask for a confirmation of a period under a day')
+    .option('--yes', 'confirm a period under a day')
     .option('--dry-run', 'show what would be deleted, and delete nothing')
   connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon)))
     .option(
@@ -275,7 +285,7 @@ const create: Action = async (storage, options) => {
       `created ${base === undefined ? 'full' : 'incremental'} backup ${name} in ${place}: ${rows} rows`,
   }
   const created: Created & { readonly checkpointTs?: string } = await withRecordedLink(options, job, async link => {
-    const warnings = options.keyFile === undefined ? await plaintextWarnings(link) : []
+    const warnings = (options.keyFile ?? options.plaintext) === undefined ? await checkPlaintext(link, storage) : []
     const result = await working(
       'ranges',
       options,
@@ -363,11 +373,17 @@ function printKeyspace({ keyspace, replaced, keys, to, changes, logFiles, warnin
   for (const warning of warnings) printLine(`! ${warning}`)
 }
 
+const newestPoint: TypedPoint = {
+  wanted: 'latest',
+  note: "restoring the log's newest point, as with --to latest. To restore only a backup, give its name after the location",
+}
+
 const restore: Action = async (storage, options, name) => {
-  const { to, keyspace, as, replace } = options
+  const { keyspace, as, replace } = options
   if (keyspace === undefined && (as !== undefined || replace)) throw usageError('--as and --replace need --keyspace')
   if (!replace && (options.again ?? options.otherCluster))
     throw usageError('--again and --other-cluster need --replace')
+  const to = options.to ?? (name === undefined && (await isNewestInLog(storage)) ? newestPoint : undefined)
   if (to?.note !== undefined) printNote(to.note)
   const place = storage.describe('')
   const job = {
@@ -449,7 +465,7 @@ const restore: Action = async (storage, options, name) => {
 }
 
 const prune: Action = async (storage, options) => {
-  await approvePeriod(options.keep, !options.yes && !options.dryRun)
+  await approvePeriod(options.keep, (options.yes ?? options.dryRun) === true)
   const pruned = await pruneLocation(storage, { keepMs: options.keep.ms, isDryRun: options.dryRun === true })
   if (options.json) return printJson(pruned)
   const { keptFrom, newest, backups, logs, files, isDryRun } = pruned

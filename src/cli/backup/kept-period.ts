@@ -1,7 +1,7 @@
 /** The period of `prune --keep`. `6m` is six minutes, which a user who meant months must find out before anything is deleted. */
 import { InvalidArgumentError } from 'commander'
 import { describeDuration, parseDurationMs } from '../../config/units.js'
-import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
+import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { isConfirmed } from '../confirm.js'
 import { printNote } from '../output.js'
 
@@ -22,11 +22,15 @@ export function periodOption(text: string): KeptPeriod {
   return { text, ms }
 }
 
-/** Says how the period was read. On a terminal, one of less than a day needs a confirmation. @throws CommandError */
-export async function approvePeriod({ text, ms }: KeptPeriod, mayAsk: boolean): Promise<void> {
+/** Says how the period was read. One of less than a day needs a confirmation. @throws CommandError */
+export async function approvePeriod({ text, ms }: KeptPeriod, isApproved: boolean): Promise<void> {
   const months = /^([\d.]+)m$/.exec(text.trim())?.[1]
   printNote(`--keep ${text} is ${describeDuration(ms)}${months === undefined ? '' : `; for months, write ${months}mo`}`)
-  if (ms >= dayMs || !mayAsk || !process.stdin.isTTY) return
+  if (ms >= dayMs || isApproved) return
+  if (!process.stdin.isTTY)
+    throw usageError(
+      `--keep ${text} is ${describeDuration(ms)}, and a period of less than a day needs --yes. Nothing was deleted`,
+    )
   printNote('that is less than a day, and what only older points need will be deleted for good')
   if (!(await isConfirmed())) throw new CommandError('Cancelled', 'nothing was deleted', exitCodes.failed)
 }

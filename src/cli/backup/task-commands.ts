@@ -13,7 +13,7 @@ import type { StorageLocation } from '../../meta/files/external-storage.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { durationOption } from '../arguments.js'
 import { printJson, printLine } from '../output.js'
-import { withKey } from './backup-key.js'
+import { isClusterEncrypted, withKey } from './backup-key.js'
 import { withLink } from './link.js'
 import type { LinkOptions } from './link.js'
 
@@ -25,6 +25,9 @@ interface Options extends LinkOptions {
 
 /** `status` is needed most while S3 is down, so it does not wait long for it. */
 const s3RetryMsMax = 5_000
+
+const plaintextLog =
+  'the cluster is encrypted, but this log is plaintext: stop it, and start one with a key in a new location'
 
 export const timeOf = (ts: string): string => new Date(physicalOf(BigInt(ts) as Ts)).toISOString()
 
@@ -85,8 +88,13 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
     return storage && (await withKey(storage, options.keyFile))
   })
   if (problems.length > 0 || task?.state === 'failed' || task?.state === 'paused') process.exitCode = exitCodes.failed
+  const isExposed = task?.isEncrypted === false && (await isClusterEncrypted(link).catch(() => undefined)) === true
   if (options.json)
-    return printJson({ task: task ?? null, ...(task === undefined && problems.length > 0 && { problems }) })
+    return printJson({
+      task: task ?? null,
+      ...(isExposed && { warnings: [plaintextLog] }),
+      ...(task === undefined && problems.length > 0 && { problems }),
+    })
   if (task === undefined)
     return printLine(problems.length === 0 ? 'the cluster has no log backup task' : `! ${problems.join('; ')}`)
   const { kind, state, checkpointTs, lagMs = 0, hasEnded, endCause, baseTs, baseUnchecked } = task
@@ -95,6 +103,7 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
     printLine(`its log reaches ${timeOf(checkpointTs)}, ${(lagMs / 1_000).toFixed(1)} s ago`)
   if (typeof baseTs === 'string') printLine(`its newest base is from ${timeOf(baseTs)}`)
   if (baseUnchecked !== undefined) printLine(`the base's files were not checked: ${baseUnchecked}`)
+  if (isExposed) printLine(`! ${plaintextLog}`)
   for (const problem of problems) printLine(`! ${problem}`)
   if (hasEnded) {
     const commands =
