@@ -46,6 +46,8 @@ export interface TaskStatus extends BaseCheck {
   readonly baseTs?: string | null
   /** For `karst backup`: whether the log writes each file once. */
   readonly isWriteOnce?: boolean
+  /** As in `LogTask`. */
+  readonly isUnconfirmed?: true
   /** Whether the log has a key. Absent if the task cannot be read. */
   readonly isEncrypted?: boolean
 }
@@ -90,6 +92,7 @@ function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
     problems: problemsOf(response),
     hasEnded,
     ...(endCause !== undefined && { endCause }),
+    ...(task.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(definition !== undefined && { isEncrypted: (definition.logKey ?? definition.keys) !== undefined }),
     ...(name === continuousTaskName && { isWriteOnce: task.publication !== undefined }),
     ...(name === continuousTaskName &&
@@ -151,6 +154,19 @@ export async function stopTask(
   if ((await link.pd.controlLogBackup({ action: 'stop', revision: task.revision })).task !== undefined)
     throw new BackupError('TaskExists', 'the task was changed meanwhile: check it with `karst backup status`')
   return { ...statusOf(response, task, now), isComplete: task.storedTs >= now }
+}
+
+/** Lets the task go on after the cluster's folders were moved. @throws BackupError */
+export async function confirmTask({ pd }: ClusterLink): Promise<TaskStatus> {
+  let response = await pd.controlLogBackup({})
+  if (response.task?.isUnconfirmed === true)
+    response = await pd.controlLogBackup({ action: 'confirm', revision: response.task.revision })
+  const { task } = response
+  if (task === undefined) throw new BackupError('NoTask', 'the cluster has no log backup task')
+  if (task.endReason !== undefined) throw new BackupError('TaskFailed', `the log has ended: ${task.endReason}`)
+  if (task.isUnconfirmed === true)
+    throw new BackupError('TaskExists', 'the task was changed meanwhile: check it with `karst backup status`')
+  return statusOf(response, task, await pd.tso(1))
 }
 
 /** Checks that all stores share the location with this command. @throws BackupError */

@@ -52,6 +52,8 @@ export interface LogTask {
   readonly registrySteps?: readonly string[] | undefined
   /** The newest numbered checkpoint. Absent unless the log is write-once. */
   readonly publication?: LogPublication | undefined
+  /** The cluster may be a clone, so the task is paused until the operator confirms it. Stores only check the location. */
+  readonly isUnconfirmed?: boolean | undefined
 }
 
 export interface LogBackupRequests {
@@ -81,15 +83,17 @@ export interface LogBackupRequests {
     /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). */
     readonly packedFlush?: number | undefined
     readonly packedSpans?: Uint8Array | undefined
+    /** The store has this revision only to check the location of an unconfirmed task. */
+    readonly isOnlyChecking?: boolean | undefined
   }
   /** Shows or changes the task. */
   ControlLogBackup: {
     /**
-     * `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, `recover` before an unsafe recovery, or `rewind` after
-     * a start from a copy of the folders.
+     * `status`, `start`, `resume`, which also replaces the task's `info`, `confirm`, `stop`, `recover` before an unsafe recovery, or
+     * `rewind` after a start from a copy of the folders.
      */
     readonly action: string
-    /** For `resume` and `stop`: the task's revision. */
+    /** For `resume`, `confirm` and `stop`: the task's revision. */
     readonly revision: bigint
     readonly info: Uint8Array
     readonly startTs: Ts

@@ -40,7 +40,7 @@ export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: reado
   SyncLogBackup: [
     { ...report, spans: [{ ...span, ts: late }], problem: 'why', failure: bytes },
     { ...report, spans: [], problem: '', failure: bytes, endReason: 'why', flushIntervalMs: 2_000 },
-    { ...report, spans: [], problem: '', failure: bytes, packedFlush: 9, packedSpans: bytes },
+    { ...report, spans: [], problem: '', failure: bytes, packedFlush: 9, packedSpans: bytes, isOnlyChecking: true },
   ],
   ControlLogBackup: [
     {
@@ -67,6 +67,7 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
       task: {
         ...task,
         endReason: 'why',
+        isUnconfirmed: true,
         bases: ['0', '7'],
         baseTs: ts(7n),
         endCause: 'copy',

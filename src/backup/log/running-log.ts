@@ -50,7 +50,7 @@ export async function continuousTask({ pd }: Pick<ClusterLink, 'pd'>): Promise<L
 
 /**
  * @returns the log's folder; null if the cluster has no log there that can go on
- * @throws BackupError if the cluster is a copy of one that has continued that log, or if the log's folder is missing
+ * @throws BackupError if the cluster may be a copy of the one that writes that log, or if the log's folder is missing
  */
 export async function runningLog(
   link: Pick<ClusterLink, 'pd'>,
@@ -75,7 +75,13 @@ export async function runningLog(
   const { checkpoint } = await folder.readCheckpoint()
   const task = await continuousTask(link)
   if (task?.revision !== started.revision) return await runningLog(link, storage, codec)
-  if ((checkpoint?.checkpointTs ?? tsZero) <= task.checkpointTs) return task.endReason === undefined ? name : null
+  if ((checkpoint?.checkpointTs ?? tsZero) <= task.checkpointTs) {
+    if (task.isUnconfirmed !== true) return task.endReason === undefined ? name : null
+    throw new BackupError(
+      'LocationMismatch',
+      `this cluster may be a clone of the one that writes ${folder.describe('')}. Nothing was written. See \`karst backup status\``,
+    )
+  }
   // Only the operator knows whether that cluster is gone. A location that is quiet for a while does not show it.
   throw new BackupError(
     'LocationMismatch',

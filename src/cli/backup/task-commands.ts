@@ -1,8 +1,8 @@
-/** `karst backup status` and `karst backup stop`, which work on the cluster's log backup task and need no location. */
+/** `karst backup status`, `confirm` and `stop`, which work on the cluster's log backup task and need no location. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { ClusterLink } from '../../backup/cluster-link.js'
-import { stopTask, taskStatus } from '../../backup/continuous.js'
+import { confirmTask, stopTask, taskStatus } from '../../backup/continuous.js'
 import type { TaskStatus } from '../../backup/continuous.js'
 import { BackupError } from '../../backup/errors.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
@@ -52,6 +52,7 @@ export function addTaskCommands(backup: Command, connected: (command: Command) =
   )
     .option('--key-file <path>', "the key of an encrypted location, which is needed to check the base's files")
     .option('--quick', "ask only PD, and do not look for the location's files")
+  add('confirm', "let that task go on after the cluster's folders were moved; never run it in a clone", confirm)
   add('stop', 'stop that task; its files stay', stop)
 }
 
@@ -115,8 +116,14 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
     // A stored end without a cause may be that of a copy too.
     if (endCause === 'copy' || endCause === undefined)
       printLine('if this cluster was started from a copy of its folders, also run `karst ctl declare-rewind --yes`')
-  } else if (state === 'failed' || state === 'paused')
+  } else if (task.isUnconfirmed === undefined && (state === 'failed' || state === 'paused'))
     printLine(`to continue, run ${kind === 'karst' ? '`karst backup create --continuous` again' : '`br log resume`'}`)
+}
+
+async function confirm(link: ClusterLink, options: Options): Promise<void> {
+  const task = await confirmTask(link)
+  if (options.json) return printJson(task)
+  printLine(`this cluster continues ${describe(task)}: see \`karst backup status\``)
 }
 
 async function stop(link: ClusterLink, options: Options): Promise<void> {

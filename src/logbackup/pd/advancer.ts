@@ -13,6 +13,8 @@ import type { Requests, Responses } from '../../wire/messages.js'
 import { mayBeBase } from '../format/continuous.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
+import { haveAllMoved, updatedHomes } from './homes.js'
+import type { Homes } from './homes.js'
 import { nextPublication, noPublication, withoutLists } from './publication.js'
 import { ReportBuffer } from './report-buffer.js'
 import { SpanSweep } from './span-sweep.js'
@@ -27,6 +29,9 @@ export interface AdvancerPorts {
   /** Whether the advancer's leadership lasts. */
   readonly isLeading: () => boolean
   readonly registry: () => Registry
+  /** Those of the members that are running. */
+  readonly homes: () => Homes
+  readonly memberIds: () => readonly number[]
 }
 
 /** A store's latest report. Its spans are durable once its head is. */
@@ -67,6 +72,10 @@ const endReasonLengthMax = 1_000
 /** The number of backups that a checkpoint lists. */
 export const basesMax = 256
 
+const unconfirmed =
+  "PD's folders were copied or moved, so this cluster may be a clone, and uploads nothing. If the original is gone for good, run " +
+  '`karst backup confirm`. In a clone, run `karst backup stop`, and give it a location of its own'
+
 const changed = (): EtcdError =>
   new EtcdError({ status: 'UNAVAILABLE', message: "the log backup task or PD's leader has changed" })
 
@@ -84,6 +93,8 @@ export class Advancer {
   #saving: Promise<void> | undefined
   #fence: Promise<void> | undefined
   #hasNews = false
+  /** The members' new homes are accepted, although the progress may not have them yet. */
+  #isConfirmed = false
   /** A checkpoint that is being computed in slices, or waits for the next report to save it. */
   #sweep: { reached: Reached | undefined } | undefined
   #dueAtMs = Number.NEGATIVE_INFINITY
@@ -111,6 +122,8 @@ export class Advancer {
       throw error
     }))
     const isCurrent = request.revision === this.task.revision
+    // The stores of a clone have all been restarted, and none of them has been allowed to run the task.
+    if (isCurrent && request.isOnlyChecking !== true) this.#isConfirmed = true
     if (isCurrent) await this.#take(storeId, request)
     const report = this.#reports.get(storeId)
     const task = this.describe(!isCurrent)
@@ -125,6 +138,25 @@ export class Advancer {
       defersSpans: this.#defersSpans(storeId) || undefined,
       // Without this, a store of 0.8.0 would not pack them.
       takesPackedSpans: true,
+    }
+  }
+
+  /** Whether the cluster may be a clone (homes.ts). */
+  get isUnconfirmed(): boolean {
+    return !this.#isConfirmed && !this.task.hasEnded && haveAllMoved(this.task.progress.homes, this.#ports.homes())
+  }
+
+  get isPaused(): boolean {
+    return this.task.isPaused || this.isUnconfirmed
+  }
+
+  /** Records the members' present homes as those of the log's cluster. */
+  async confirm(): Promise<void> {
+    const { homes: running, memberIds } = this.#ports
+    while (this.#mayWrite()) {
+      const homes = updatedHomes(this.task.progress.homes, running(), memberIds())
+      if (homes === undefined) return
+      await this.task.saveProgress({ ...this.task.progress, homes })
     }
   }
 
@@ -209,6 +241,7 @@ export class Advancer {
     } = request
     // This comes first, so that no checkpoint is computed from the report.
     if (endReason !== '') return await this.end(`store ${storeId}: ${endReason.slice(0, endReasonLengthMax)}`, 'copy')
+    if (request.isOnlyChecking === true) return
     const atMs = this.#ports.env.clock.monotonicMs()
     const report: Report = this.#reports.get(storeId) ?? {
       incarnation,
@@ -247,6 +280,7 @@ export class Advancer {
 
   async #advance(): Promise<void> {
     const { env, gc } = this.#ports
+    await this.confirm()
     while (this.#mayWrite() && this.#mayPublish()) {
       const reached = this.#nextCheckpoint()
       const { checkpointTs, fromTs, heads } = this.task.progress
@@ -326,6 +360,7 @@ export class Advancer {
   /** The problems that the stores have reported lately. If they know of none, a log that is behind is a problem by itself. */
   get problems(): string[] {
     if (this.task.hasEnded) return []
+    if (this.isUnconfirmed) return [unconfirmed]
     const nowMs = this.#ports.env.clock.monotonicMs()
     const reported = [...this.#reports]
       .filter(([, { atMs, problem }]) => problem !== '' && nowMs - atMs < startWaitMs)
@@ -364,14 +399,15 @@ export class Advancer {
   }
 
   describe(withDefinition: boolean): LogTask {
-    const { revision, name, isPaused, progress } = this.task
+    const { revision, name, progress } = this.task
     const registry = this.#registry
     return {
       revision,
       name,
       info: withDefinition ? this.task.info : new Uint8Array(),
       ranges: withDefinition ? this.task.ranges : [],
-      isPaused,
+      isPaused: this.isPaused,
+      isUnconfirmed: this.isUnconfirmed || undefined,
       checkpointTs: progress.checkpointTs,
       fromTs: progress.fromTs,
       storedTs: [...this.#reports.values()].reduce((latest, { storedTs }) => laterTs(latest, storedTs), tsZero),

@@ -20,6 +20,8 @@ import type { Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { Advancer } from './advancer.js'
 import { holdGc, releaseGc } from './barriers.js'
+import { homeAmong } from './homes.js'
+import type { Homes } from './homes.js'
 import { isTsText, TaskRecord } from './task-record.js'
 
 const noTask: Responses['SyncLogBackup'] = {
@@ -52,6 +54,7 @@ function problemsOf(advancer: Advancer): KnownProblem[] {
   const { endReason } = task.progress
   if (endReason !== undefined)
     return report('log-backup-failed', `has ended, so new changes are not backed up (${endReason})`)
+  if (advancer.isUnconfirmed) return report('log-backup-paused', `is paused (${problems[0]!})`)
   if (!task.isPaused)
     return problems.length === 0 ? [] : report('log-backup-stalled', `cannot advance (${problems[0]!})`)
   return task.failures.length > 0
@@ -197,6 +200,16 @@ export class LogCoordinator {
     }, context)
   }
 
+  #homes(): Homes {
+    const { group, directory } = this.#node
+    return Object.fromEntries(
+      group.voterIds.flatMap(id => {
+        const home = group.isAlive(id) ? homeAmong(directory.machineNames.get(id)) : undefined
+        return home === undefined ? [] : [[id, home]]
+      }),
+    )
+  }
+
   /** @returns undefined if there is no task */
   #advancerOf(leadership: Leadership): Advancer | undefined {
     const { env, etcd } = this.#node
@@ -211,7 +224,16 @@ export class LogCoordinator {
       this.#current = {
         leadership,
         advancer: new Advancer(
-          { env, gc: leadership.gc, slices: leadership.slices, storeIds, isLeading, registry },
+          {
+            env,
+            gc: leadership.gc,
+            slices: leadership.slices,
+            storeIds,
+            isLeading,
+            registry,
+            homes: () => this.#homes(),
+            memberIds: () => this.#node.group.voterIds,
+          },
           task,
         ),
       }
@@ -248,6 +270,8 @@ export class LogCoordinator {
         await holdGc(leadership.gc, continuousTaskName, startTs, tsZero)
     } else if (action === 'resume') {
       if (task?.revision === revision && task.isContinuous && !task.hasEnded) await task.resume(info)
+    } else if (action === 'confirm') {
+      if (task?.revision === revision) await this.#advancerOf(leadership)?.confirm()
     } else if (action === 'stop') {
       if (task?.revision === revision && (await task.remove())) await releaseGc(leadership.gc)
     } else if (action === 'recover') {
@@ -283,8 +307,8 @@ export class LogCoordinator {
     const { leadership } = this.#node
     const advancer = leadership && this.#advancerOf(leadership)
     if (advancer === undefined) return undefined
-    const { isPaused, progress } = advancer.task
-    return { lagMs: advancer.lagMs, isPaused, hasCheckpoint: progress.checkpointTs !== tsZero }
+    const { lagMs, isPaused, task } = advancer
+    return { lagMs, isPaused, hasCheckpoint: task.progress.checkpointTs !== tsZero }
   }
 
   /** Only the leader has them. Both are 0 without a task, unless one was lost with PD's data: that counts as paused since the rebuild. */
@@ -296,7 +320,7 @@ export class LogCoordinator {
     const lostForMs = logTaskLostMs === 0 ? 0 : Math.max(0, leadership.timestamps.clockMs - logTaskLostMs)
     return {
       pd_log_backup_lag_seconds: (advancer?.lagMs ?? lostForMs) / 1_000,
-      pd_log_backup_paused: Number(advancer?.task.isPaused ?? logTaskLostMs > 0),
+      pd_log_backup_paused: Number(advancer?.isPaused ?? logTaskLostMs > 0),
     }
   }
 }

@@ -9,6 +9,7 @@ import { compareOf, CompareTarget, deleteOp, putOp, spanOf } from '../../pd/api.
 import type { Compare, EtcdMember, KeyValue, RequestOp } from '../../pd/api.js'
 import type { LogPublication } from '../../wire/log-backup-messages.js'
 import { continuousTaskName, keyBytes, keysOfTask, progressKey, taskPrefix, writeOnceKey } from '../etcd-keys.js'
+import type { Homes } from './homes.js'
 
 /** An unsafe recovery, or the writes of a copy of the cluster, or of its original. */
 export type EndCause = 'recovery' | 'copy'
@@ -28,9 +29,18 @@ export interface Progress {
   readonly baseTs: Ts
   /** The newest numbered checkpoint of a write-once log. The location has all earlier ones. */
   readonly publication?: LogPublication | undefined
+  /** Where PD's members have run while the log was written. */
+  readonly homes: Homes
 }
 
-const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {}, bases: ['0'], baseTs: tsZero }
+const noProgress: Progress = {
+  checkpointTs: tsZero,
+  fromTs: tsZero,
+  heads: {},
+  bases: ['0'],
+  baseTs: tsZero,
+  homes: {},
+}
 
 export const isTsText = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
 
@@ -161,6 +171,7 @@ export class TaskRecord {
       bases,
       baseTs,
       publication,
+      homes,
     }: Record<string, unknown> = parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
     if (logId !== this.#logId || !isTsText(checkpointTs) || !isTsText(fromTs) || !isObject(heads)) return noProgress
     // Release 0.5.0 stores no `bases`, so the list begins at the checkpoint. Up to 0.6.0 there is no `baseTs` and no `endCause`.
@@ -172,6 +183,7 @@ export class TaskRecord {
       bases: listed,
       baseTs: BigInt(isTsText(baseTs) ? baseTs : listed.at(-1)!) as Ts,
       publication: publicationOf(publication),
+      homes: isObject(homes) ? (homes as Homes) : {},
       ...(typeof endCause === 'string' && { endCause }),
       ...(typeof endReason === 'string' && { endReason }),
     }
@@ -182,7 +194,7 @@ export class TaskRecord {
    * @returns false if the task or the progress has changed since this call
    */
   saveProgress(
-    { checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs, publication }: Progress,
+    { checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs, publication, homes }: Progress,
     more: readonly RequestOp[] = [],
   ): Promise<boolean> {
     const text = JSON.stringify({
@@ -194,6 +206,7 @@ export class TaskRecord {
       endCause,
       bases,
       baseTs: String(baseTs),
+      ...(Object.keys(homes).length > 0 && { homes }),
       publication: publication && {
         ...publication,
         checkpointTs: String(publication.checkpointTs),

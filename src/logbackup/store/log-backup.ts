@@ -108,6 +108,11 @@ export class LogBackup implements FlushedCheckpoints {
     return this.#status.run
   }
 
+  /** The run, unless it only checks the location. Such a run finds out whether the original of a clone has gone on, and writes nothing. */
+  get #writing(): TaskRun | undefined {
+    return this.#running?.task.isUnconfirmed === true ? undefined : this.#running?.run
+  }
+
   /** The task's ranges, in the keys of TiDB. */
   get ranges(): LogTask['ranges'] {
     return this.#ranges
@@ -157,6 +162,7 @@ export class LogBackup implements FlushedCheckpoints {
         problem: run?.problem.slice(0, problemLengthMax) || this.#sizeProblem,
         failure: run?.failure ?? emptyBytes,
         flushIntervalMs: run?.flushIntervalMs,
+        isOnlyChecking: task?.isUnconfirmed,
         ...(run?.endReason !== undefined && { endReason: run.endReason }),
       })
       await this.#follow(response)
@@ -193,13 +199,15 @@ export class LogBackup implements FlushedCheckpoints {
     if (this.#isClosed()) return
     this.state = response
     changes.configure({ recordsDestructions: task?.name === continuousTaskName })
-    if (task?.revision !== this.#running?.task.revision || task?.isPaused === true) this.#endRun()
+    const isIdle = task?.isPaused === true && task.isUnconfirmed !== true
+    const before = this.#running?.task
+    if (isIdle || task?.revision !== before?.revision || task?.isUnconfirmed !== before?.isUnconfirmed) this.#endRun()
     if (task === undefined) return this.#status.forgetTask()
     if (this.#running === undefined) this.#status.awaitTask()
     if (task.info.length > 0) this.#ranges = task.ranges
     if (!this.#isTicking) this.#tick()
-    if (this.#running !== undefined) return this.#running.run.onSynced(task, response)
-    if (task.isPaused || task.info.length === 0 || this.unrecordedDestructions > 0) return
+    if (this.#running !== undefined) return this.#writing?.onSynced(task, response)
+    if (isIdle || task.info.length === 0 || this.unrecordedDestructions > 0) return
     this.#status.beginLoading()
     try {
       const loaded = await this.#ports.host.load()
@@ -263,7 +271,7 @@ export class LogBackup implements FlushedCheckpoints {
     env.setTimer(tickMs, () => {
       this.#tick()
     })
-    this.#running?.run.onTick()
+    this.#writing?.onTick()
     const nowMs = env.clock.monotonicMs()
     const isEager = this.state?.writesCheckpoint === true && nowMs - this.#flush.atMs < eagerMs
     if (this.#syncing === undefined && (isEager || nowMs - this.#syncedAtMs >= syncMs)) void this.sync()
@@ -293,7 +301,7 @@ export class LogBackup implements FlushedCheckpoints {
     if (name === undefined) return undefined
     const ts = await pd.tso(1)
     for (const untilMs = env.clock.monotonicMs() + flushNowMsMax; env.clock.monotonicMs() < untilMs; ) {
-      const run = this.#running?.run
+      const run = this.#writing
       if (run?.feeds === undefined) return { name, failure: 'the task is not running' }
       run.feeds.update()
       if ([...run.feeds.all].every(({ position }) => position.flushedTs >= ts)) return { name, failure: '' }

@@ -38,7 +38,7 @@ import { NodeMetrics } from '../../metrics/metrics.js'
 import { openNodeEnv } from '../process/node-env.js'
 import { checkOpenFiles, connectionLimits, openFilesMax } from '../../runtime/process/open-files.js'
 import { nextIncarnation } from '../../datadir/store-identity.js'
-import { machineNames } from './machine-names.js'
+import { homeOf, machineNames } from './machine-names.js'
 import { PdAssembly } from './pd-assembly.js'
 import type { PageRequest } from './pd-assembly.js'
 import { MemberBootstrap } from './member-bootstrap.js'
@@ -338,7 +338,10 @@ export class PdProcess implements PdPageSource {
       memberId: this.memberId,
       raftLog: storage.raftLog,
       members,
-      machineNames: machineNames(),
+      machineNames: [
+        ...(storage.folder === undefined ? [] : [homeOf(storage.folder, this.clientAddresses)]),
+        ...machineNames(),
+      ],
       config: settings.config,
       detectConditions: () => securityConditions(storage.encryption?.findings, this.#tls, env.clock.wallMs()),
       onFatal: error => {

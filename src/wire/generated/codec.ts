@@ -1867,6 +1867,8 @@ export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBa
   else w.strings(t + 80, v.registrySteps)
   if (v.publication === undefined) w.absent(t, 34)
   else w.link(t + 84, writeLogPublication(w, v.publication))
+  if (v.isUnconfirmed === undefined) w.absent(t, 36)
+  else w.setU8(t + 89, v.isUnconfirmed ? 1 : 0)
   return t
 }
 
@@ -1889,6 +1891,7 @@ export function readLogTask(r: BodyReader, t: number): NonNullable<Responses['Sy
     registryTs: r.fieldBigOrNone(t, vt, 30) as never,
     registrySteps: r.strings(t, vt, 32),
     publication: r.tableOrNone(t, vt, 34, readLogPublication),
+    isUnconfirmed: r.fieldU8(t, vt, 36) !== 0,
   }
 }
 
@@ -1917,6 +1920,8 @@ export function writeSyncLogBackupRequest(w: FrameWriter, v: Requests['SyncLogBa
   else w.setU64(t + 68, v.packedFlush)
   if (v.packedSpans === undefined) w.absent(t, 32)
   else w.bytes(t + 96, v.packedSpans)
+  if (v.isOnlyChecking === undefined) w.absent(t, 34)
+  else w.setU8(t + 100, v.isOnlyChecking ? 1 : 0)
   return t
 }
 
@@ -1938,6 +1943,7 @@ export function readSyncLogBackupRequest(r: BodyReader, t: number): Requests['Sy
     storedRegistryTs: r.fieldBigOrNone(t, vt, 28) as never,
     packedFlush: r.fieldU64OrNone(t, vt, 30) as never,
     packedSpans: r.bytesOrNone(t, vt, 32),
+    isOnlyChecking: r.fieldU8(t, vt, 34) !== 0,
   }
 }
 

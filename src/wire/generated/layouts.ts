@@ -1117,7 +1117,7 @@ export const logPublicationLayout: Layout = {
 }
 
 export const logTaskLayout: Layout = {
-  name: 'LogTask', isResponse: false, tableBytes: 92, vtable: [36, 92, 4, 52, 56, 60, 88, 12, 20, 28, 64, 68, 72, 36, 76, 44, 80, 84],
+  name: 'LogTask', isResponse: false, tableBytes: 92, vtable: [38, 92, 4, 52, 56, 60, 88, 12, 20, 28, 64, 68, 72, 36, 76, 44, 80, 84, 89],
   fields: [
     { path: 'revision', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'name', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1135,11 +1135,12 @@ export const logTaskLayout: Layout = {
     { path: 'registryTs', slot: 30, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'registrySteps', slot: 32, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'publication', slot: 34, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logPublicationLayout },
+    { path: 'isUnconfirmed', slot: 36, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const syncLogBackupRequestLayout: Layout = {
-  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 100, vtable: [34, 100, 4, 12, 20, 28, 76, 80, 36, 44, 84, 88, 92, 52, 60, 68, 96],
+  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 104, vtable: [36, 104, 4, 12, 20, 28, 76, 80, 36, 44, 84, 88, 92, 52, 60, 68, 96, 100],
   fields: [
     { path: 'incarnation', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1156,6 +1157,7 @@ export const syncLogBackupRequestLayout: Layout = {
     { path: 'storedRegistryTs', slot: 28, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'packedFlush', slot: 30, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'packedSpans', slot: 32, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isOnlyChecking', slot: 34, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

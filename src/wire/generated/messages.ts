@@ -727,6 +727,7 @@ export interface SyncLogBackupRequest {
   readonly storedRegistryTs?: bigint | undefined
   readonly packedFlush?: number | undefined
   readonly packedSpans?: Uint8Array | undefined
+  readonly isOnlyChecking?: boolean | undefined
 }
 export interface SyncLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
