@@ -1,5 +1,6 @@
 /** Warns of what makes encryption at rest useless: a key beside the data, a key that others can read, and a plaintext backup. */
 import { shellWord } from '../common/shell.js'
+import { isPrivateMode } from '../runtime/files/secret-mode.js'
 import type { Findings } from './checks.js'
 import { encryptionPrefix } from './encryption-section.js'
 import type { Extension } from './extension.js'
@@ -67,11 +68,11 @@ function check(found: Findings, topology: Topology, hosts: readonly Surveyed[]):
         continue
       }
       if (title === 'backup key') backupKeys.add(digest)
-      const isShared = (bits & 0o004) !== 0 || ((bits & 0o040) !== 0 && !['karst', 'root'].includes(group))
-      if (isFirst && (isShared || (owner !== 'karst' && owner !== 'root')))
-        warnings.add(
-          `${subject} can be read by other users: run \`chown karst ${shellWord(path)}; chmod 600 ${shellWord(path)}\` there`,
-        )
+      const shared = `${subject} can be read by other users: run \`chown karst ${shellWord(path)}; chmod 600 ${shellWord(path)}\` there`
+      const isRefused = !isPrivateMode({ mode: bits, uid: Number(owner !== 'root'), gid: Number(group !== 'root') })
+      const isForeign = !['karst', 'root'].includes(owner ?? '') || ((bits & 0o040) !== 0 && group !== 'karst')
+      if (isFirst && isRefused) problems.push(shared)
+      else if (isFirst && isForeign) warnings.add(shared)
       if (facts.lines('keyfile-beside').some(([number]) => Number(number) === at))
         warnings.add(
           `${subject} is on the file system of the data that it opens, so a stolen disk or a snapshot has both: move it`,

@@ -167,7 +167,7 @@ await t.test('a point outside the interval is refused before anything is written
 
 await t.test('the target refuses reads before the point, and its own GC goes on', async t => {
   // The shared target's safe point only grows.
-  const fresh = await startCluster({ stores: 1, dataDir: join(root, 'fresh') })
+  const fresh = await startCluster({ stores: 1, dataDir: join(root, 'fresh'), pdConfig: { 'gc.life-time': '24h' } })
   t.teardown(() => fresh.close())
   await onCluster(fresh, link => restorePoint(link, storage, { ...work, withMetadata: true, to: at(early.ts) }))
   t.match(await fresh.client().pd.getGcStatus(), {
