@@ -22,6 +22,8 @@ export interface Route {
   readonly link: ClusterLink
   readonly folder: BackupFolder
   readonly access: StoreAccess | undefined
+  /** Rejects if the files of a range that was just read must not be used. */
+  readonly check?: ((range: KeyRange, files: readonly DataFile[]) => Promise<void>) | undefined
 }
 
 export type Copied = Part & Pick<Manifest, 'pieces'>
@@ -76,6 +78,7 @@ async function copySection(copy: SectionCopy, ranges: readonly LedRange[]): Prom
       const earlier = finished.has(name) ? await folder.readDocument<Part>(path).catch(undefinedIfDamaged) : undefined
       if (earlier !== undefined && (await isKept!(earlier.files))) return earlier
       const part = await copyOne(copy, range)
+      await copy.check?.(range, part.files)
       // An empty range is quicker to read again than to record.
       if (part.files.length + part.digest.keys > 0) await folder.writeDocument(path, part)
       return part

@@ -5,12 +5,14 @@ import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } fro
 import type { Backup, Summary } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { copyCluster } from './copy-cluster.js'
+import type { Route } from './copy-cluster.js'
 import { BackupError, undefinedIfDamaged } from './errors.js'
 import { BackupFolder } from './format.js'
 import type { DataFile, Manifest, Plan } from './format.js'
 import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
 import { sameVersions } from './key-digest.js'
+import { hasLateIndexRows } from './late-index-rows.js'
 import { checkOwner, writeIdentity } from './location.js'
 import { confirmBase, continuousTask, joinLog, runningLog } from './log/running-log.js'
 import { checkFiles, piecesOf } from './pieces.js'
@@ -40,6 +42,9 @@ const fullAdvice = 'Take a full backup'
 const notABase =
   'the log has not advanced past this backup, so the backup can be restored by its name, but is not a base of the log. ' +
   'Check `karst backup status`, and take another when the log advances'
+const lateIndex =
+  "TiDB's ADD INDEX or an import has ingested index entries during the backup, which may not match its rows. " +
+  'Run the command again when that has finished, or use --continuous'
 const lostWrites = 'an unsafe recovery, or a start from a copy of the folders, may have lost writes'
 
 /** Takes a backup, or finishes the one that was interrupted. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
@@ -80,7 +85,13 @@ export async function createBackup(
     if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
     else if (unfinished.sections === undefined) await writePlan(folder, plan)
     const access = options.isDirect === false ? undefined : await StoreAccess.open(link, 'Export', folder)
-    const { files, pieces, digest, baseDigest } = await copyCluster({ link, folder, access }, plan, options)
+    const checkIndexes: Route['check'] = async (range, written) => {
+      if (await hasLateIndexRows(link, range, written, tsOf(plan.ts)))
+        await barrier.dropAndThrow(new BackupError('BaseUnusable', lateIndex))
+    }
+    // A log adds the rows that such entries belong to.
+    const route = { link, folder, access, check: log === null ? checkIndexes : undefined }
+    const { files, pieces, digest, baseDigest } = await copyCluster(route, plan, options)
     if (base !== undefined && !sameVersions(baseDigest, base.manifest.digest)) {
       await barrier.dropAndThrow(
         new BackupError(
