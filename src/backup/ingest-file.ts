@@ -23,8 +23,8 @@ import { IngestAttempts } from './ingest-attempts.js'
 import type { Tasks } from './tasks.js'
 
 /** The row limit of one ingest request. */
-const batchRowsMax = 2_048
-const batchBytesMax = 512 << 10
+export const batchRowsMax = 2_048
+export const batchBytesMax = 512 << 10
 const retryMs = 50
 /** The pause after a refusal that names none, such as that of a full disk. */
 const refusedMs = 1_000
