@@ -5,6 +5,7 @@ import { backupFolders, manifestPath, nameOf } from '../../src/backup/catalog.js
 import type { Manifest } from '../../src/backup/format.js'
 import type { Destruction } from '../../src/backup/log/destructions.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
+import { regionId } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
@@ -12,8 +13,9 @@ import type { MetaFile } from '../../src/logbackup/format/continuous.js'
 import type { LoggedChange } from '../../src/logbackup/format/entries.js'
 import { LogFileWriter } from '../../src/logbackup/format/log-file.js'
 import { encodeMetadata } from '../../src/logbackup/format/metadata.js'
+import { continuousKeys } from '../../src/logbackup/store/task-keys.js'
 
-const scope = { id: '', regionId: 1, tableId: 0n, isMeta: false }
+const otherKeys = { id: '', regionId: 0, tableId: 0n, isMeta: false }
 
 export class LogMaker {
   readonly name: string
@@ -42,7 +44,7 @@ export class LogMaker {
   ): Promise<[string, string]> {
     const previous = this.#heads.get(storeId)
     const writer = new LogFileWriter()
-    for (const change of changes) writer.add(scope, change)
+    for (const change of changes) writer.add(continuousKeys.place(regionId(1), change.key)?.scope ?? otherKeys, change)
     const { bytes, group } = await writer.seal(logCodec, this.#checkpointTs)
     const grouped = dataPathOf(storeId, (previous?.sequence ?? 0) + 1, 'n')
     const path = this.isFlat ? grouped.replace(/\/.*\//, '/') : grouped

@@ -7,7 +7,9 @@ import { fromUtf8, textKey, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
+import { entriesOf } from '../../src/logbackup/format/entries.js'
 import type { LoggedChange } from '../../src/logbackup/format/entries.js'
+import { scopesMax } from '../../src/logbackup/format/log-file.js'
 import { keyspaceRanges } from '../../src/meta/keyspaces.js'
 import { storageOf } from '../../src/sim/disaster/backup.js'
 import type { Bucket } from '../../src/sim/log-backup/bucket.js'
@@ -66,4 +68,57 @@ t.test('the newest change of each key is written last, in any number of passes a
     })
     t.equal(writes, 1, 'only the wanted keys fill a round')
   }
+})
+
+/** Replays keyspace 1 of some flushes. @returns the rows that it wrote, and the entries of the parts that it opened */
+async function costOf(flushes: readonly (readonly LoggedChange[])[], rememberedMax?: number) {
+  const files = new Map<string, Uint8Array>()
+  const maker = new LogMaker('', '1', baseTs, files)
+  for (const changes of flushes) await maker.flush(1, changes)
+  maker.checkpoint(toTs)
+  let entries = 0
+  const decompress: typeof logCodec.decompress = async (...args) => {
+    const plain = await logCodec.decompress(...args)
+    entries += [...entriesOf(plain)].length
+    return plain
+  }
+  const log = new LogFolder(storageOf({ files } as Bucket), maker.name, { ...logCodec, decompress })
+  const { files: list } = await log.select((await log.readCheckpoint()).checkpoint!, baseTs, toTs)
+  const rows = await replayInOrder({ log, files: list, baseTs, toTs }, new Destructions([]), keyspaceRanges(1)[1], {
+    limits: { bytes: 1 << 20, changes: 100, files: 1 },
+    rememberedMax,
+    write: () => Promise.resolve(),
+    onRound: () => Promise.resolve(),
+  })
+  return { rows, entries }
+}
+
+const many = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at))
+const changeOf = (keyspace: number, row: number, value = 'v'): LoggedChange => ({
+  key: encodeBytes(utf8(`x\0\0${String.fromCharCode(keyspace)}${String(row).padStart(6, '0')}`)),
+  startTs: baseTs,
+  commitTs: toTs,
+  isDelete: false,
+  value: utf8(value),
+})
+
+t.test("a keyspace's replay decodes only its own changes", async t => {
+  for (const size of [1, 10]) {
+    // It has 1 % of each flush, between its neighbours.
+    const mixed = many(2 * size, file => many(500, at => changeOf(at % 100 === 50 ? 1 : 2 * (at % 2), 500 * file + at)))
+    t.same(await costOf(mixed), { rows: 10 * size, entries: 10 * size })
+    const large = await costOf(
+      many(10 * size, file => many(100, at => changeOf(1, 100 * file + at))),
+      250,
+    )
+    t.equal(large.rows, 1_000 * size)
+    t.ok(large.entries <= 2 * large.rows, `a transaction that needs several passes: ${large.entries} entries`)
+  }
+})
+
+t.test('beyond the limit, the keyspaces of a flush share parts', async t => {
+  const first = many(scopesMax, at => changeOf(at + 3, 0))
+  // Only another keyspace has a long value, whose part is not opened.
+  const shared = [changeOf(0, 0), changeOf(1, 0), changeOf(2, 0, 'v'.repeat(300))]
+  t.same(await costOf([[...first, ...shared]]), { rows: 1, entries: 3 })
 })

@@ -1,5 +1,6 @@
 /** Reads the files of one log of a continuous backup. It uses no Node API, so the simulator can run it. */
 import type { Ts } from '../../common/ids.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Metadata } from '../../kvproto/generated/backup.js'
 import { LogFormatError } from '../../logbackup/format/codec.js'
@@ -238,9 +239,9 @@ export class LogFolder {
   }
 
   /** Checks a data file, and passes its changes to `visit`. They are views of its uncompressed parts. */
-  readChanges(group: FileGroup, visit: (change: LoggedChange) => void): Promise<void> {
+  readChanges(group: FileGroup, visit: (change: LoggedChange) => void, range?: KeyRange): Promise<void> {
     return this.#read(group.path, async bytes => {
-      for (const change of await readChanges(bytes, group, this.codec)) visit(change)
+      for (const change of await readChanges(bytes, group, this.codec, range)) visit(change)
     })
   }
 

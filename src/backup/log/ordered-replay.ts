@@ -3,8 +3,8 @@
  * the source's timestamps, it needs no pause of GC.
  *
  * The files overlap in time, so a round can have an older change of a key than an earlier round had. The replay therefore remembers
- * the written keys whose timestamps the remaining files reach back to. If those become too many, as in a huge transaction, it leaves the
- * upper half of them, and the keys above, to another pass over the files.
+ * the written keys whose timestamps the remaining files reach back to. If those become many, as in a huge transaction, it leaves the keys
+ * above them to another pass over the files. If they still become too many, it also leaves their upper half, which is written again.
  */
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
@@ -27,6 +27,8 @@ interface Pass {
   doneTs: Ts
 }
 
+const bytesOf = (text: string): Uint8Array => Uint8Array.from(text, letter => letter.charCodeAt(0))
+
 /** @returns the number of changes that it wrote @throws BackupError, and whatever the ports throw */
 export async function replayInOrder(
   interval: LogInterval,
@@ -39,14 +41,19 @@ export async function replayInOrder(
   const run = async (pass: Pass): Promise<void> => {
     const written = new Map<string, Ts>()
     const isWanted = (key: string): boolean => key >= pass.start && key < pass.end
+    const { end } = pass
+    const leaveFrom = (start: string): void => {
+      if (start >= pass.end) return
+      waiting.push({ ...pass, start })
+      pass.end = start
+    }
     const halve = (): void => {
       const upper = [...written.keys()].sort().slice(written.size >> 1)
       for (const key of upper) written.delete(key)
-      waiting.push({ ...pass, start: upper[0]! })
-      pass.end = upper[0]!
+      leaveFrom(upper[0]!)
     }
     await replayLog({ ...interval, baseTs: pass.doneTs }, destructions, {
-      isWanted,
+      wanted: () => ({ start: bytesOf(pass.start), end: bytesOf(pass.end) }),
       onRead,
       write: async round => {
         const due = round.filter(({ key, commitTs }) => {
@@ -62,6 +69,8 @@ export async function replayInOrder(
         pass.doneTs = nextTs === undefined ? interval.toTs : laterTs(pass.doneTs, tsPrevious(nextTs))
         for (const [key, commitTs] of written) if (commitTs <= pass.doneTs) written.delete(key)
         while (written.size > rememberedMax) halve()
+        if (pass.end === end && nextTs !== undefined && written.size > rememberedMax / 2)
+          leaveFrom(`${[...written.keys()].reduce((last, key) => (key > last ? key : last))}\0`)
         return onRound({ files, doneTs: (waiting[0] ?? pass).doneTs })
       },
       ...(limits && { limits }),

@@ -7,8 +7,10 @@
  */
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type { MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
+import { partsIn } from '../../logbackup/format/metadata.js'
 import { keyspaceIdOf } from '../../meta/keyspaces.js'
 import { Destructions } from './destructions.js'
 import type { Destruction } from './destructions.js'
@@ -34,8 +36,11 @@ const surveyedFilesMax = 1 << 18
 export const roundLimits = { bytes: 32 << 20, changes: 200_000, files: 4_096 } as const
 type RoundLimits = Readonly<Record<keyof typeof roundLimits, number>>
 
-export const plainBytesOf = ({ dataFilesInfo }: FileGroup): number =>
-  dataFilesInfo.reduce((sum, { length }) => sum + Number(length), 0)
+export const plainBytesOf = ({
+  dataFilesInfo,
+}: {
+  readonly dataFilesInfo: readonly FileGroup['dataFilesInfo'][number][]
+}): number => dataFilesInfo.reduce((sum, { length }) => sum + Number(length), 0)
 
 /**
  * Reads and checks all `.meta` files, and checks that their data files exist. Call it before anything is written.
@@ -75,10 +80,10 @@ export interface ReplayPorts {
   /** Gets the number of `.meta` files whose changes have been read. */
   readonly onRead?: ((files: number) => void) | undefined
   /**
-   * Selects engine keys, as `textKey` returns them. Default: all. A round then ends when the selected changes reach the limits, because
-   * a continuous backup of the target scans the key span of each round.
+   * Selects engine keys for the next files, and may shrink. Default: all. A file or a part without such keys is not read. A round then
+   * ends when the selected changes reach the limits, because a continuous backup of the target scans the key span of each round.
    */
-  readonly isWanted?: (key: string) => boolean
+  readonly wanted?: () => KeyRange
 }
 
 /**
@@ -115,18 +120,17 @@ class Rounds {
     readonly interval: LogInterval,
     readonly destructions: Destructions,
     readonly limits: RoundLimits,
-    readonly ports: Pick<ReplayPorts, 'isWanted' | 'onRead'>,
+    readonly ports: Pick<ReplayPorts, 'wanted' | 'onRead'>,
   ) {}
 
   async read(): Promise<LoggedChange[]> {
-    const [{ log, files, baseTs, toTs }, { limits }, { isWanted, onRead }] = [this.interval, this, this.ports]
+    const [{ log, files, baseTs, toTs }, { limits }, { wanted, onRead }] = [this.interval, this, this.ports]
     const newest = new Map<string, LoggedChange>()
     let bytes = 0
     const visit = (change: LoggedChange): void => {
       const { commitTs } = change
       if (commitTs <= baseTs || commitTs > toTs) return
       const key = textKey(change.key)
-      if (isWanted?.(key) === false) return
       this.changes++
       const known = newest.get(key)
       if (known === undefined ? commitTs < this.destructions.timeOf(key) : commitTs <= known.commitTs) return
@@ -134,19 +138,20 @@ class Rounds {
       // Without a copy, a selected change would keep its whole file in memory.
       newest.set(
         key,
-        isWanted ? { ...change, key: new Uint8Array(change.key), value: new Uint8Array(change.value) } : change,
+        wanted ? { ...change, key: new Uint8Array(change.key), value: new Uint8Array(change.value) } : change,
       )
     }
-    const isFull = (): boolean => isWanted === undefined || bytes >= limits.bytes || newest.size >= limits.changes
+    const isFull = (): boolean => wanted === undefined || bytes >= limits.bytes || newest.size >= limits.changes
     do {
-      await inLanes((await this.#choose()).values(), readLanes, group => log.readChanges(group, visit))
+      const range = wanted?.()
+      await inLanes((await this.#choose(range)).values(), readLanes, group => log.readChanges(group, visit, range))
       onRead?.(this.next)
     } while (this.next < files.length && !isFull())
     return [...newest.keys()].sort().map(key => newest.get(key)!)
   }
 
   /** Reads `.meta` files until their data files fill a round. */
-  async #choose(): Promise<FileGroup[]> {
+  async #choose(range: KeyRange | undefined): Promise<FileGroup[]> {
     const { interval, limits } = this
     const chosen: FileGroup[] = []
     const end = Math.min(interval.files.length, this.next + limits.files)
@@ -158,9 +163,10 @@ class Rounds {
         file.maxTs <= interval.baseTs ? [] : (await interval.log.readMeta(file)).fileGroups
       for (const fileGroups of await Promise.all(ahead.map(groupsOf))) {
         for (const group of fileGroups) {
-          chosen.push(group)
-          bytes += plainBytesOf(group)
-          changes += group.dataFilesInfo.reduce((sum, { numberOfEntries }) => sum + Number(numberOfEntries), 0)
+          const dataFilesInfo = partsIn(group, range)
+          if (dataFilesInfo.length > 0) chosen.push(group)
+          bytes += plainBytesOf({ dataFilesInfo })
+          changes += dataFilesInfo.reduce((sum, { numberOfEntries }) => sum + Number(numberOfEntries), 0)
         }
         this.next++
         if (bytes >= limits.bytes || changes >= limits.changes) return chosen

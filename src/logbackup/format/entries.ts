@@ -3,6 +3,8 @@ import { compareBytes, emptyBytes, textKey } from '../../common/encoding/bytes.j
 import type { Row } from '../../common/encoding/rows.js'
 import { readU32, writeSized, writeU32 } from '../../common/encoding/u32.js'
 import type { Ts } from '../../common/ids.js'
+import { containsKey } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { readTs, tsBytes, tsMax, tsZero, writeTs } from '../../common/keys/ts-codec.js'
 import { damaged } from './codec.js'
 
@@ -83,11 +85,13 @@ export function decodeCommitRecord(record: Uint8Array): CommitRecord {
  * Joins the commit records of one file of karst with their long values. That does not work for TiKV's files, where a long value may
  * be in any earlier file.
  * @param writeParts  uncompressed, like `defaultParts`
+ * @param range  the other keys are skipped, so their long values need not be there
  * @throws LogFormatError
  */
 export function* changesOf(
   writeParts: readonly Uint8Array[],
   defaultParts: readonly Uint8Array[],
+  range?: KeyRange,
 ): Generator<LoggedChange, void> {
   const longValues = new Map<string, Uint8Array>()
   for (const part of defaultParts) for (const { key, value } of entriesOf(part)) longValues.set(textKey(key), value)
@@ -95,6 +99,7 @@ export function* changesOf(
   for (const part of writeParts) {
     for (const entry of entriesOf(part)) {
       const { key, ts: commitTs } = splitVersionKey(entry.key)
+      if (range !== undefined && !containsKey(range, key)) continue
       const { type, startTs, shortValue } = decodeCommitRecord(entry.value)
       if (type !== 'put' && type !== 'delete') continue
       let value = type === 'delete' ? emptyBytes : shortValue

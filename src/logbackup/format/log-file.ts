@@ -18,12 +18,16 @@ export interface PartScope {
   readonly tableId: bigint
   /** The keys are TiDB's schema keys, which start with `m`. */
   readonly isMeta: boolean
+  /** If set, the entries go to this scope once the file has `scopesMax` others. */
+  readonly overflow?: PartScope
 }
 
 /** A part is closed at this size, which bounds the time for its checksum on the event loop. */
 export const usualPartBytes = 2 << 20
 /** The memory of a part apart from its entries, and about the size of its metadata. */
 const partOverheadBytes = 512
+/** It bounds what a flush of many keyspaces adds to its `.meta` file, and loses in compression. */
+export const scopesMax = 64
 
 interface Part {
   readonly scope: PartScope
@@ -47,7 +51,9 @@ export class LogFileWriter {
     this.#partBytes = partBytes
   }
 
-  add(scope: PartScope, change: LoggedChange): void {
+  add(own: PartScope, change: LoggedChange): void {
+    const scopes = this.#open.write
+    const scope = scopes.size < scopesMax || scopes.has(own.id) ? own : (own.overflow ?? own)
     const records = this.#writerOf(scope, 'write')
     const before = records.length
     records.addCommitRecord(change)

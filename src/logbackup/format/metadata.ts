@@ -1,6 +1,9 @@
 /** TiKV's `.meta` files, and the stored form of the parts that they describe. */
-import { equalBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { tsBytes } from '../../common/keys/ts-codec.js'
 import { CompressionType, MetaVersion } from '../../kvproto/generated/backup.js'
 import type { DataFileInfo, Metadata, Migration } from '../../kvproto/generated/backup.js'
 import { codecOf } from '../../kvproto/proto-codec.js'
@@ -69,18 +72,36 @@ export async function openPart(stored: Uint8Array, info: PartInfo, codec: LogCod
   return plain
 }
 
-/** Checks a whole `.log` file of karst, and returns its changes. @throws LogFormatError, also from the iteration */
+/** The parts of a file of karst that may have keys of a range. A part's first and last keys end with a timestamp. */
+export const partsIn = (
+  { dataFilesInfo }: Metadata['fileGroups'][number],
+  range: KeyRange | undefined,
+): readonly DataFileInfo[] =>
+  dataFilesInfo.filter(
+    ({ startKey, endKey }) =>
+      range === undefined ||
+      (isBeforeEnd(startKey.subarray(0, -tsBytes), range.end) &&
+        compareBytes(endKey.subarray(0, -tsBytes), range.start) >= 0),
+  )
+
+/**
+ * Checks a `.log` file of karst, and returns its changes.
+ * @param range  only the parts with such keys are opened and checked
+ * @throws LogFormatError, also from the iteration
+ */
 export async function readChanges(
   file: Uint8Array,
-  { length, dataFilesInfo }: Metadata['fileGroups'][number],
+  group: Metadata['fileGroups'][number],
   codec: LogCodec,
+  range?: KeyRange,
 ): Promise<Iterable<LoggedChange>> {
+  const { length } = group
   if (file.length !== Number(length)) throw damaged(`it has ${file.length} bytes instead of ${length}`)
   const [writeParts, defaultParts]: [Uint8Array[], Uint8Array[]] = [[], []]
-  for (const info of dataFilesInfo) {
+  for (const info of partsIn(group, range)) {
     const stored = file.subarray(Number(info.rangeOffset), Number(info.rangeOffset + info.rangeLength))
     const parts = info.cf === 'write' ? writeParts : defaultParts
     parts.push(await openPart(stored, info, codec))
   }
-  return changesOf(writeParts, defaultParts)
+  return changesOf(writeParts, defaultParts, range)
 }

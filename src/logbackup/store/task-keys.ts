@@ -6,6 +6,7 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 import { containsKey } from '../../common/keys/key-range.js'
 import { sharedSpace, txnRanges } from '../../common/keys/row-kinds.js'
 import { readU64 } from '../../common/keys/ts-codec.js'
+import { keyspaceIdOf } from '../../meta/keyspaces.js'
 import { userKey } from '../../mvcc/keys.js'
 import type { PartScope } from '../format/log-file.js'
 
@@ -20,13 +21,19 @@ export interface TaskKeys {
 
 const wholeLog: PartScope = { id: '', regionId: 0, tableId: 0n, isMeta: false }
 
+/** A keyspace has parts of its own, so that its restore can skip the others by their first and last keys. */
+function keyspaceScopeOf(key: Uint8Array): PartScope {
+  const id = keyspaceIdOf(key)
+  return id === undefined ? wholeLog : { id: String(id), regionId: 0, tableId: 0n, isMeta: false, overflow: wholeLog }
+}
+
 /** The keys of `karst backup`. */
 export const continuousKeys: TaskKeys = {
   ranges: txnRanges,
   hull: { start: txnRanges[0]!.start, end: txnRanges.at(-1)!.end },
   // The binary protocol accepts transactions on other keys too, and a restore would fail at them.
   place: (_regionId, key) =>
-    txnRanges.some(({ start }) => start[0] === key[0]) ? { key, scope: wholeLog } : undefined,
+    txnRanges.some(({ start }) => start[0] === key[0]) ? { key, scope: keyspaceScopeOf(key) } : undefined,
 }
 
 const metaPrefix = 0x6d
