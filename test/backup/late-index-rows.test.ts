@@ -6,6 +6,7 @@ import { writeRows } from '../../src/backup/ingest-file.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { Tasks } from '../../src/backup/tasks.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
+import { KeyCodec } from '../../src/common/keys/key-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { folder } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -16,11 +17,11 @@ const cluster = await startCluster({ stores: 1, dataDir: folder(t) })
 t.teardown(() => cluster.close())
 const work = { concurrency: 1, bytesPerSecond: 0 }
 const id = (number: number): string => `80${number.toString(16).padStart(14, '0')}`
-const keyOf = (table: number, kind: '_i' | '_r'): Buffer =>
-  Buffer.from(`7800000074${id(table)}${Buffer.from(kind).toString('hex')}${id(1)}01`, 'hex')
+const keyOf = (table: number, kind: '_i' | '_r', prefix = '78000000'): Buffer =>
+  Buffer.from(`${prefix}74${id(table)}${Buffer.from(kind).toString('hex')}${id(1)}01`, 'hex')
 
 /** Ingests a key just after the backup has taken its timestamp. @returns the outcomes of that backup and of the next */
-const beside = (key: Buffer, began: 'before' | 'after', isDirect: boolean): Promise<string[]> =>
+const beside = (key: Uint8Array, began: 'before' | 'after', isDirect: boolean): Promise<string[]> =>
   onCluster(cluster, async link => {
     const storage = new DirectoryStorage(folder(t))
     const [write, earlyTs] = [storage.write.bind(storage), await link.pd.tso(1)]
@@ -38,15 +39,16 @@ const beside = (key: Buffer, began: 'before' | 'after', isDirect: boolean): Prom
   })
 
 await t.test('it fails, and the next one starts anew', async t => {
-  for (const isDirect of [true, false])
-    t.match(await beside(keyOf(1 + Number(isDirect), '_i'), 'before', isDirect), [
-      /ADD INDEX/,
-      'incomplete',
-      'complete',
-    ])
+  const layouts = {
+    keyspace: keyOf(1, '_i'),
+    unprefixed: keyOf(1, '_i', ''),
+    v1: KeyCodec.v1.toStored(keyOf(1, '_i', '')),
+  }
+  for (const [name, key] of Object.entries(layouts))
+    t.match(await beside(key, 'before', name !== 'keyspace'), [/ADD INDEX/, 'incomplete', 'complete'], name)
 })
 
 await t.test('an index that is begun later, and an import of rows, do not stop it', async t => {
   t.same(await beside(keyOf(3, '_r'), 'before', true), ['', 'complete', 'complete'])
-  t.same(await beside(keyOf(4, '_i'), 'after', true), ['', 'complete', 'complete'])
+  t.same(await beside(KeyCodec.v1.toStored(keyOf(4, '_i', '')), 'after', true), ['', 'complete', 'complete'])
 })
