@@ -181,11 +181,10 @@ async function reported(
     storeIds: () => [1],
     isLeading: () => true,
     registry: () => undefined,
+    homes: () => ({}),
+    memberIds: () => [],
   }
-  const advancer = new Advancer(
-    { ...ports, homes: () => ({}) } as unknown as AdvancerPorts,
-    task as unknown as TaskRecord,
-  )
+  const advancer = new Advancer(ports as unknown as AdvancerPorts, task as unknown as TaskRecord)
   const found = { reports: 0, lagMs: 0, problems: [] as string[] }
   for (let last: Responses['SyncLogBackup'] | undefined; (nowMs += 1_000) < 122_000; ) {
     if (sliced?.atMs === nowMs) while (sliced.job());
