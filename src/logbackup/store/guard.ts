@@ -57,6 +57,12 @@ export const otherWriter = ({ path, checkpointTs }: StoredCheckpoint & Pick<LogF
       'location, unless the other cluster is gone for good',
   )
 
+/** A reader that collects why files could not be read. Such a file may exist, so it does not show that the location is lost. */
+export const noting = ({ read, peek }: LogReader, unreadable: Error[]): LogReader => ({
+  read: path => read(path, error => unreadable.push(error)),
+  peek: path => peek(path, error => unreadable.push(error)),
+})
+
 /** Its writes reject with OtherWriterError, or with an error that may pass. */
 export abstract class Guard {
   /** The newest checkpoint that was in the location at the first check, or that this run has written. */

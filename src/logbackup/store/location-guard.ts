@@ -12,7 +12,7 @@ import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import { identityPath, parseMetaName, reachOf } from '../format/continuous.js'
-import { Guard, otherWriter } from './guard.js'
+import { Guard, noting, otherWriter } from './guard.js'
 import type { GuardPorts, NeededFiles, OtherWriterError } from './guard.js'
 import type { LogFile, LogReader, StoredCheckpoint } from './log-layouts.js'
 
@@ -136,19 +136,26 @@ export class LocationGuard extends Guard {
       if (lack !== undefined) {
         // They may have gone to another directory.
         this.writtenSteps.clear()
-        throw this.notLocation(lack)
+        throw lack instanceof Error ? lack : this.notLocation(lack)
       }
     }
     this.#neededTs = undefined
   }
 
-  /** @returns what shows that the storage is not the location; undefined if it is */
-  async #lackOf(storeIds: readonly number[], expected: Expected, reader: LogReader): Promise<string | undefined> {
+  /** @returns what shows that the storage is not the location, or the error that hides whether it is; undefined if it is */
+  async #lackOf(
+    storeIds: readonly number[],
+    expected: Expected,
+    reader: LogReader,
+  ): Promise<string | Error | undefined> {
     const { storeId, layout } = this.ports
     const { marker } = layout
-    const [markerStart, found] = await Promise.all([reader.peek(marker.path), this.#readCheckpoints(storeIds, reader)])
+    const unreadable: Error[] = []
+    const noted = noting(reader, unreadable)
+    const [markerStart, found] = await Promise.all([noted.peek(marker.path), this.#readCheckpoints(storeIds, noted)])
     if (markerStart !== undefined && !marker.isOwn(markerStart)) return `its ${marker.path} is that of another cluster`
-    if (markerStart === undefined && !(await this.#mayLackMarker(found, reader))) return `it has no ${marker.path}`
+    if (markerStart === undefined && !(await this.#mayLackMarker(found, reader)))
+      return unreadable[0] ?? `it has no ${marker.path}`
     // A cluster that was stopped between the two writes of a checkpoint has left it only in a spare file.
     const spareFiles = Array.from({ length: this.hasPassed ? 0 : spares.files }, (_, spare) =>
       this.#readCheckpoints(storeIds, reader, spare),

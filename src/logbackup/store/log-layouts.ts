@@ -60,11 +60,17 @@ export interface LogFile {
 
 export type StoredCheckpoint = Pick<LogCheckpoint, 'checkpointTs' | 'heads' | 'bases' | 'registryTs' | 'id'>
 
+/**
+ * A file that S3 has archived or denies access to counts as missing, because S3 also denies access to a missing file if the client may not
+ * list the bucket. This gets S3's error in that case.
+ */
+export type OnUnreadable = (error: Error) => void
+
 export interface LogReader {
   /** @returns undefined if the file is missing or cannot be decrypted */
-  readonly read: (path: string) => Promise<Uint8Array | undefined>
+  readonly read: (path: string, onUnreadable?: OnUnreadable) => Promise<Uint8Array | undefined>
   /** The first bytes of a file as it is stored. @returns undefined if it is missing */
-  readonly peek: (path: string) => Promise<Uint8Array | undefined>
+  readonly peek: (path: string, onUnreadable?: OnUnreadable) => Promise<Uint8Array | undefined>
 }
 
 export interface LogLayout {

@@ -25,7 +25,7 @@ import { OtherWriterError } from './guard.js'
 import type { Guard, GuardPorts } from './guard.js'
 import { LocationGuard } from './location-guard.js'
 import { Batch, brLayout, ContinuousLayout } from './log-layouts.js'
-import type { LogFile, LogLayout, LogReader } from './log-layouts.js'
+import type { LogFile, LogLayout, LogReader, OnUnreadable } from './log-layouts.js'
 import { RegionFeeds } from './region-feeds.js'
 import { brKeys, continuousKeys } from './task-keys.js'
 import type { TaskKeys } from './task-keys.js'
@@ -378,22 +378,25 @@ export class TaskRun {
 
   /** @param here  the directory of a write; undefined for whatever is at the location's path */
   #readerOf(here: Pick<LogStorage, 'read'> | undefined, fileBytesMax = checkpointBytesMax): LogReader {
-    const readStored = (path: string, bytesMax: number, offset?: number): Promise<Uint8Array | undefined> =>
+    const readStored = (
+      path: string,
+      onUnreadable: OnUnreadable | undefined,
+      bytesMax: number,
+      offset?: number,
+    ): Promise<Uint8Array | undefined> =>
       this.#request((storage, signal) =>
         (here ?? storage).read(path, bytesMax, signal, offset).catch((error: unknown) => {
-          if (
-            error instanceof ExternalStorageError &&
-            (error.code === 'missing' || error.mayBeMissing || error.isArchived)
-          )
-            return undefined
-          throw error
+          if (!(error instanceof ExternalStorageError)) throw error
+          if (error.mayBeMissing || error.isArchived) onUnreadable?.(error)
+          else if (error.code !== 'missing') throw error
+          return undefined
         }),
       )
     return {
-      peek: path => readStored(path, peekBytes, 0),
-      read: async path => {
+      peek: (path, onUnreadable) => readStored(path, onUnreadable, peekBytes, 0),
+      read: async (path, onUnreadable) => {
         const { logKey } = this.#parts!
-        const stored = await readStored(path, fileBytesMax)
+        const stored = await readStored(path, onUnreadable, fileBytesMax)
         if (stored === undefined || logKey === undefined) return stored
         return await this.#ports.host.ciphers().openFile(logKey, path, stored)
       },
@@ -412,7 +415,7 @@ export class TaskRun {
         if (this.#isStopped()) return
         // Another attempt could report a flush that has broken an invariant as a success.
         if (error instanceof AssertionError) return this.#fail('KV:LogBackup:Other', reportException(env, error))
-        const reason = (error as Error).message
+        const reason = this.#reasonOf(error as Error)
         if (error instanceof OtherWriterError) {
           this.endReason = reason
           return this.#fail('KV:LogBackup:Other', reason)
@@ -425,6 +428,17 @@ export class TaskRun {
       }
       await sleep(env, backoffMs(250, retryMsMax, failures))
     }
+  }
+
+  /** Adds what ends a denial of S3 without a gap in the log. */
+  #reasonOf(error: Error): string {
+    const isDenied = error instanceof ExternalStorageError && error.code === 'denied' && !error.isArchived
+    if (!isDenied || !this.#isContinuous || this.#parts?.location.kind !== 's3') return error.message
+    const doubt = error.mayBeMissing ? '. Without s3:ListBucket, S3 also denies reading a file that is missing' : ''
+    return (
+      `${error.message}. The log goes on without a gap once its credentials have their rights again, or after ` +
+      `\`karst backup create LOCATION --continuous\` with new credentials${doubt}`
+    )
   }
 
   #fail(code: string, reason: string): void {

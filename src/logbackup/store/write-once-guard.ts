@@ -9,7 +9,7 @@ import { ignore } from '../../common/assert.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 import type { LogPublication, LogTask } from '../../wire/log-backup-messages.js'
 import { identityPath, landmarksAfter, numberedGroupSize } from '../format/continuous.js'
-import { Guard, otherWriter } from './guard.js'
+import { Guard, noting, otherWriter } from './guard.js'
 import type { GuardPorts, NeededFiles } from './guard.js'
 import type { ContinuousLayout, LogReader, StoredCheckpoint } from './log-layouts.js'
 
@@ -67,7 +67,9 @@ export class WriteOnceGuard extends Guard {
     const task = this.ports.task()
     const publication = task.publication!
     const storedNumber = publication.number - Number(this.isDue(task))
-    const stored = storedNumber === 0 ? undefined : await this.#readOwn(storedNumber, publication, reader)
+    const unreadable: Error[] = []
+    const stored =
+      storedNumber === 0 ? undefined : await this.#readOwn(storedNumber, publication, noting(reader, unreadable))
     // Later checks do not look ahead, because an NFS client would remember for a while that those files were missing.
     for (let number = storedNumber + 1; !this.hasPassed && number <= publication.number + 1; number++)
       await this.#readOwn(number, publication, reader)
@@ -86,7 +88,7 @@ export class WriteOnceGuard extends Guard {
     if (lack !== undefined) {
       // They may have gone to another directory.
       this.writtenSteps.clear()
-      throw this.notLocation(lack)
+      throw unreadable[0] ?? this.notLocation(lack)
     }
     if (!this.hasPassed && stored !== undefined) this.#setStored(stored)
     this.hasPassed = true
