@@ -5,6 +5,7 @@ import { BackupError, isArchived, isDamage } from './errors.js'
 import { BackupFolder, missing } from './format.js'
 import type { Manifest } from './format.js'
 import { checkFiles, checkQuickly, piecesOf, selectFiles, totalOf } from './pieces.js'
+import type { CheckOptions } from './pieces.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
@@ -21,7 +22,7 @@ export interface Summary {
   readonly name: string
   readonly status: 'complete' | 'incomplete' | 'damaged'
   readonly problem?: string
-  /** It counts as `damaged`, because S3 has archived its manifest or its list of files. */
+  /** It counts as `damaged`, because S3 has archived one of its files, or of its base's. */
   readonly isArchived?: true
   readonly ts?: string
   readonly clusterId?: string
@@ -77,6 +78,7 @@ export function summaryOf({ folder, manifest }: Backup): Summary {
 export async function listBackups(
   storage: BackupStorage,
   checksFiles: boolean | 'quickly' | ((name: string) => boolean) = true,
+  options: CheckOptions = {},
 ): Promise<Summary[]> {
   const found = new Map<string, Summary>()
   for (const folder of (await backupFolders(storage)).reverse()) {
@@ -91,15 +93,21 @@ export async function listBackups(
       const backup = { folder, manifest }
       const isQuick = checksFiles === 'quickly'
       const isChecked = typeof checksFiles === 'function' ? checksFiles(name) : checksFiles
-      const damage = isQuick ? await checkQuickly(backup) : isChecked ? await checkFiles(piecesOf(backup)) : undefined
-      const baseStatus = base === undefined ? 'complete' : (found.get(base.name)?.status ?? 'missing')
+      const damage = isQuick
+        ? await checkQuickly(backup)
+        : isChecked
+          ? await checkFiles(piecesOf(backup), options)
+          : undefined
+      const listedBase = base && found.get(base.name)
+      const baseStatus =
+        base === undefined ? 'complete' : listedBase?.isArchived ? 'archived' : (listedBase?.status ?? 'missing')
       const problem =
         damage?.message ?? (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
       found.set(name, {
         ...summaryOf(backup),
         ...(isQuick && pieces.length > 0 && { uncheckedFiles: totalOf(pieces, 'files') }),
         ...(problem !== undefined && { status: 'damaged', problem }),
-        ...(isArchived(damage) && { isArchived: true }),
+        ...((damage === undefined ? baseStatus === 'archived' : isArchived(damage)) && { isArchived: true }),
       })
     } catch (error) {
       if (!isDamage(error)) throw error

@@ -12,7 +12,7 @@ import { BackupError } from './errors.js'
 import type { KeyDigest } from './key-digest.js'
 import { spaceBytesOf, spaceOf } from './spaces.js'
 import { readSstFiles } from './sst-rows.js'
-import type { BackupStorage } from './storage/api.js'
+import type { BackupStorage, OnArchived } from './storage/api.js'
 import { isEncryptedFile } from './storage/encrypted.js'
 
 /**
@@ -250,8 +250,18 @@ export class BackupFolder {
     })
   }
 
-  listSizes(): Promise<Map<string, number>> {
-    return this.storage.sizes(`${this.name}/${this.dataPath}`)
+  listSizes(onArchived?: OnArchived): Promise<Map<string, number>> {
+    return this.storage.sizes(`${this.name}/${this.dataPath}`, onArchived)
+  }
+
+  /** Like `checkSizes`, and also checks that no file is archived. @throws BackupError */
+  async checkReadable(files: readonly StoredFile[]): Promise<void> {
+    let names: ReadonlySet<string> | undefined
+    const sizes = await this.listSizes((name, error) => {
+      names ??= new Set(files.flatMap(storedFiles).map(file => this.#nameOf(file)))
+      if (names.has(name)) throw error
+    })
+    for (const problem of await this.checkSizes(files, sizes)) throw problem
   }
 
   /**

@@ -134,19 +134,44 @@ async function firstDamage(check: () => Promise<void>): Promise<BackupError | un
   }
 }
 
-/** Reads the pieces, and checks that their files exist with the right sizes. @returns the first problem */
-export const checkFiles = (pieces: readonly Piece[]): Promise<BackupError | undefined> =>
+export interface CheckOptions {
+  /** Archived data files count as present. That suits a command that reads none of them. */
+  readonly acceptsArchived?: boolean
+}
+
+/** Reads the pieces, and checks that their files exist with the right sizes and are not archived. @returns the first problem */
+export const checkFiles = (
+  pieces: readonly Piece[],
+  { acceptsArchived = false }: CheckOptions = {},
+): Promise<BackupError | undefined> =>
   firstDamage(() =>
     inLanes(pieces.values(), checkLanes, async ({ folder, read }) => {
+      if (!acceptsArchived) return await folder.checkReadable(await read())
       for (const problem of await folder.checkSizes(await read())) throw problem
     }),
   )
 
-/** Checks the sizes of the pieces, and of the files that the manifest lists itself. It reads none of them. @returns the first problem */
-export async function checkQuickly({ folder, manifest: { pieces, files } }: Listed): Promise<BackupError | undefined> {
-  const [problem] = pieces === undefined ? [] : await piecesFolder(folder).checkSizes(pieces.map(pieceFile))
-  return problem ?? (await folder.checkSizes(files))[0]
+/** A bucket archives by age and by size. So it begins with the first section, or with the one that has the largest files. */
+function firstArchivedSections(pieces: readonly PieceRecord[]): Set<number> {
+  const meanBytesOf = (piece: PieceRecord): number => totalOf([piece], 'storedBytes') / totalOf([piece], 'files')
+  const largest = pieces.reduce((left, right) => (meanBytesOf(right) > meanBytesOf(left) ? right : left))
+  return new Set([pieces[0]!.section, largest.section])
 }
+
+/**
+ * Checks the pieces and the files that the manifest lists itself, and looks for archived files in up to two sections. It reads no piece.
+ * @returns the first problem
+ */
+export const checkQuickly = ({ folder, manifest: { pieces = [], files } }: Listed): Promise<BackupError | undefined> =>
+  firstDamage(async () => {
+    if (pieces.length > 0) await piecesFolder(folder).checkReadable(pieces.map(pieceFile))
+    await folder.checkReadable(files)
+    if (pieces.length === 0 || folder.storage.mayArchive !== true) return
+    for (const section of firstArchivedSections(pieces))
+      await sectionFolder(folder, section).listSizes((_name, error) => {
+        throw error
+      })
+  })
 
 /** A set of files. It takes one bit for each file of a piece, because a backup can have tens of millions. */
 export class FileMarks {

@@ -1,4 +1,4 @@
-/** `npm run test:s3`: `karst backup` against SeaweedFS on loopback. */
+/** `npm run test:s3`: `karst backup` against SeaweedFS and MinIO on loopback. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -13,6 +13,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import type { Run } from '../cli/kit.js'
 import { checksumOf } from './kit.js'
+import { checkMinio } from './s3-minio.js'
 import { checkProtectedBucket } from './s3-protected.js'
 import { isolateProcess } from './s3-server.js'
 import { Seaweed } from './seaweed.js'
@@ -83,6 +84,7 @@ try {
     await Promise.all(Array.from({ length: 50 }, (_, n) => storage.write(`many/${at + n}`, Buffer.of(1))))
   assert.equal((await storage.sizes('many')).size, 1_050, 'a listing of more than one page')
   await checkProtectedBucket(weed, folder)
+  await checkMinio(folder)
   console.log('ok')
 } finally {
   await Promise.all([weed.close(), source.close(), target.close()])

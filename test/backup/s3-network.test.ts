@@ -10,8 +10,8 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { proxyFor } from '../../src/backup/storage/proxies.js'
-import { s3Agent } from '../../src/backup/storage/s3-agents.js'
+import { proxyFor } from '../../src/runtime/aws/proxies.js'
+import { awsAgent } from '../../src/runtime/aws/agents.js'
 import { storeStorages } from '../../src/backup/external/store-storages.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
 import { accessKeyOf, bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
@@ -206,7 +206,7 @@ await t.test('a tunnel that cannot be opened fails with a code that says whether
     act: (client: Socket, agent: https.Agent) => unknown,
     silenceMs = 120_000,
   ): Promise<unknown> => {
-    const agent = s3Agent(true, { silenceMs, retryMs: 1_000 }) as https.Agent
+    const agent = awsAgent(true, { silenceMs, retryMs: 1_000 }) as https.Agent
     onRequest = client => act(client, agent)
     const [error] = (await once(https.get({ host: '2001:db8::1', agent }), 'error')) as [NodeJS.ErrnoException]
     return { name: error.name, code: error.code ?? 'none', message: error.message }
@@ -249,7 +249,7 @@ await t.test("an HTTPS proxy's response head has the same limit", async t => {
   })
   const { port } = proxy.address() as AddressInfo
   process.env = { ...before, HTTPS_PROXY: `https://127.0.0.1:${port}`, SSL_CERT_FILE: caPath }
-  const agent = s3Agent(true, { silenceMs: 120_000, retryMs: 1_000 }) as https.Agent
+  const agent = awsAgent(true, { silenceMs: 120_000, retryMs: 1_000 }) as https.Agent
   t.match(await once(https.get({ host: 's3.test', agent }), 'error'), [{ message: /more than 16384 bytes$/ }])
 })
 

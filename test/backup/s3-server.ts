@@ -79,6 +79,14 @@ export class S3Server {
   isLocked: (key: string) => boolean = () => false
   /** Whether an object is in a storage class that cannot be read at once. */
   isArchived: (key: string) => boolean = () => false
+  /** The class that a listing shows. An object of an archive class can be read while S3 has a restored copy. */
+  classOf = (key: string): string => (this.isArchived(key) ? 'GLACIER' : 'STANDARD')
+  /** When all objects were written. */
+  modified = new Date(0)
+  /** Like a bucket policy on `s3:if-none-match`, it denies every put without that header. */
+  requiresCondition = false
+  /** Like MinIO with versions, it lists the folders of deleted objects. */
+  listsDeletedFolders = false
   pageKeys = 1_000
   fault: Fault | undefined
   /** The IAM actions of each access key. Default: everything is allowed. */
@@ -175,6 +183,10 @@ export class S3Server {
     const isHidden = action === 'get' && !this.objects.has(key) && !may('s3:ListBucket')
     if (isHidden || !may(permissionOf[action])) return errorReply(403, 'AccessDenied', 'Access Denied')
     if (action === 'list') return this.#list(query)
+    if (Buffer.byteLength(key) > 1_024) return errorReply(400, 'KeyTooLongError')
+    if (action === 'put' && this.requiresCondition && request.headers['if-none-match'] === undefined)
+      return errorReply(403, 'AccessDenied', 'Access Denied')
+    if (action === 'get' && request.method === 'HEAD') return this.#head(key)
     if (action === 'get') return this.#get(key, request.headers.range)
     if (action === 'objectLock') return errorReply(404, 'ObjectLockConfigurationNotFoundError')
     if (
@@ -199,6 +211,12 @@ export class S3Server {
     return { status: 200, body: `${declaration}<DeleteResult>${results.join('')}</DeleteResult>` }
   }
 
+  #head(key: string): Reply {
+    const isInArchiveTier = this.isArchived(key) && this.classOf(key) === 'INTELLIGENT_TIERING'
+    const headers = isInArchiveTier ? { 'x-amz-archive-status': 'ARCHIVE_ACCESS' } : {}
+    return { status: this.objects.has(key) ? 200 : 404, body: '', headers }
+  }
+
   #get(key: string, range = ''): Reply {
     const body = this.objects.get(key)
     if (body === undefined) return errorReply(404, 'NoSuchKey', 'The specified key does not exist.')
@@ -221,13 +239,16 @@ export class S3Server {
       query.has('delimiter') && key.includes('/', prefix.length)
         ? key.slice(0, key.indexOf('/', prefix.length) + 1)
         : key
-    const all = [...new Set([...this.objects.keys()].filter(key => key.startsWith(prefix)).map(rolledUp))].sort()
-    const end = Number(position) + this.pageKeys
+    const namesOf = (keys: Iterable<string>): string[] => [...keys].filter(key => key.startsWith(prefix)).map(rolledUp)
+    const deleted = this.listsDeletedFolders ? namesOf(this.versions.keys()).filter(name => name.endsWith('/')) : []
+    const all = [...new Set([...namesOf(this.objects.keys()), ...deleted])].sort()
+    const end = Number(position) + Math.min(this.pageKeys, Number(query.get('max-keys') ?? 1_000))
     const page = all.slice(Number(position), end)
     const entries = page.map(key =>
       key.endsWith('/')
         ? `<CommonPrefixes>${element('Prefix', key)}</CommonPrefixes>`
-        : `<Contents>${element('Key', key)}${element('ETag', '"0"')}${element('Size', this.objects.get(key)!.length)}</Contents>`,
+        : `<Contents>${element('Key', key)}${element('ETag', '"0"')}${element('Size', this.objects.get(key)!.length)}` +
+          `${element('StorageClass', this.classOf(key))}${element('LastModified', this.modified.toISOString())}</Contents>`,
     )
     const fields = [
       element('Name', bucket),

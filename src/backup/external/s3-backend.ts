@@ -1,5 +1,7 @@
 import type { BackupError } from '../errors.js'
-import { isEndpoint } from '../storage/open.js'
+import { isBucketName, isEndpoint } from '../storage/open.js'
+import { credentialCodes } from '../storage/s3-errors.js'
+import { statusOf } from '../../runtime/aws/status.js'
 import type { S3Storage } from '../storage/s3.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { ByteRange, ExternalStorageErrorCode, S3Location } from '../../meta/files/external-storage.js'
@@ -26,7 +28,7 @@ function mistakeOf(
   { bucket, prefix, endpoint, region, accessKey, secretAccessKey, isPathStyle }: S3Location,
   isRestricted: boolean,
 ): string | undefined {
-  if (!/^\w[\w.-]{0,254}$/.test(bucket)) return 'the bucket name is malformed'
+  if (!isBucketName(bucket)) return 'the bucket name is malformed'
   if (prefix.split('/').some(part => part === '.' || part === '..')) return 'the prefix cannot have a part "." or ".."'
   if (endpoint !== '' && !isEndpoint(endpoint))
     return 'the endpoint must be an http:// or https:// URL without a user name or a query'
@@ -43,14 +45,11 @@ function mistakeOf(
 
 function codeOf({ code, cause }: BackupError): ExternalStorageErrorCode {
   if (code === 'StorageUnavailable') return 'unavailable'
-  const status = (cause as { readonly $metadata?: { readonly httpStatusCode?: number } } | undefined)?.$metadata
-    ?.httpStatusCode
+  const status = statusOf(cause)
   if (status === 412) return 'exists'
-  return code === 'InvalidLocation' || status === 401 || status === 403
-    ? 'denied'
-    : status === 404
-      ? 'missing'
-      : 'failed'
+  if (code === 'InvalidLocation' || status === 401 || status === 403) return 'denied'
+  if (credentialCodes.includes((cause as Error | undefined)?.name ?? '')) return 'denied'
+  return status === 404 ? 'missing' : 'failed'
 }
 
 /** Adapts the S3 client of `karst backup` to a store. */

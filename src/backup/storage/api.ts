@@ -4,10 +4,18 @@ import type { BackupError } from '../errors.js'
 
 export type SharedLocation = Pick<ExportTarget, 'directory' | 's3'>
 
+/**
+ * Gets each file of a listing that a bucket has archived, before the listing returns its name. It may throw, which ends the listing. The
+ * search takes a request for each file in an archive class.
+ */
+export type OnArchived = (name: string, error: BackupError) => void
+
 /** A place that holds backups. Paths use `/` and are relative to it. Methods reject with BackupError. */
 export interface BackupStorage {
   /** The URL of the server, if the user has named one. Otherwise empty. */
   readonly endpoint: string
+  /** Whether files can be archived, as in a bucket. */
+  readonly mayArchive?: boolean
   /** Replaces zstd and gzip, whose threads the simulator cannot schedule. */
   readonly codec?: LogCodec
   /** Set if the files are encrypted. */
@@ -30,12 +38,12 @@ export interface BackupStorage {
   /** The names of the top-level folders. A listing is complete, or it fails. */
   folders(): Promise<string[]>
   /** The sizes of the files in a folder, by name. */
-  sizes(folder: string): Promise<Map<string, number>>
+  sizes(folder: string, onArchived?: OnArchived): Promise<Map<string, number>>
   /**
    * The paths of all files below a folder, relative to it and in any order. It does not hold the listing in memory.
    * @param isShallow  it may yield `NAME/` in place of the files of a subfolder
    */
-  files(folder: string, isShallow?: boolean): AsyncIterable<string>
+  files(folder: string, isShallow?: boolean, onArchived?: OnArchived): AsyncIterable<string>
   /**
    * Deletes files, durably and in any order. A file that does not exist is no error.
    * @param onRefused  gets the error of each file that is locked or forbidden, and the others are still deleted

@@ -10,7 +10,7 @@ import type { webcrypto } from 'node:crypto'
 import { ignore } from '../../common/assert.js'
 import { identityPath, isLogFolder } from '../../logbackup/format/continuous.js'
 import { BackupError, undefinedIfDamaged } from '../errors.js'
-import type { BackupStorage } from './api.js'
+import type { BackupStorage, OnArchived } from './api.js'
 
 const magic = Buffer.from('KARSTBK1')
 const [keyBytes, keyIdBytes, ivBytes, tagBytes] = [32, 8, 12, 16]
@@ -79,12 +79,14 @@ export class EncryptedStorage implements BackupStorage {
   readonly #sealer: FileSealer
   #lastLog: { readonly folder: string; readonly sealer: FileSealer } | undefined
   readonly endpoint: string
+  readonly mayArchive: boolean
   readonly encryption: NonNullable<BackupStorage['encryption']>
 
   constructor(inner: BackupStorage, key: Uint8Array) {
     this.#inner = inner
     this.#sealer = new FileSealer(key)
     this.endpoint = inner.endpoint
+    this.mayArchive = inner.mayArchive === true
     const nameKey = derive(key, 'names', keyBytes)
     this.encryption = {
       inner,
@@ -144,13 +146,13 @@ export class EncryptedStorage implements BackupStorage {
     return this.#inner.folders()
   }
 
-  async sizes(folder: string): Promise<Map<string, number>> {
-    const sizes = await this.#inner.sizes(folder)
+  async sizes(folder: string, onArchived?: OnArchived): Promise<Map<string, number>> {
+    const sizes = await this.#inner.sizes(folder, onArchived)
     return new Map([...sizes].map(([name, bytes]) => [name, Math.max(0, bytes - headerBytes - tagBytes)]))
   }
 
-  files(folder: string, isShallow?: boolean): AsyncIterable<string> {
-    return this.#inner.files(folder, isShallow)
+  files(folder: string, isShallow?: boolean, onArchived?: OnArchived): AsyncIterable<string> {
+    return this.#inner.files(folder, isShallow, onArchived)
   }
 
   delete(paths: readonly string[], onRefused?: (error: BackupError) => void): Promise<void> {

@@ -11,8 +11,11 @@ export interface StorageOptions {
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
-/** S3 allows keys of 1,024 bytes, and the path of a data file has 92. */
-const prefixBytesMax = 1_024 - 92
+/** S3 allows keys of 1,024 bytes. The longest path is that of a log's `.meta` file, which has fewer than 192. */
+const prefixBytesMax = 1_024 - 192
+
+/** Wider than AWS's rule for new buckets: its old ones and those of other servers may have capitals and underscores. */
+export const isBucketName = (text: string): boolean => /^\w[\w.-]{0,254}$/.test(text)
 
 export function isEndpoint(text: string): boolean {
   if (!/^https?:\/\//i.test(text) || !URL.canParse(text)) return false
@@ -25,19 +28,22 @@ export async function openStorage(location: string, options: StorageOptions): Pr
   const { s3Endpoint, s3Region, retryMs, environment } = options
   const invalid = (reason: string): BackupError =>
     new BackupError('InvalidLocation', `cannot use "${location}": ${reason}`)
-  if (location !== '' && !/^\w+:\/\//.test(location)) return new DirectoryStorage(location)
-  const [, bucket, path = ''] = /^s3:\/\/([a-z0-9][a-z0-9.-]+)(?:\/([^?]*))?$/.exec(location) ?? []
-  if (bucket === undefined) throw invalid('give a directory or s3://BUCKET/PREFIX')
+  if (location !== '' && !/^(\w+:\/\/|s3:)/.test(location)) return new DirectoryStorage(location)
+  const [, bucket = '', path = ''] = /^s3:\/\/([^/]+)(?:\/([^?]*))?$/.exec(location) ?? []
+  if (!isBucketName(bucket)) throw invalid('give a directory or s3://BUCKET/PREFIX')
   const parts = path.split('/').filter(part => part !== '')
   // Servers and proxies resolve these in the URL of an object, but not in the prefix of a listing.
   if (parts.some(part => part === '.' || part === '..'))
     throw invalid('an S3 prefix cannot have a part "." or "..". Give the plain path')
   const prefix = parts.map(part => `${part}/`).join('')
-  if (Buffer.byteLength(prefix) > prefixBytesMax) {
-    throw invalid(
-      `the prefix has ${Buffer.byteLength(prefix)} bytes, and at most ${prefixBytesMax} fit into S3's keys. Give a shorter one`,
-    )
-  }
+  const prefixBytes = Buffer.byteLength(prefix)
+  // The backups that such a prefix already has stay readable.
+  const writeRefusal =
+    prefixBytes > prefixBytesMax
+      ? invalid(
+          `the prefix has ${prefixBytes} bytes, and at most ${prefixBytesMax} fit into S3's keys. Give a shorter one`,
+        )
+      : undefined
   const variable = (name: string): string | undefined => (environment[name] === '' ? undefined : environment[name])
   const [accessKeyId, secretAccessKey] = [variable('AWS_ACCESS_KEY_ID'), variable('AWS_SECRET_ACCESS_KEY')]
   if ((accessKeyId === undefined) !== (secretAccessKey === undefined)) {
@@ -55,6 +61,7 @@ export async function openStorage(location: string, options: StorageOptions): Pr
     prefix,
     endpoint,
     retryMs,
+    writeRefusal,
     region: s3Region ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION'),
     credentials:
       accessKeyId === undefined || secretAccessKey === undefined

@@ -1,11 +1,10 @@
-/**
- * The transient errors of S3 that the AWS SDK does not retry. It retries server errors, throttling, `RequestTimeout`, a skewed clock and
- * broken connections by itself.
- */
+/** Classifies the errors of S3. */
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
+import { statusOf } from '../../runtime/aws/status.js'
 
-const transientCodes: ReadonlySet<string> = new Set([
+/** The transient errors that the AWS SDK does not retry by itself. */
+export const transientCodes: ReadonlySet<string> = new Set([
   // Another request is changing the object or its bucket.
   'OperationAborted',
   'ConditionalRequestConflict',
@@ -17,17 +16,17 @@ const transientCodes: ReadonlySet<string> = new Set([
   // The bucket's key service is throttling.
   'KMS.ThrottlingException',
 ])
-const requestTimeoutStatus = 408
-/** The server lacks a feature. Unlike other server errors, this one does not pass. */
-export const notImplementedStatus = 501
+/** The codes with which S3 refuses the credentials themselves, some of them with the status 400. */
+export const credentialCodes: readonly string[] = [
+  'InvalidAccessKeyId',
+  'SignatureDoesNotMatch',
+  'ExpiredToken',
+  'InvalidToken',
+]
 
 interface SdkError {
-  readonly $metadata?: { readonly httpStatusCode?: number }
   readonly $response?: { readonly headers?: Readonly<Record<string, string>> }
 }
-
-export const statusOf = (error: unknown): number | undefined =>
-  (error as SdkError | undefined)?.$metadata?.httpStatusCode
 
 /** The bucket's region, if the request has failed because it went to another one or was signed for it. */
 export function rightRegionOf(error: unknown): string | undefined {
@@ -36,9 +35,6 @@ export function rightRegionOf(error: unknown): string | undefined {
     return undefined
   return /^[\w.:-]{1,64}$/.exec($response?.headers?.['x-amz-bucket-region'] ?? inBody ?? '')?.[0]
 }
-
-export const isTransient = (error: { name: string; $metadata?: { httpStatusCode?: number } } | undefined): boolean =>
-  error !== undefined && (transientCodes.has(error.name) || error.$metadata?.httpStatusCode === requestTimeoutStatus)
 
 /** The usual status of the errors that no retry helps. Any other error in a successful response counts as a server error. */
 const refusalStatuses: ReadonlyMap<string, number> = new Map([

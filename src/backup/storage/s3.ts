@@ -7,18 +7,28 @@ import {
   DeleteObjectCommand,
   DeleteObjectsCommand,
   GetObjectCommand,
+  HeadObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
   S3ServiceException,
 } from '@aws-sdk/client-s3'
-import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3'
+import type {
+  ListObjectsV2CommandInput,
+  ListObjectsV2CommandOutput,
+  PutObjectCommandInput,
+  S3Client,
+} from '@aws-sdk/client-s3'
 import type { ByteRange } from '../../meta/files/external-storage.js'
-import { BackupError } from '../errors.js'
-import type { BackupStorage, SharedLocation } from './api.js'
+import { limitedDocument, viaHeaders } from '../../runtime/aws/client-config.js'
+import { notImplementedStatus, statusOf } from '../../runtime/aws/status.js'
+import { TransferLimit } from '../../runtime/aws/transfer-limit.js'
+import { BackupError, isArchived } from '../errors.js'
+import type { BackupStorage, OnArchived, SharedLocation } from './api.js'
+import { archiveProbeOf } from './s3-archives.js'
+import type { ArchiveProbe } from './s3-archives.js'
 import { openClient } from './s3-client.js'
 import type { ClientOptions } from './s3-client.js'
-import { exposeError, notImplementedStatus, rightRegionOf, statusOf } from './s3-errors.js'
-import { TransferLimit } from './transfer-limit.js'
+import { credentialCodes, exposeError, rightRegionOf } from './s3-errors.js'
 
 export interface S3Options extends ClientOptions {
   readonly bucket: string
@@ -26,6 +36,8 @@ export interface S3Options extends ClientOptions {
   readonly prefix: string
   /** Options for written objects. An empty string leaves the bucket's default. */
   readonly upload?: Readonly<Record<'storageClass' | 'sse' | 'sseKmsKeyId' | 'acl', string>>
+  /** Set if the location may only be read and pruned. */
+  readonly writeRefusal?: BackupError | undefined
   /** What error messages tell the user to do. */
   readonly advice?: typeof commandAdvice
 }
@@ -36,15 +48,24 @@ const deletes = { batch: 1_000, lanes: 32 } as const
 const protectedStatuses = [400, 403, 405, 409, 412]
 /** The codes with which servers refuse a header that they do not support. */
 const unsupportedCodes = ['NotImplemented', 'InvalidArgument', 'InvalidRequest']
-const credentialCodes = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'ExpiredToken', 'InvalidToken']
+const existsStatus = 412
+
+/**
+ * The locations that have taken a put only with `If-None-Match`. The process remembers them, because a store opens a client for each
+ * request, and would otherwise upload most files twice.
+ */
+const conditionalPlaces = new Set<string>()
+const conditionalPlacesMax = 64
 
 const commandAdvice = {
   unavailable: 'Run the command again later, or raise --timeout',
   credentials: 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE',
 }
 
-/** The size limit of any response but an object. A page of a listing has up to about 1.5 MiB. */
-const documentBytesMax = 8 << 20
+/** The number of requests at a time that check what a listing has shown. */
+const probeLanes = 16
+/** The top-level folders that karst creates. A location may have others, which its credentials need not be able to list. */
+const ownFolders = /^(log-|\d{8}-)/
 const reasonCharsMax = 500
 /** An upload reports its progress in steps of this size. */
 const uploadStepBytes = 64 << 10
@@ -80,16 +101,6 @@ async function md5Of(bytes: Uint8Array): Promise<string> {
   return hash.digest('base64')
 }
 
-/** Enforces `documentBytesMax`, because the SDK collects a document in memory, however long it is. */
-async function* limitedDocument(body: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
-  let bytes = 0
-  for await (const chunk of body) {
-    bytes += chunk.length
-    if (bytes > documentBytesMax) throw new Error(`the response has more than ${documentBytesMax} bytes`)
-    yield chunk
-  }
-}
-
 async function* downloading(body: Readable, limit: TransferLimit): AsyncIterable<Buffer> {
   let position = 0
   for await (const chunk of body as AsyncIterable<Buffer>) {
@@ -108,12 +119,21 @@ function* uploading(bytes: Uint8Array, moved: (position: number) => void): Itera
 
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
 const statusBehind = (error: unknown): number => statusOf((error as Error).cause) ?? 0
+const codeBehind = (error: unknown): string => ((error as Error).cause as Error | undefined)?.name ?? ''
 const mayBeProtected = (error: unknown): boolean =>
-  protectedStatuses.includes(statusBehind(error)) && !credentialCodes.includes(((error as Error).cause as Error).name)
+  protectedStatuses.includes(statusBehind(error)) && !credentialCodes.includes(codeBehind(error))
 
 const mayLackFeature = (error: unknown): boolean =>
   statusBehind(error) === notImplementedStatus ||
-  (statusBehind(error) === 400 && unsupportedCodes.includes(((error as Error).cause as Error).name))
+  (statusBehind(error) === 400 && unsupportedCodes.includes(codeBehind(error)))
+
+async function inBatches<Item>(
+  items: readonly Item[],
+  size: number,
+  task: (item: Item) => Promise<void>,
+): Promise<void> {
+  for (let at = 0; at < items.length; at += size) await Promise.all(items.slice(at, at + size).map(task))
+}
 
 function reasonOf(error: unknown): string {
   const { name, message, code } = error as NodeJS.ErrnoException
@@ -161,12 +181,15 @@ const aroundSending = { step: 'deserialize', priority: 'high' } as const
 
 export class S3Storage implements BackupStorage {
   readonly endpoint: string
+  readonly mayArchive = true
   readonly #options: S3Options
   readonly #client: S3Client
   /** The host of the last request. */
   #host = ''
   /** False once the server has refused such a request as a whole. */
   readonly #supports = { conditions: true, batches: true }
+  /** The top-level folders in which this client has seen an object since its last deletion. */
+  readonly #filled = new Set<string>()
 
   constructor(options: S3Options) {
     this.#options = options
@@ -199,8 +222,8 @@ export class S3Storage implements BackupStorage {
 
   async location(): Promise<SharedLocation | undefined> {
     const { bucket, prefix } = this.#options
-    // A profile may name another server. A store without that endpoint would send the files to AWS.
-    if (this.endpoint === '' && !/\.amazonaws\.com(\.cn)?$/.test(this.#host)) return undefined
+    // A store without the profile's endpoint would send the files to AWS.
+    if (this.endpoint === '' && !this.#isAws) return undefined
     const { config } = this.#client
     const { accessKeyId: accessKey, secretAccessKey, sessionToken = '' } = await config.credentials()
     const region = this.#options.region ?? (await config.region())
@@ -212,17 +235,54 @@ export class S3Storage implements BackupStorage {
 
   /** @param isNew  the server must not replace an object, if it supports that condition */
   async write(path: string, body: Uint8Array, signal?: AbortSignal, isNew = false): Promise<void> {
-    const isConditional = isNew && this.#supports.conditions
+    if (this.#options.writeRefusal !== undefined) throw this.#options.writeRefusal
     try {
-      await this.#put(path, body, signal, isConditional).catch(async (error: unknown) => {
-        if (!isConditional || !mayLackFeature(error)) throw error
-        await this.#put(path, body, signal, false)
-        this.#supports.conditions = false
-      })
+      await (isNew ? this.#create(path, body, signal) : this.#createOrReplace(path, body, signal))
     } catch (error) {
       // The response to an earlier attempt may have been lost.
       if (!mayBeProtected(error) || !(await this.#holds(path, body, signal))) throw error
     }
+  }
+
+  async #create(path: string, body: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
+    const isConditional = this.#supports.conditions
+    await this.#put(path, body, signal, isConditional).catch(async (error: unknown) => {
+      if (!isConditional || !mayLackFeature(error)) throw error
+      await this.#put(path, body, signal, false)
+      this.#supports.conditions = false
+    })
+  }
+
+  /**
+   * A bucket's policy may deny every put without the condition, while some servers refuse every put with it. So a put has the condition
+   * only once one without it was denied.
+   */
+  async #createOrReplace(path: string, body: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
+    const place = `${this.endpoint} ${this.describe('')}`
+    const failureOf = (put: Promise<void>): Promise<BackupError | void> => put.catch((error: BackupError) => error)
+    const putPlainly = (): Promise<BackupError | void> => failureOf(this.#put(path, body, signal, false))
+    let denial: BackupError | void = undefined
+    if (!conditionalPlaces.has(place)) {
+      denial = await putPlainly()
+      if (denial === undefined) return
+      if (codeBehind(denial) !== 'AccessDenied' || !this.#supports.conditions) throw denial
+    }
+    const failure = await failureOf(this.#create(path, body, signal))
+    if (failure === undefined) {
+      if (conditionalPlaces.size >= conditionalPlacesMax) conditionalPlaces.clear()
+      conditionalPlaces.add(place)
+      return
+    }
+    if (statusBehind(failure) !== existsStatus) throw failure
+    denial ??= await putPlainly()
+    if (denial === undefined) return
+    if (codeBehind(denial) !== 'AccessDenied') throw denial
+    throw new BackupError(
+      'StorageRefused',
+      `cannot write ${this.describe(path)}: it exists with other contents, and the bucket does not allow replacing it ` +
+        '(AccessDenied). Delete it, or allow puts without If-None-Match',
+      { cause: denial.cause },
+    )
   }
 
   async #holds(path: string, bytes: Uint8Array, signal: AbortSignal | undefined): Promise<boolean> {
@@ -314,29 +374,82 @@ export class S3Storage implements BackupStorage {
   }
 
   get #headers(): Record<string, string> {
-    return this.#options.isOnBehalf === true ? { via: '1.1 karst' } : {}
+    return viaHeaders(this.#options)
   }
 
+  /** A profile may name another server than AWS, so this is known only after a request. */
+  get #isAws(): boolean {
+    return /\.amazonaws\.com(\.cn)?$/.test(this.#host)
+  }
+
+  /** In a bucket with versions, MinIO and SeaweedFS also list a folder whose objects all have delete markers. This leaves it out. */
   async folders(): Promise<string[]> {
     const names: string[] = []
-    for await (const page of this.#list('', '/'))
+    for await (const page of this.#list('', { Delimiter: '/' }))
       names.push(...(page.CommonPrefixes ?? []).map(one => lastName(one.Prefix)))
-    return names
+    const isDoubtful = (name: string): boolean => !this.#isAws && ownFolders.test(name) && !this.#filled.has(name)
+    const empty = new Set<string>()
+    await inBatches(names.filter(isDoubtful), probeLanes, async name => {
+      ;((await this.#hasObjects(name)) ? this.#filled : empty).add(name)
+    })
+    return names.filter(name => !empty.has(name))
   }
 
-  async sizes(folder: string): Promise<Map<string, number>> {
+  async #hasObjects(folder: string): Promise<boolean> {
+    for await (const { Contents = [] } of this.#list(`${folder}/`, { MaxKeys: 10 }))
+      if (Contents.length > 0) return true
+    return false
+  }
+
+  async sizes(folder: string, onArchived?: OnArchived): Promise<Map<string, number>> {
     const sizes = new Map<string, number>()
-    for await (const page of this.#list(`${folder}/`, '/'))
+    for await (const page of this.#list(`${folder}/`, { Delimiter: '/' })) {
       for (const { Key: key, Size: size } of page.Contents ?? []) sizes.set(lastName(key), Number(size))
+      if (onArchived !== undefined) await this.#findArchived(folder, page, onArchived)
+    }
     return sizes
   }
 
-  async *files(folder: string, isShallow = false): AsyncGenerator<string, void> {
+  async *files(folder: string, isShallow = false, onArchived?: OnArchived): AsyncGenerator<string, void> {
     const prefixLength = `${this.#options.prefix}${folder}/`.length
-    for await (const page of this.#list(`${folder}/`, isShallow ? '/' : undefined)) {
+    for await (const page of this.#list(`${folder}/`, isShallow ? { Delimiter: '/' } : {})) {
+      if (onArchived !== undefined) await this.#findArchived(folder, page, onArchived)
       for (const { Prefix: prefix } of page.CommonPrefixes ?? []) yield Buffer.from(`${lastName(prefix)}/`).toString()
       // Copy each name, because a substring would keep its whole page in memory.
       for (const { Key: key = '' } of page.Contents ?? []) yield Buffer.from(key.slice(prefixLength)).toString()
+    }
+  }
+
+  async #findArchived(folder: string, page: ListObjectsV2CommandOutput, onArchived: OnArchived): Promise<void> {
+    const nowMs = Date.now()
+    const doubtful = (page.Contents ?? []).flatMap(object => {
+      const probe = archiveProbeOf(object, nowMs)
+      // An empty object has no first byte to read.
+      return probe === undefined || object.Size === 0
+        ? []
+        : { probe, path: object.Key!.slice(this.#options.prefix.length) }
+    })
+    await inBatches(doubtful, probeLanes, async ({ probe, path }) => {
+      if (await this.#isArchived(path, probe)) onArchived(path.slice(folder.length + 1), this.#archived('read', path))
+    })
+  }
+
+  /** An object that was deleted after the listing is not archived. */
+  async #isArchived(path: string, probe: ArchiveProbe): Promise<boolean> {
+    try {
+      if (probe === 'read') {
+        await this.#get(path, async body => void (await buffer(body)), undefined, { start: 0, end: 0 })
+        return false
+      }
+      const command = new HeadObjectCommand(this.#object(path))
+      const { ArchiveStatus } = await this.#request('read', path, attempts => {
+        command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
+        return this.#client.send(command, attempts)
+      })
+      return ArchiveStatus !== undefined
+    } catch (error) {
+      if (!isArchived(error) && statusBehind(error) !== 404) throw error
+      return isArchived(error)
     }
   }
 
@@ -345,10 +458,10 @@ export class S3Storage implements BackupStorage {
       if (onRefused === undefined) throw error
       onRefused(error)
     }
+    this.#filled.clear()
     for (let at = 0; at < paths.length; at += deletes.batch) {
       const left = await this.#deleteBatch(paths.slice(at, at + deletes.batch), refuse)
-      while (left.length > 0)
-        await Promise.all(left.splice(0, deletes.lanes).map(path => this.#deleteOne(path, refuse)))
+      await inBatches(left, deletes.lanes, path => this.#deleteOne(path, refuse))
     }
   }
 
@@ -390,6 +503,8 @@ export class S3Storage implements BackupStorage {
       command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
       return this.#client.send(command, attempts)
     }).catch((error: BackupError) => {
+      // Google Cloud Storage reports a missing object, also after an attempt whose response was lost.
+      if (codeBehind(error) === 'NoSuchKey') return
       if (!mayBeProtected(error)) throw error
       refuse(error)
     })
@@ -403,14 +518,17 @@ export class S3Storage implements BackupStorage {
    * Lists objects page by page. The SDK's paginator is not used, because it ends without an error at a truncated page that lacks its
    * token.
    */
-  async *#list(path: string, delimiter?: string): AsyncGenerator<ListObjectsV2CommandOutput, void> {
+  async *#list(
+    path: string,
+    input: Pick<ListObjectsV2CommandInput, 'Delimiter' | 'MaxKeys'>,
+  ): AsyncGenerator<ListObjectsV2CommandOutput, void> {
     const { bucket, prefix } = this.#options
     const tokens = new Set<string>()
     for (let token: string | undefined; ; ) {
       const command = new ListObjectsV2Command({
         Bucket: bucket,
         Prefix: prefix + path,
-        Delimiter: delimiter,
+        ...input,
         ContinuationToken: token,
       })
       const page = await this.#request('list', path, attempts => {
@@ -426,6 +544,11 @@ export class S3Storage implements BackupStorage {
         throw this.#malformed('list', path, 'the listing is truncated, and has no new continuation token')
       tokens.add(token)
     }
+  }
+
+  #archived(action: string, path: string, cause?: unknown): BackupError {
+    const reason = 'it is archived (InvalidObjectState). Restore it in S3 first, or use another backup'
+    return new BackupError('FileArchived', `cannot ${action} ${this.describe(path)}: ${reason}`, { cause })
   }
 
   #malformed(action: string, path: string, reason: string): BackupError {
@@ -493,10 +616,7 @@ export class S3Storage implements BackupStorage {
         { cause },
       )
     }
-    if ((cause as Error).name === 'InvalidObjectState') {
-      const reason = 'it is archived (InvalidObjectState). Restore it in S3 first, or use another backup'
-      return new BackupError('FileArchived', `${failed}: ${reason}`, { cause })
-    }
+    if ((cause as Error).name === 'InvalidObjectState') return this.#archived(action, path, cause)
     const region = rightRegionOf(cause)
     const remedy = region
       ? `The bucket is in the region ${region}: give that one`

@@ -1,6 +1,10 @@
 /** The two calls to AWS KMS. */
-import { DecryptCommand, GenerateDataKeyCommand, KMSClient } from '@aws-sdk/client-kms'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { DecryptCommand, GenerateDataKeyCommand, KMSClient, KMSServiceException } from '@aws-sdk/client-kms'
 import type { KmsKey } from '../../config/encryption-fields.js'
+import { clientConfig, limitedDocument, viaHeaders } from '../../runtime/aws/client-config.js'
+import { requestTimeoutStatus, statusOf } from '../../runtime/aws/status.js'
 import { MasterKeyError } from './master-key.js'
 import type { MasterKey } from './master-key.js'
 
@@ -8,6 +12,8 @@ const keyBytes = 32
 const attemptsMax = 4
 /** For a call with all its attempts, and the search for credentials. */
 const callMsMax = 20_000
+/** A connection that is silent for this long is closed, and its request is sent again. */
+const silenceMs = 6_000
 
 const problems: Readonly<Record<string, string>> = {
   IncorrectKeyException: 'it is the wrong key',
@@ -18,31 +24,55 @@ const problems: Readonly<Record<string, string>> = {
   KMSInvalidStateException: 'the key is not usable in KMS, and may be pending deletion',
   CredentialsProviderError: 'the node has no AWS credentials',
 }
+/** KMS throttles with the status 400. */
+const throttlingCodes = ['ThrottlingException', 'LimitExceededException']
+const reasonCharsMax = 500
 
+/** Only a refusal in KMS's own format says something about the key. Any other response may come from a proxy or a load balancer. */
 function failureOf(thrown: unknown): MasterKeyError {
-  const { name, message, code, $fault } = thrown as NodeJS.ErrnoException & { readonly $fault?: string }
-  const isUnreachable = code !== undefined || $fault === 'server' || name === 'TimeoutError' || name === 'AbortError'
+  const { name, message, code } = thrown as NodeJS.ErrnoException
+  const status = statusOf(thrown)
+  const isFromKms = thrown instanceof KMSServiceException && !name.startsWith('Unknown')
+  const isUnreachable =
+    status === undefined
+      ? code !== undefined || ['Error', 'TimeoutError', 'AbortError'].includes(name)
+      : !isFromKms || status >= 500 || status === requestTimeoutStatus
   const problem = problems[name] ?? (isUnreachable ? 'KMS is unreachable' : 'the request to KMS failed')
-  return new MasterKeyError(`${problem} (${code ?? name}: ${message})`, {
+  const reason =
+    status === undefined || isFromKms
+      ? `${code ?? name}: ${message.split('\n', 1)[0]!.substring(0, reasonCharsMax)}`
+      : `HTTP ${status}, in a response that is not KMS's`
+  return new MasterKeyError(`${problem} (${reason})`, {
     cause: thrown,
-    isTransient: isUnreachable || name === 'ThrottlingException',
+    isTransient: isUnreachable || status === 429 || throttlingCodes.includes(name),
   })
 }
 
+function openClient({ region, endpoint, credentials, isFromRequest: isOnBehalf }: KmsKey): KMSClient {
+  // The SDK adds a field to the credentials that it gets.
+  const options = { endpoint: endpoint || undefined, credentials: credentials && { ...credentials }, isOnBehalf }
+  const client = new KMSClient({
+    ...clientConfig(options, { attemptsMax, silenceMs, retryMs: callMsMax }),
+    ...(region !== '' && { region }),
+  })
+  client.middlewareStack.add(
+    next => async args => {
+      Object.assign((args.request as { headers: object }).headers, viaHeaders(options))
+      const result = await next(args)
+      const response = result.response as { body: Readable }
+      response.body = Readable.from([await buffer(limitedDocument(response.body))])
+      return result
+    },
+    { step: 'deserialize', priority: 'low' },
+  )
+  return client
+}
+
 async function withClient<T>(
-  { region, endpoint, credentials, isFromRequest }: KmsKey,
+  source: KmsKey,
   call: (client: KMSClient, options: { readonly abortSignal: AbortSignal }) => Promise<T>,
 ): Promise<T> {
-  // Silence the SDK's warning about Node versions that its later releases will not support. This release is pinned.
-  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
-  const client = new KMSClient({
-    ...(region !== '' && { region }),
-    ...(endpoint !== '' && { endpoint }),
-    // The SDK adds a field to the object that it gets. Without `ignoreCache`, it would miss new credentials in a profile's file.
-    ...(credentials ? { credentials: { ...credentials } } : { ignoreCache: true }),
-    ...(isFromRequest && { ignoreConfiguredEndpointUrls: true }),
-    maxAttempts: attemptsMax,
-  })
+  const client = openClient(source)
   const abortSignal = AbortSignal.timeout(callMsMax)
   // The signal does not end the search for credentials.
   const timeout = new Promise<never>((_resolve, reject) => {
@@ -61,7 +91,7 @@ async function withClient<T>(
 
 function checkedKey(key: Uint8Array | undefined): Buffer {
   if (key?.length !== keyBytes)
-    throw new MasterKeyError(`KMS returned a key of ${key?.length ?? 0} bytes, not ${keyBytes}`)
+    throw new MasterKeyError(`KMS returned a key of ${key?.length ?? 0} bytes, not ${keyBytes}`, { isTransient: true })
   return Buffer.from(key)
 }
 

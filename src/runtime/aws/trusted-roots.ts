@@ -1,4 +1,4 @@
-/** The CAs that S3 servers are checked against: those that Node trusts, and those that BR trusts on the same host. */
+/** The CAs that S3 and KMS servers are checked against: those that Node trusts, and those that BR trusts on the same host. */
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createSecureContext, rootCertificates } from 'node:tls'

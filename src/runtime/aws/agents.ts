@@ -1,4 +1,4 @@
-/** The connections of an S3 client: through the host's proxy, with the host's CAs, and closed when they fall silent. */
+/** The connections of a client of S3 or KMS: through the host's proxy, with the host's CAs, and closed when they fall silent. */
 import { once, setMaxListeners } from 'node:events'
 import http from 'node:http'
 import https from 'node:https'
@@ -38,7 +38,7 @@ const pooling = { keepAlive: true, maxSockets: 64 }
 
 const timedOut = (what: string): Error => Object.assign(new Error(what), { code: 'ETIMEDOUT' })
 
-export function s3Agent(isTls: boolean, limits: AgentLimits): object {
+export function awsAgent(isTls: boolean, limits: AgentLimits): object {
   const agent = new (isTls ? https : http).Agent(pooling) as unknown as AgentHooks
   const [addRequest, destroy] = [agent.addRequest.bind(agent), agent.destroy.bind(agent)]
   const destinationOf = ({ host, port }: Target): Destination => ({ isTls, host, port: Number(port) })
