@@ -18,7 +18,7 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { metaFileOf, metaPathsOf } from '../../src/logbackup/format/continuous.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
+import { sharedKarst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 import { at, backUp } from './memory-location.js'
@@ -109,11 +109,13 @@ await t.test('archived data shows in list and status, and a restore refuses befo
     const { task } = await onCluster(source, ({ pd }) => pd.controlLogBackup({ wantedTs: now }))
     return task!.storedTs >= now || undefined
   })
-  const env = { ...process.env, ...s3.environment }
+  Object.assign(process.env, s3.environment)
+  t.teardown(isolateProcess)
+  const karst = sharedKarst(t)
   const status = () => karst(['backup', 'status', '--pd', source.pdAddresses.join()])
-  const list = () => karst(['backup', 'list', `s3://${bucket}/karst`], { env })
+  const list = () => karst(['backup', 'list', `s3://${bucket}/karst`])
   const restore = (...flags: string[]) =>
-    karst(['backup', 'restore', `s3://${bucket}/karst`, '--pd', target.pdAddresses.join(), ...flags], { env })
+    karst(['backup', 'restore', `s3://${bucket}/karst`, '--pd', target.pdAddresses.join(), ...flags])
   // By default, a lifecycle rule leaves small objects such as the manifest where they are.
   s3.isArchived = key => key.endsWith('.sst')
   t.match(await status(), { code: 1, out: /is archived/ })
