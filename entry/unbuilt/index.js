@@ -10,4 +10,5 @@ export const {
   InvalidValueError, codecs,
   IndexBuildError, TableChangedError, TableDroppedError, dropTable,
   LockBusyError, LockLostError,
+  KeyspaceReplacedError,
 } = requireEntry('index')

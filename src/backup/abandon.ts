@@ -34,13 +34,14 @@ export interface Abandoned {
 const keepAdvice = 'To end the restore and keep all rows, pass --keep-data'
 
 async function unfinished(state: RestoreState): Promise<RestoreRecord> {
+  await state.reviveInPd()
   const record = await state.read()
   if (record === undefined)
     throw new BackupError('NoRestore', 'the cluster has no unfinished restore. Nothing was changed')
   return record
 }
 
-/** Removes the unfinished-restore record, and keeps the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
+/** Removes the mark, which opens the keyspaces, and keeps the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
 export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
   const state = new RestoreState(link)
   const { name, keyspaceIds } = await unfinished(state)

@@ -184,12 +184,24 @@ export class ClusterLink {
   }
 
   /** Sends a request to one store, once. undefined: it did not respond. */
-  async callStore<N extends RpcName>(
+  callStore<N extends RpcName>(
     { storeId, address }: Pick<StoreMeta, 'storeId' | 'address'>,
     name: N,
     request: Requests[N],
   ): Promise<RpcResult<N> | undefined> {
-    const channel = expecting(storeRef(storeId), this.#parts.openChannel(address))
+    return this.#callOnce(expecting(storeRef(storeId), this.#parts.openChannel(address)), name, request)
+  }
+
+  /** The same for a PD member, which need not be the leader. */
+  callMember<N extends RpcName>(address: string, name: N, request: Requests[N]): Promise<RpcResult<N> | undefined> {
+    return this.#callOnce(expecting(anyMember, this.#parts.openChannel(address)), name, request)
+  }
+
+  async #callOnce<N extends RpcName>(
+    channel: RpcChannel,
+    name: N,
+    request: Requests[N],
+  ): Promise<RpcResult<N> | undefined> {
     const called = await channel.call(name, request, { timeoutMs: Math.min(this.timeoutMs, attemptMs) }).finally(() => {
       channel.close()
     })

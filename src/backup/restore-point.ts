@@ -1,7 +1,7 @@
 /**
  * Restores a cluster to a point in time: a base backup, and then the log up to the point.
  *
- *   mark ─► destroy all transactional keys ─► pause GC ─► base ─► its destroyed ranges ─► log ─► check ─► unmark ─► resume GC
+ *   mark ─► close ─► destroy all transactional keys ─► pause GC ─► base ─► its destroyed ranges ─► log ─► check ─► unmark ─► resume GC
  *
  * Unlike in an ordinary restore, the rows get timestamps of the source, which order the base and the log. The target's own
  * older records would hide them, so those are destroyed first. Without its GC pause, a restore has to start again there.
@@ -97,7 +97,10 @@ export async function restorePoint(
   await steps.record(isIntact ? earlier!.point! : {})
   if (!isResumed) await restore.checkStillEmpty(true)
   return await restore.whileUnfinished(async () => {
-    if (isResumed) await steps.checkUnchanged('the restore was interrupted', isIntact ? pauseTs : undefined)
+    if (isResumed)
+      await restore.closeAfter(() =>
+        steps.checkUnchanged('the restore was interrupted', isIntact ? pauseTs : undefined),
+      )
     await steps.prepare()
     const warnings = await steps.restoreBase(isResumed, destructions)
     const baseDoneMs = link.router.nowMs

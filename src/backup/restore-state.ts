@@ -6,6 +6,7 @@
 import { KarstError } from '../client/errors.js'
 import { emptyBytes, equalBytes, fromHex, fromUtf8, toHex, utf8 } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
+import { closingMarkOf } from '../meta/closure.js'
 import { gcPauseOwners } from '../meta/files/gc-pause.js'
 import { parseRestoreRecord, restoreRecordKey, runNumberOf } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
@@ -16,6 +17,7 @@ import type { ClusterLink } from './cluster-link.js'
 import { drainRestores } from './drain.js'
 import { BackupError } from './errors.js'
 import { deleteCheckpoints, recordOfCheckpoints } from './migrations/restore-checkpoints.js'
+import { fetchRegistry } from './registry.js'
 import { prefixRange, restorePrefix } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 
@@ -69,15 +71,24 @@ export class RestoreState {
   }
 
   /**
+   * A rebuilt PD has no copy, but the stores have given it the mark that closed keyspaces. Call it before `read`, so that they can be
+   * opened even if the raw copy is gone too. The revision 0 leaves any other PD unchanged.
+   */
+  async reviveInPd(): Promise<void> {
+    const mark = closingMarkOf(await fetchRegistry(this.#link))
+    if (mark !== undefined) await this.#link.callPd('MarkRestore', { record: JSON.stringify(mark), revision: 0n })
+  }
+
+  /**
    * Marks the cluster, and makes this command the one that works on it. Fails if another has done so since `read`. Once it has resolved,
-   * no write of an earlier command takes effect. Further calls change the record.
+   * no write of an earlier command takes effect. Further calls change the record. Closed keyspaces stay closed.
    */
   async claim(fields: Omit<RestoreRecord, 'run'>): Promise<RestoreRecord> {
     // The earlier record stays until its keys are drained, in case this command is interrupted too.
     if (this.#earlier !== undefined) await this.seal()
     // A store may still hold a destruction from the removal of a keyspace whose number this restore fills.
     if (this.#own === undefined || String(this.#own.prefixes) !== String(fields.prefixes)) await this.drain(fields)
-    const record = { ...fields, run: this.#own?.run ?? this.#newRun() }
+    const record = { closes: this.#own?.closes, ...fields, run: this.#own?.run ?? this.#newRun() }
     await this.#store(record)
     return record
   }

@@ -5,6 +5,7 @@ import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-r
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import { keyspaceIdOf } from '../meta/keyspaces.js'
+import { rangesToClose } from '../meta/closure.js'
 import { resumes } from '../meta/restore-machine.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { backupFolders, chainOf } from './catalog.js'
@@ -21,6 +22,7 @@ import { followReplacements } from './keyspace/placement.js'
 import { checkOneCluster } from './location.js'
 import { logFoldersOf, timeText } from './log/intervals.js'
 import type { Point } from './log/intervals.js'
+import { oldNodesError, releasesOf, unclosedWarning } from './migrations/old-nodes.js'
 import { checkFiles, listFiles, selectFiles, totalOf } from './pieces.js'
 import type { FileMarks, ListedFile } from './pieces.js'
 import { presplit } from './presplit.js'
@@ -46,7 +48,7 @@ export interface RestoreOptions extends WorkOptions {
   readonly withWithdrawnGrants?: boolean
   /** The same for single grants. */
   readonly allowedGrants?: RestoredRegistry['allowedGrants']
-  /** Restore only this keyspace, in place and open. See `isFilledInPlace` in keyspace/restore.ts. */
+  /** Restore only this keyspace, in place and under the cluster's mark. See `isFilledInPlace` in keyspace/restore.ts. */
   readonly keyspace?: string | undefined
   /** Whether stores may read the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean
@@ -184,6 +186,7 @@ export class Restore {
   readonly registryAt: RegistryAt
   readonly state: RestoreState
   #hasNeighbours = false
+  #canClose = true
   #clockWarnings: readonly string[] = []
   #verified: FileMarks | undefined
   /** The restore's record, which `claim` sets. */
@@ -227,7 +230,12 @@ export class Restore {
     const isOwn = await isOwnHistory(link.pd, backup.manifest)
     const readPastGrants = options.withWithdrawnGrants === true ? undefined : () => pastGrants(backup)
     const source = { ...found, used, only, isOwn, readPastGrants, allowedGrants: options.allowedGrants }
-    return new Restore(link, backup, contents, source, options)
+    const releases = await releasesOf(link)
+    if (releases.old.length > 0 && releases.hasNew)
+      throw oldNodesError(releases, 'cannot keep clients from the rows of an unfinished restore')
+    const restore = new Restore(link, backup, contents, source, options)
+    restore.#canClose = releases.old.length === 0
+    return restore
   }
 
   get totals(): Pick<Restored, 'name' | 'ts' | 'rows' | 'bytes'> {
@@ -282,23 +290,37 @@ export class Restore {
   }
 
   /**
-   * Call it after claiming a target that was empty. While this command was paused, another may have begun and finished a restore, which
+   * Closes a target that was empty when it was claimed. While this command was paused, another may have begun and finished a restore, which
    * the claim cannot detect. It removes the mark if it finds rows.
    */
   async checkStillEmpty(withAllTxn = false): Promise<void> {
     try {
-      await this.checkEmpty(undefined, withAllTxn)
+      await this.closeAfter(() => this.checkEmpty(undefined, withAllTxn))
     } catch (error) {
-      if (!(error instanceof BackupError)) throw await advised(error, this.#advice)
+      if (!(error instanceof BackupError) || error instanceof DisplacedError) throw await advised(error, this.#advice)
       await this.state.clear()
       throw error
     }
   }
 
+  /**
+   * Closes the keyspaces, unless the mark has done so. `check` looks for the rows of clients. It runs first, so that a cluster which is
+   * in use is not closed, and again afterwards, for the writes in between.
+   */
+  async closeAfter<Value>(check: () => Promise<Value>): Promise<Value> {
+    const found = await check()
+    const prefixes = this.#contents.spaces.map(({ prefix }) => prefix)
+    const closes = rangesToClose(prefixes, this.record.point !== undefined)
+    if (!this.#canClose || String(closes) === String(this.record.closes)) return found
+    this.record = await this.state.claim({ ...this.record, closes })
+    await this.state.drain()
+    return await check()
+  }
+
   /** Writes the rows that the target lacks, and compares it with the backup. `writtenTs` is a timestamp between the two. */
   async restoreData(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'> & { readonly writtenTs: Ts }> {
     const nameWarnings = await this.registry.restoreNames()
-    const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : undefined)
+    const writeWarnings = await this.#write(isResumed ? await this.closeAfter(() => this.#filesLeft()) : undefined)
     const writtenTs = await this.#link.pd.tso(1)
     const { foreign, lacking, keys, expired } = await this.#compare(true)
     if (foreign !== undefined || lacking !== undefined) {
@@ -329,7 +351,7 @@ export class Restore {
     const histories = this.#hasNeighbours ? own : ['all' as const, ...own]
     const start = { beganTs: writtenTs, pointTs: BigInt(this.record.ts) as Ts }
     const warnings = await beginHistory(this.#link, histories, start)
-    warnings.push(...this.#clockWarnings)
+    warnings.push(...this.#clockWarnings, ...(this.#canClose ? [] : [unclosedWarning]))
     if (withMetadata && keyspace === undefined) {
       await restoreEtcdKeys(this.#link, this.#contents.etcd)
       warnings.push(...(await restorePlacement(this.#link, this.#backup.manifest.placement)))

@@ -143,10 +143,18 @@ export class LimitExceededError extends KarstError {
 
 /** An argument is invalid. Nothing was written. */
 export class InvalidArgumentError extends KarstError {
-  override readonly name = 'InvalidArgumentError'
+  override readonly name: 'InvalidArgumentError' | 'KeyspaceReplacedError' = 'InvalidArgumentError'
   constructor(reason: string, options?: ErrorOptions) {
     super('InvalidArgument', reason, options)
   }
+}
+
+/**
+ * The client's keyspace was replaced by a restore or an exchange, or was removed, so its name may have other rows by now. Nothing was
+ * written. Connect again. It ends the client's locks. It is an InvalidArgumentError, and has that class's `code`.
+ */
+export class KeyspaceReplacedError extends InvalidArgumentError {
+  override readonly name = 'KeyspaceReplacedError'
 }
 
 /** What a schema found wrong with a value. `path` leads to the field. */
@@ -274,6 +282,7 @@ shareClasses({
   AbortedError,
   LimitExceededError,
   InvalidArgumentError,
+  KeyspaceReplacedError,
   InvalidValueError,
   MissedIngestError,
   PartialWriteError,

@@ -1,7 +1,7 @@
 /** Finds keyspaces by name. Only a restore or a rewind can give a name's number to another keyspace. */
 import { noKeyspaceText } from '../meta/keyspaces.js'
 import type { KeyspaceInfo, PdClient } from '../pd/api.js'
-import { InvalidArgumentError, PdUnreachableError } from './errors.js'
+import { InvalidArgumentError, KeyspaceReplacedError, PdUnreachableError } from './errors.js'
 import { pdDenial } from './routing/region-call.js'
 
 /** Rejects with InvalidArgumentError if there is no such keyspace, and with the errors of PdClient. */
@@ -24,7 +24,7 @@ export async function checkKeyspaceNumber(pd: PdClient, name: string, id: number
     )
   })
   if (keyspaces[0]?.id === id) return
-  throw new InvalidArgumentError(
+  throw new KeyspaceReplacedError(
     `keyspace "${name}" no longer has the number ${id} for this client, as after a restore, a rewind or its removal: connect again`,
   )
 }

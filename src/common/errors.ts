@@ -71,6 +71,8 @@ export type RefusalCode =
   | 'OutdatedCopy'
   /** The command that sent a restore's write no longer has the restore. */
   | 'RestoreLost'
+  /** The keyspace's number is not that of its name any more. */
+  | 'KeyspaceReplaced'
 
 /** The causes of ServerIsBusy that a program can react to. */
 export type BusyCode =

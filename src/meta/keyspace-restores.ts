@@ -18,6 +18,10 @@ import type { RegistryChange } from './registry.js'
 export const restoreModes = ['copy', 'replace', 'fill'] as const
 export type RestoreMode = (typeof restoreModes)[number]
 
+/** Which raw rows a replaced keyspace has afterwards. */
+export const rawChoices = ['present', 'base', 'none'] as const
+export type RawChoice = (typeof rawChoices)[number]
+
 /** What a restore reads, and how far it has come. Timestamps and the cluster's id are decimal. */
 export interface RestoreJob {
   readonly mode: RestoreMode
@@ -45,6 +49,10 @@ export interface RestoreJob {
   readonly steps: number
   /** The log's changes up to here are written. */
   readonly replayedTs: string
+  /** Absent: those of the base. */
+  readonly raw?: RawChoice | undefined
+  /** With `present`, once they are copied: `rawSourceOf` the keyspace that they are from. */
+  readonly rawFrom?: string
 }
 
 interface Restore {

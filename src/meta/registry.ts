@@ -17,6 +17,8 @@ export const registryTables = {
   histories: { isBackedUp: false, survivesRebuild: true },
   /** The restores of single keyspaces (keyspace-restores.ts). */
   restores: { isBackedUp: false, survivesRebuild: true },
+  /** The keys that the restore of the cluster has closed (closure.ts). */
+  closure: { isBackedUp: false, survivesRebuild: true },
   /** The changes that a continuous backup has yet to store (registry-journal.ts). */
   journal: { isBackedUp: false, survivesRebuild: false },
 } as const satisfies Readonly<Record<string, { readonly isBackedUp: boolean; readonly survivesRebuild: boolean }>>

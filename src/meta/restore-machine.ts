@@ -2,7 +2,8 @@
  * The state machine of restores and removals: their phases, the steps between them, and who may write in each. It is pure. PD plans each
  * step here and commits the changes, the stores ask PD and their registry, and `karst backup` reads from it where to go on.
  *
- * The restore of the cluster has a mark (files/restore-record.ts). While that exists, no keyspace is created, removed or restored.
+ * The restore of the cluster has a mark (files/restore-record.ts). While that exists, no keyspace is created, removed or restored,
+ * and only its command can use the keys that it has closed (closure.ts).
  *
  *   none ──► base ──► none        to a point:  none ──► clearing ──► base ──► log ──► none        a lost GC pause: back to clearing
  *
@@ -17,7 +18,8 @@ import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import { restoreLost, runNumberOf } from './files/restore-record.js'
+import { closureChanges } from './closure.js'
+import { parseRestoreRecord, restoreLost, runNumberOf } from './files/restore-record.js'
 import type { PointRecord, RestoreRecord } from './files/restore-record.js'
 import { grantChange, grantedNames, grantsOf } from './grants.js'
 import { guardChange } from './guards.js'
@@ -55,6 +57,16 @@ export const resumes = (wanted: Identity, mark: RestoreRecord | undefined): bool
   (['clusterId', 'name', 'ts', 'keyspace'] as const).every(field => mark?.[field] === wanted[field]) &&
   (mark?.point === undefined) === (wanted.point === undefined)
 
+/**
+ * The changes that make the registry's closure follow the mark. Only the end of a restore opens keyspaces.
+ * @param stored  the mark's etcd value. It is empty after a restore, and absent after a rebuild of PD
+ */
+export function followMark(registry: Registry, stored: Uint8Array | undefined): RegistryChange[] {
+  if (stored?.length === 0) return closureChanges(registry, undefined)
+  const mark = parseRestoreRecord(stored)
+  return mark?.closes === undefined ? [] : closureChanges(registry, mark)
+}
+
 // --- one keyspace -----------------------------------------------------------------------------------------------------
 
 type Phase = UnfinishedRestore['phase'] | 'idle' | 'restored' | 'removing' | 'removed'
@@ -64,6 +76,8 @@ const steps = {
   begin: { idle: 'writing', restored: 'writing', removed: 'writing' },
   resume: { writing: 'writing', written: 'writing' },
   advance: { writing: 'writing' },
+  /** Disables the keyspace that has the name early, so that its raw rows can be copied. */
+  close: { writing: 'writing' },
   seal: { writing: 'written', written: 'written' },
   finish: { written: 'restored', restored: 'restored' },
   beginRemoval: {
@@ -108,7 +122,7 @@ export function begin(registry: Registry, sent: UnfinishedRestore, config: Keysp
 }
 
 /** Stores the record, and enables the keyspace that PD has disabled for the last step. */
-export function reopened(registry: Registry, { closedId, ...restore }: UnfinishedRestore): RegistryChange[] {
+function reopened(registry: Registry, { closedId, ...restore }: UnfinishedRestore): RegistryChange[] {
   const closed = closedId === undefined ? undefined : keyspacesOf(registry).byId(closedId)
   const opened = closed?.state === 'disabled' ? [keyspaceChange({ ...closed, state: 'enabled' })] : []
   return [...opened, restoreChange(restore)]
@@ -123,6 +137,12 @@ export function resume(registry: Registry, { id, run, job }: UnfinishedRestore):
   return ok(reopened(registry, { ...stored, phase, run, job: { ...stored.job, location, flags } }))
 }
 
+/** Undoes the sender's `close`, or the first half of its `finish`. */
+export function release(registry: Registry, { id, run }: UnfinishedRestore): Planned {
+  const stored = unfinishedOf(registry, id)
+  return ok(stored?.run === run && stored.closedId !== undefined ? reopened(registry, stored) : [])
+}
+
 /** Records the sender's progress, or that it has written all rows. */
 export function advance(registry: Registry, sent: UnfinishedRestore): Planned {
   const stored = unfinishedOf(registry, sent.id)
@@ -133,14 +153,25 @@ export function advance(registry: Registry, sent: UnfinishedRestore): Planned {
   return ok(change.value === restoreChange(stored).value ? [] : [change])
 }
 
-/** @returns the stored restore if the sender may finish it; undefined if it has done so */
-export function toFinish(
+/** It changes if clients may have written to the keyspace. */
+export const rawSourceOf = ({ id, state, stateChangedAt }: Keyspace): string => `${id}/${state}/${stateChangedAt}`
+
+/** @returns the stored restore if the sender may take this step; undefined if it has finished */
+export function toHandOver(
   registry: Registry,
-  sent: UnfinishedRestore,
+  { id, name, run }: UnfinishedRestore,
+  step: 'close' | 'finish',
 ): Result<UnfinishedRestore | undefined, ServerError> {
-  const stored = unfinishedOf(registry, sent.id)
-  const isOwn = (stored ?? finishedOf(registry, sent.id))?.run === sent.run
-  return isOwn && allows(registry, sent.id, 'finish') ? ok(stored) : displaced
+  const stored = unfinishedOf(registry, id)
+  if ((stored ?? finishedOf(registry, id))?.run !== run || !allows(registry, id, step)) return displaced
+  const holder = keyspacesOf(registry).byName(name)
+  const isCopyCurrent = holder !== undefined && stored?.job.rawFrom === rawSourceOf(holder)
+  return step === 'finish' && stored?.job.raw === 'present' && !isCopyCurrent
+    ? err({
+        kind: 'InvalidArgument',
+        reason: `keyspace "${name}" has not stayed disabled since its raw rows were copied`,
+      })
+    : ok(stored)
 }
 
 /** @param holder  the keyspace that has the name. It hands over its grants and its config, and is retired if it has no data */

@@ -1,6 +1,7 @@
 import type { RegionId, StoreId } from '../common/ids.js'
 import { keepsVote } from '../common/cluster/region.js'
 import type { PeerRef } from '../common/cluster/region.js'
+import { closingMarkOf } from '../meta/closure.js'
 import { markOf, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { unfinishedKeyspaceText, unfinishedRestores } from '../meta/keyspace-restores.js'
@@ -266,7 +267,7 @@ export class Health {
   }
 
   #restoreProblems(): readonly KnownProblem[] {
-    const record = markOf(this.#port.state())
+    const record = markOf(this.#port.state()) ?? closingMarkOf(this.#port.state().registry)
     const ofKeyspaces = unfinishedRestores(this.#port.state().registry).map(unfinishedKeyspaceText)
     const text = [...(record === undefined ? [] : [unfinishedRestoreText(record)]), ...ofKeyspaces].join('; ')
     return text === '' ? [] : [{ kind: 'restore-unfinished', subject: 0, text }]

@@ -22,7 +22,7 @@ import type { Requests } from '../../src/wire/messages.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { losingResponse, noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
-import { checksumOf, onCluster } from './kit.js'
+import { checksumOf, onCluster, pastClosure } from './kit.js'
 
 useSteadyClock()
 const root = t.testdir()
@@ -166,7 +166,7 @@ await t.test('digests reveal a change of the target', async t => {
     const restoring = onCluster(target, link => {
       // A comparison starts with this request.
       const getHealth = link.pd.getHealth.bind(link.pd)
-      link.pd.getHealth = () => change().then(() => getHealth())
+      link.pd.getHealth = () => pastClosure(change).then(() => getHealth())
       return restoreBackup(link, new Watched(), { ...work, withMetadata: false, name })
     })
     await t.rejects(restoring, { code: 'TargetMismatch', message: /changed while it was being restored/ }, what)
@@ -232,7 +232,7 @@ await t.test('a command that has lost its restore does not repeat an ingest', as
       await to.raw.put('a', 'later')
     }
     // The raw rows are written last.
-    const hasRaw = async (): Promise<boolean> => (await to.raw.get('a')) !== undefined
+    const hasRaw = async (): Promise<boolean> => (await pastClosure(() => to.raw.get('a'))) !== undefined
     const restoring = onFaultyLink(
       target,
       async sent => {

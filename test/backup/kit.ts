@@ -3,6 +3,7 @@ import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { dataRanges } from '../../src/backup/spaces.js'
 import { withLink } from '../../src/cli/backup/link.js'
 import type { Ts } from '../../src/common/ids.js'
+import { Closure } from '../../src/meta/closure.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 
 interface Addressed {
@@ -11,6 +12,17 @@ interface Addressed {
 
 export const onCluster = <T>({ pdAddresses: pd }: Addressed, run: (link: ClusterLink) => Promise<T>): Promise<T> =>
   withLink({ pd, timeout: 60_000 }, run)
+
+/** Lets clients use the keyspaces of an unfinished restore, as does a store that has not learnt of it. The stores must be in this process. */
+export async function pastClosure<T>(run: () => Promise<T>): Promise<T> {
+  const { has, overlaps } = Closure.prototype
+  Object.assign(Closure.prototype, { has: () => false, overlaps: () => false })
+  try {
+    return await run()
+  } finally {
+    Object.assign(Closure.prototype, { has, overlaps })
+  }
+}
 
 /** A hash of all transactional rows at `ts`, and of all raw rows with their expiry times. */
 export const checksumOf = (cluster: Addressed, ts?: bigint): Promise<string> =>

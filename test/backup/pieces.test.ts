@@ -39,7 +39,7 @@ import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { checksumOf, onCluster } from './kit.js'
+import { checksumOf, onCluster, pastClosure } from './kit.js'
 import { bucket, isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()
@@ -211,7 +211,7 @@ await t.test('a resumed restore writes only what is left, and finds rows of a cl
   t.equal(await checksumOf(target), expected)
   await emptyTarget()
   await t.rejects(restore(at('chain'), abortAfter(4)), { name: 'AbortError' })
-  await target.client().transact(txn => txn.put('c', 'before the first key of a piece'))
+  await pastClosure(() => target.client().transact(txn => txn.put('c', 'before the first key of a piece')))
   await t.rejects(restore(at('chain')), { code: 'TargetMismatch', message: /key 7800000063 is not from the backup/ })
 })
 

@@ -91,7 +91,7 @@ await t.test('a finished restore is not repeated unasked, and only versions of o
   await site.operate('disable', ({ pd }) => pd.changeKeyspace({ action: 'disabled', name: 'mail' }))
   t.match(await exchange(site, 'shop', 2), /"mail" is not an earlier or later version of "shop"/)
 
-  const options = { to: at(pointTs), replaces: true }
+  const options = { to: at(pointTs), replaces: true, raw: 'base' as const }
   await restore(site, options)
   await write(site, { d: 'new' })
   await site.catchUp()
@@ -208,11 +208,11 @@ await t.test('an empty keyspace stays closed if the response to the first step i
 
 await t.test('a replacement takes neither a forgotten point nor another cluster unasked', async t => {
   const { site, base, pointTs } = await openShop()
-  const replace = { ...shop, replaces: true }
+  const replace = { ...shop, replaces: true, raw: 'base' as const }
   for (const first of [{ to: at(pointTs) }, { name: base }]) {
     const mend = breakDownloads(site)
     t.match(await site.restore(site, { ...replace, ...first, withWithdrawnGrants: true }), {
-      message: / --withdrawn-grants --no-direct --keyspace shop/,
+      message: / --withdrawn-grants --no-direct --raw base --keyspace shop/,
     })
     mend()
     for (const to of ['latest', undefined] as const)

@@ -37,7 +37,12 @@ await t.test('a keyspace is replaced by its earlier state, and the site is resto
   t.equal(await early(rowsOf), atEnd)
   const beforeTs = await site.world.now()
   const notes: string[] = []
-  const restored = await restore(site, { to: at(pointTs), replaces: true, onNote: text => notes.push(text) })
+  const restored = await restore(site, {
+    to: at(pointTs),
+    replaces: true,
+    raw: 'base',
+    onNote: text => notes.push(text),
+  })
   t.match(restored, { keyspace: { id: 3, name: 'shop' }, replaced: { id: 1, name: 'shop-replaced-1' }, keys: 4 })
   t.match(notes, [
     /^restoring keyspace "shop" as it was at .*, 0 min ago, in this cluster$/,
@@ -215,6 +220,7 @@ await t.test('a restore is resumed after a kill at any request, also by a rebuil
     ...shop,
     to: at(pointTs),
     replaces: true,
+    raw: 'base' as const,
     roundLimits: { bytes: 1, changes: 1, files: 1 },
     recordMs: 0,
   }

@@ -28,7 +28,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst, serve } from '../cli/kit.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { checksumOf, onCluster } from './kit.js'
+import { checksumOf, onCluster, pastClosure } from './kit.js'
 
 useSteadyClock()
 const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
@@ -105,7 +105,7 @@ class Meddling extends DirectoryStorage {
     const { change } = this
     if (path.endsWith(this.file)) {
       this.change = undefined
-      await change?.()
+      if (change !== undefined) await pastClosure(change)
     }
     return await super.read(path)
   }
@@ -162,7 +162,7 @@ await t.test('a resumed restore writes again what was deleted meanwhile', async 
   }
   for (const [what, remove] of some(3, Object.entries(deletions))) {
     await interrupt(at('chain'))
-    await remove()
+    await pastClosure(remove)
     t.ok(await isMarked())
     t.match(await restore(at('chain')), { isResumed: true, keys: 11 }, what)
     t.same([await checksumOf(target), await isMarked()], [expected, false])
@@ -191,7 +191,7 @@ const changes: Record<string, () => Promise<unknown>> = {
 await t.test("a client's writes stop a resumed restore and its abandoning, and are kept", async t => {
   for (const [what, change] of some(2, Object.entries(changes))) {
     await interrupt(at('chain'))
-    await change()
+    await pastClosure(change)
     const before = await checksumOf(target)
     await t.rejects(
       restore(at('chain')),

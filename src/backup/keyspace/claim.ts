@@ -12,18 +12,15 @@ import { drainRestores } from '../drain.js'
 import { BackupError } from '../errors.js'
 import { fetchRegistry } from '../registry.js'
 
+const newRun = ({ env }: ClusterLink): number => 1 + Buffer.from(env.random.bytes(6)).readUIntBE(0, 6)
+
 export class Claim {
   record: UnfinishedRestore
   readonly #link: ClusterLink
 
   constructor(link: ClusterLink, record: Pick<UnfinishedRestore, 'name' | 'hasRaw' | 'job'>) {
     this.#link = link
-    this.record = {
-      ...record,
-      id: 0,
-      phase: 'writing',
-      run: 1 + Buffer.from(link.env.random.bytes(6)).readUIntBE(0, 6),
-    }
+    this.record = { ...record, id: 0, phase: 'writing', run: newRun(link) }
   }
 
   /** The number that gets the rows; 0 until `begin` or `resume`. */
@@ -57,8 +54,8 @@ export class Claim {
   }
 
   /** Voids this command's own delayed requests, such as attempts that have timed out. It cannot write afterwards. */
-  async seal(): Promise<void> {
-    this.#change({}, { phase: 'written' })
+  async seal(job: Pick<RestoreJob, 'rawFrom'> = {}, hasRaw = this.record.hasRaw): Promise<void> {
+    this.#change(job, { phase: 'written', hasRaw })
     await this.#send('advance')
     await this.drain()
   }
@@ -66,6 +63,23 @@ export class Claim {
   /** Ends the writes that the stores have admitted for the number. They may be those of an earlier restore or removal. */
   async drain(): Promise<void> {
     await drainRestores(this.#link, keyspaceRanges(this.id))
+  }
+
+  /** Voids this command's requests so far, and lets it go on. */
+  async renew(): Promise<void> {
+    await this.advance()
+    this.#change({}, { run: newRun(this.#link) })
+    await this.#send('resume')
+  }
+
+  /** Disables the keyspace that has the name, on every store. */
+  async closeHolder(): Promise<void> {
+    await this.#send('close')
+  }
+
+  /** Undoes `closeHolder`, unless another command has the restore. */
+  async release(): Promise<void> {
+    await this.#send('release')
   }
 
   /** Gives the keyspace its name, and opens it. */

@@ -1,7 +1,7 @@
 /**
  * Restores one keyspace into a running cluster. The rows go to a closed number, and the name moves last.
  *
- *   check the files ─► claim a number ─► backups ─► destroyed ranges ─► log ─► grants ─► name
+ *   check the files ─► claim a number ─► backups ─► destroyed ranges ─► log ─► grants ─► present raw rows ─► name
  *
  * The cluster is not marked, so backups, GC and the restores of other keyspaces go on.
  */
@@ -31,6 +31,7 @@ import { locationArguments, RestoreState } from '../restore-state.js'
 import type { BackupStorage } from '../storage/api.js'
 import { Claim } from './claim.js'
 import { copyPlacement, dropCopiedPlacement } from './placement.js'
+import { checkRawChoice, copyPresentRaw, rawNotes } from './raw-rows.js'
 import { KeyspaceRows } from './rows.js'
 import type { Written } from './rows.js'
 import { openSource } from './source.js'
@@ -63,9 +64,14 @@ export interface RestoredKeyspace extends Restored, Pick<Written, 'logFiles' | '
 const wantsLatest = ({ to, name }: KeyspaceOptions): boolean => to === 'latest' || (to ?? name) === undefined
 
 /** The same command resumes its restore, even if the location has got a later point or a newer backup since. */
-function resumedOptions(earlier: UnfinishedRestore, mode: RestoreMode, options: KeyspaceOptions): KeyspaceOptions {
+function resumedOptions(earlier: UnfinishedRestore, mode: RestoreMode, given: KeyspaceOptions): KeyspaceOptions {
   const { job } = earlier
-  const isSameJob = earlier.phase !== 'abandoning' && job.mode === mode && job.source === options.keyspace
+  const options = { ...given, raw: given.raw ?? job.raw }
+  const isSameJob =
+    earlier.phase !== 'abandoning' &&
+    job.mode === mode &&
+    job.source === options.keyspace &&
+    (options.raw ?? 'base') === (job.raw ?? 'base')
   // The caller refuses it then, unless the newest point is still that of the restore.
   if (isSameJob && wantsLatest(options) && !job.isLatest) return options
   const { to, name = job.backup } = options
@@ -87,22 +93,13 @@ function wantedNumber({ keyspace: { id }, registryAt }: Source, target: Registry
   return isForeign && keyspacesOf(target).byId(id) === undefined ? 0 : id
 }
 
-function rawNotes({ log, backup, keyspace, registryAt }: Source): string[] {
-  if (log === undefined) return []
-  const time = timeText(BigInt(backup.manifest.ts) as Ts)
-  return [
-    registryAt.removed.has(keyspace.id)
-      ? `raw rows are not in the log, and keyspace "${keyspace.name}" was itself restored after the base of ${time}: it gets none`
-      : `raw rows are not in the log: the keyspace gets those of the base backup, from ${time}`,
-  ]
-}
-
-const flagsOf = ({ allowedGrants = [], withWithdrawnGrants, withMetadata, isDirect }: KeyspaceOptions): string =>
+const flagsOf = ({ allowedGrants = [], withWithdrawnGrants, withMetadata, isDirect, raw }: KeyspaceOptions): string =>
   [
     ...allowedGrants.map(({ name, keyspace }) => ` --allow-grant ${shellWord(`${name}:${keyspace}`)}`),
     withWithdrawnGrants === true ? ' --withdrawn-grants' : '',
     withMetadata ? '' : ' --no-metadata',
     isDirect === false ? ' --no-direct' : '',
+    raw === undefined ? '' : ` --raw ${raw}`,
   ].join('')
 
 function jobOf(
@@ -130,6 +127,7 @@ function jobOf(
     isDisabled: mode === 'fill' && states.some(state => (state ?? 'enabled') !== 'enabled'),
     steps: 0,
     replayedTs: '0',
+    raw: options.raw,
   }
 }
 
@@ -144,7 +142,7 @@ class KeyspaceRestore {
     readonly options: KeyspaceOptions,
     record: Pick<UnfinishedRestore, 'name' | 'job'>,
   ) {
-    this.#warnings = [...source.warnings, ...rawNotes(source)]
+    this.#warnings = [...source.warnings, ...rawNotes(source, options.raw)]
     this.#job = record.job
     this.#claim = new Claim(link, { ...record, hasRaw: source.contents.raw.length > 0 })
   }
@@ -167,6 +165,8 @@ class KeyspaceRestore {
       await claim.check()
       this.#checkCluster()
       await grants.checkGrants()
+      if (mode === 'replace')
+        await checkRawChoice(link, source, keyspacesOf(await fetchRegistry(link)).byName(name), options.raw)
     }
     const ageMinutes = Math.max(0, Math.round((physicalOf(await link.pd.tso(1)) - physicalOf(pointTs)) / 60_000))
     options.onNote?.(
@@ -185,13 +185,28 @@ class KeyspaceRestore {
         await this.#checkRows()
         if (options.withMetadata)
           this.#warnings.push(...(await grants.restoreGrantsOf(claim.id, name, options.withWithdrawnGrants === true)))
-        await claim.seal()
-        await this.#checkHistory()
-        await claim.finish()
-        return rows
+        const rawKeys = await this.#handOver(fenced)
+        return { ...rows, keys: rows.keys + rawKeys }
       },
     )
     return { ...(await this.#describe(written)), isResumed: earlier !== undefined }
+  }
+
+  /** @returns the number of present raw rows that the keyspace has kept */
+  async #handOver(fenced: ClusterLink): Promise<number> {
+    const claim = this.#claim
+    const keepsRaw = this.options.raw === 'present'
+    try {
+      const rawKeys = keepsRaw ? await copyPresentRaw(fenced, claim, this.options) : 0
+      if (!keepsRaw) await claim.seal()
+      await this.#checkHistory()
+      await claim.finish()
+      return rawKeys
+    } catch (error) {
+      // If this fails too, the advice says that the present keyspace is disabled.
+      if (keepsRaw) await claim.release().catch(() => undefined)
+      throw error
+    }
   }
 
   #checkCluster(): void {
@@ -299,7 +314,7 @@ class KeyspaceRestore {
 }
 
 /**
- * Whether `restoreBackup` fills the keyspace instead: open, in its own number, and under the cluster's mark. Keyspace 0 cannot be closed.
+ * Whether `restoreBackup` fills the keyspace instead: in its own number, and under the cluster's mark. Keyspace 0 cannot be a tombstone.
  * Any other is filled like that only if a stored mark names it, so that an interrupted restore ends as it began.
  */
 export async function isFilledInPlace(link: ClusterLink, name: string): Promise<boolean> {
@@ -328,7 +343,7 @@ export async function restoreKeyspace(
   const earlier = unfinishedRestores(target).find(one => one.name === name)
   const options = earlier === undefined ? given : resumedOptions(earlier, mode, given)
   const source = await openSource(storage, options, mode !== 'fill')
-  const job = jobOf(storage, mode, source, keyspacesOf(target).byName(name), given)
+  const job = jobOf(storage, mode, source, keyspacesOf(target).byName(name), { ...given, raw: options.raw })
   if (
     earlier !== undefined &&
     (['clusterId', 'backup', 'pointTs', 'hasLog'] as const).some(field => earlier.job[field] !== job[field])

@@ -1,6 +1,7 @@
 /** Finds a keyspace in a location, and checks the files that its restore needs. It reads only the location. */
 import type { Ts } from '../../common/ids.js'
 import { tsPrevious } from '../../common/keys/ts-codec.js'
+import type { RawChoice } from '../../meta/keyspace-restores.js'
 import { keyspaceOfEntry, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import { chainOf } from '../catalog.js'
@@ -25,6 +26,8 @@ export interface SourceOptions extends Omit<PointOptions, 'to'> {
   /** The keyspace's name at the point. */
   readonly keyspace: string
   readonly to?: WantedPoint | undefined
+  /** With `replaces`: the raw rows that the keyspace is to have. */
+  readonly raw?: RawChoice | undefined
   /** The least time between two records of the log's progress. */
   readonly recordMs?: number
 }
@@ -80,7 +83,8 @@ export async function openSource(storage: BackupStorage, options: SourceOptions,
       `${where} has no keyspace ${JSON.stringify(options.keyspace)}. Name a backup from before its removal, or a time with --to`,
     )
   }
-  const contents = contentsOf(chain, { only: keyspace.id, removed: found.removed })
+  const withoutRaw = (options.raw ?? 'base') === 'base' ? found.removed : new Set([keyspace.id])
+  const contents = contentsOf(chain, { only: keyspace.id, removed: withoutRaw })
   const problem = await checkFiles([...contents.steps.flat(), ...contents.raw])
   if (problem !== undefined) throw problem
   const warnings = point === undefined ? [...choice, ...leftOut] : []

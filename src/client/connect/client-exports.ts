@@ -41,6 +41,7 @@ export {
   InvalidArgumentError,
   InvalidValueError,
   KarstError,
+  KeyspaceReplacedError,
   LimitExceededError,
   MissedIngestError,
   OverloadedError,

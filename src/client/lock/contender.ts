@@ -5,7 +5,7 @@
  * makes unknown outcomes harmless: the next transaction either sees the earlier one or keeps it from committing.
  */
 import type { Timer } from '../../common/env.js'
-import { ClosedError } from '../errors.js'
+import { ClosedError, KeyspaceReplacedError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import type { Transaction } from '../txn/transaction.js'
 import { LockLostError } from './errors.js'
@@ -22,11 +22,14 @@ const leaseShare = 0.8
 const slowGrantsMax = 2
 /** How long a failed call waits for the deletion of its entry. */
 const withdrawMsMax = 500
+/** How often a holder checks whether the client has learnt of a new history, which may have ended its tenure. That sends nothing. */
+const historyCheckMs = 1_000
 
 export class Contender {
   readonly #queue: LockQueue
   readonly #ttlMs: number
   readonly #onEnd: () => void
+  readonly #onReplaced: (error: KeyspaceReplacedError) => void
   /** Aborted when the contender stops waiting or holding. */
   readonly #stop = new AbortController()
   #value: string
@@ -36,13 +39,25 @@ export class Contender {
   token = 0n
   /** When the last successful write of the entry began. Nobody can have seen that version earlier. */
   #renewedAtMs = -Infinity
+  /** The client's history mark at that time. */
+  #renewedMark: number | undefined
   #mayHaveEntry = false
   #expiry: Timer | undefined
   #proclaiming: Promise<unknown> = Promise.resolve()
   #leaving: Promise<void> | undefined
 
-  /** @param onEnd  called once, when the contender has stopped */
-  constructor(queue: LockQueue, ttlMs: number, value: string, onEnd: () => void) {
+  /**
+   * @param onEnd  called once, when the contender has stopped
+   * @param onReplaced  must interrupt this contender. The keyspace that has the name now grants the lock to others
+   */
+  constructor(
+    queue: LockQueue,
+    ttlMs: number,
+    value: string,
+    onEnd: () => void,
+    onReplaced: (error: KeyspaceReplacedError) => void,
+  ) {
+    this.#onReplaced = onReplaced
     this.#queue = queue
     this.#ttlMs = ttlMs
     this.#value = value
@@ -169,7 +184,15 @@ export class Contender {
 
   async #write<T>(withinMs: number, body: (txn: Transaction) => Promise<T>): Promise<T> {
     const startedAtMs = this.#queue.nowMs
-    const result = await this.#queue.attempt(withinMs, this.#stop.signal, body)
+    const mark = this.#queue.services.calls.historyMark
+    let result: T
+    try {
+      result = await this.#queue.attempt(withinMs, this.#stop.signal, body)
+    } catch (error) {
+      if (error instanceof KeyspaceReplacedError) this.#onReplaced(error)
+      throw error
+    }
+    this.#renewedMark = mark
     // A renewal that ends after the lease does not revive it.
     if (this.#mayHaveEntry && !this.signal.aborted) this.#renewedAtMs = Math.max(this.#renewedAtMs, startedAtMs)
     return result
@@ -181,11 +204,11 @@ export class Contender {
     const queue = this.#queue
     const { calls } = queue.services
     for (let backoff = calls.backoff(); !this.signal.aborted; ) {
-      if (queue.nowMs < this.#renewAtMs) {
+      if (queue.nowMs < this.#renewAtMs && calls.historyMark === this.#renewedMark) {
         backoff = calls.backoff()
-        await queue.sleep(Math.ceil(this.#renewAtMs - queue.nowMs), this.#stop.signal)
+        await queue.sleep(Math.min(historyCheckMs, Math.ceil(this.#renewAtMs - queue.nowMs)), this.#stop.signal)
       } else {
-        // Whatever has failed, trying again is all that can save the lease.
+        // Whatever else has failed, trying again is all that can save the lease.
         await this.#renew(this.#leaseEndsAtMs - queue.nowMs).catch(() =>
           this.#stop.signal.aborted ? undefined : queue.sleep(backoff.nextMs('conflict'), this.#stop.signal),
         )

@@ -90,7 +90,7 @@ export class Locks {
     const { queue, end, ignoreSignal } = this.use(name, signal, error => {
       contender.interrupt(error, error.message)
     })
-    const contender: Contender = new Contender(queue, ttlMs, value, end)
+    const contender: Contender = new Contender(queue, ttlMs, value, end, error => this.#interruptAll(error))
     const isHeld = await inCaller(contender.acquire(waitMs))
     ignoreSignal()
     // The signal has aborted, or the client was closed, just after the grant.
@@ -153,5 +153,9 @@ export class Locks {
     for (const { queue } of this.#used.values()) queue.stop()
     for (const queue of this.#idle.values()) queue.stop()
     for (const interrupt of [...this.#running]) interrupt(new ClosedError())
+  }
+
+  #interruptAll(error: Error): void {
+    for (const interrupt of [...this.#running]) interrupt(error)
   }
 }

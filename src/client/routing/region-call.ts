@@ -20,6 +20,7 @@ import {
   ClusterMismatchError,
   givenMsOf,
   InvalidArgumentError,
+  KeyspaceReplacedError,
   LimitExceededError,
   MissedIngestError,
   oldServerError,
@@ -700,6 +701,7 @@ export function errorOf(error: RequestError, timeoutMs: number, obstacle: string
       return new LimitExceededError(error.limit, error.actual, error.max)
     case 'InvalidArgument':
       if (error.code === 'MissedIngest') return new MissedIngestError(error.reason)
+      if (error.code === 'KeyspaceReplaced') return new KeyspaceReplacedError(error.reason)
       return new InvalidArgumentError(error.reason, error.code && { cause: error.code })
     case 'ClusterIdMismatch':
       return new ClusterMismatchError(error.requested, error.actual)

@@ -266,6 +266,11 @@ export class TxnCalls {
     return ts
   }
 
+  /** Changes when the client learns that a history of any keyspace has ended. */
+  get historyMark(): number | undefined {
+    return this.#parts.pd.path?.historyMark
+  }
+
   /** The keyspace's history as of the last timestamp from PD, or later. */
   async history(keyspace: number, deadline: Deadline): Promise<History> {
     const request = (): Promise<History> => this.#history.fetch(keyspace)

@@ -28,7 +28,12 @@ export interface RestoreRecord {
   readonly keyspaceIds?: readonly number[] | undefined
   /** The prefixes of the keys that the restore writes, in hexadecimal. Absent: it may write any key. */
   readonly prefixes?: readonly string[] | undefined
+  /** The keys that clients cannot use until the mark is removed. Absent: it closes nothing (../closure.ts). */
+  readonly closes?: ClosedRanges | undefined
 }
+
+/** Ranges of wire keys, in hexadecimal. */
+export type ClosedRanges = readonly (readonly [start: string, end: string])[]
 
 export interface PointRecord {
   /** The timestamp of the GC pause, once the target is ready for the base. */
@@ -47,8 +52,13 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   const isRecord = fields.every(field => typeof value[field] === 'string') && /^\d+$/.test(String(value['firstTs']))
   if (!isRecord) return undefined
   // Without its prefixes, a record only costs a drain of all regions.
-  const { prefixes, ...rest } = value
-  return (Array.isArray(prefixes) && prefixes.every(isPrefix) ? value : rest) as unknown as RestoreRecord
+  const { prefixes, closes, ...rest } = value
+  const isRange = (range: unknown): boolean => arePrefixes(range) && range.length === 2
+  return {
+    ...rest,
+    ...(arePrefixes(prefixes) && { prefixes }),
+    ...(Array.isArray(closes) && closes.every(isRange) && { closes }),
+  } as unknown as RestoreRecord
 }
 
 /** The record in PD's state. */
@@ -56,7 +66,8 @@ export const markOf = (state: { readonly etcd: { readonly history: EtcdKeys } })
   parseRestoreRecord(state.etcd.history.get(restoreRecordKey)?.value)
 type EtcdKeys = Pick<ReadonlyMap<string, { readonly value: Uint8Array }>, 'get'>
 
-const isPrefix = (text: unknown): boolean => typeof text === 'string' && text !== '' && fromHex(text) !== undefined
+const arePrefixes = (list: unknown): list is string[] =>
+  Array.isArray(list) && list.every(text => typeof text === 'string' && text !== '' && fromHex(text) !== undefined)
 
 /** The `restoreRun` of the command that has written a record. */
 export const runNumberOf = ({ run }: Pick<RestoreRecord, 'run'>): number =>
@@ -69,9 +80,12 @@ export const restoreLost: Extract<ServerError, { kind: 'InvalidArgument' }> = {
   code: 'RestoreLost',
 }
 
-export const unfinishedRestoreText = ({ name, location, ts, point, keyspace }: RestoreRecord): string =>
+export const unfinishedRestoreText = ({ name, location, ts, point, keyspace, closes }: RestoreRecord): string =>
   `the restore of backup ${name}${point ? ' and its log' : ''} is unfinished, so the cluster's data may be incomplete. ` +
   'If it is not running, finish it with ' +
   `\`karst backup restore ${location} ${shellWord(name)}${point ? ` --to ${shellWord(ts)}` : ''}` +
   `${keyspace === undefined ? '' : ` --keyspace ${shellWord(keyspace)}`}\`, ` +
-  `or delete its rows with \`karst backup abandon ${location}\``
+  `or delete its rows with \`karst backup abandon ${location}\`` +
+  (closes === undefined
+    ? ''
+    : '. Its keyspaces are closed until then. With --keep-data, `abandon` opens them as they are')

@@ -81,5 +81,6 @@ export const kindsOfPart: Readonly<Record<Exclude<Property, 'registry'> | Regist
   guards: ['guards'],
   histories: ['histories'],
   restores: ['histories'],
+  closure: ['keyspaces'],
   journal: ['logTask'],
 }

@@ -237,7 +237,7 @@ export class PdAssembly {
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }
-    const all = { ...own, ...new PdRestoreFence(this.node!).handlers(own), ...more }
+    const all = { ...own, ...new PdRestoreFence(this.node!, registry).handlers(own), ...more }
     if (this.#place.hasEvents === true) this.events = new EventService(this.node!, () => this.logBackup)
     this.#closers.add(() => {
       this.events?.close()

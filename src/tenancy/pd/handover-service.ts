@@ -64,16 +64,18 @@ export class HandoverService {
   }
 
   async #serve({ action, id, restore, config }: Request): Promise<Response> {
+    if (action === 'probe') return ok({ id, ts: tsZero })
     const sent = restore.length > restoreLengthMax ? undefined : parseKeyspaceRestore(id, restore)
     if (sent?.phase !== 'writing' && sent?.phase !== 'written')
       return invalid(`the restore's record is malformed, or has over ${restoreLengthMax} characters`)
     if (action === 'check') return await this.#check(sent)
     if (action === 'begin') return await this.#begin(sent, config)
     if (action === 'advance') return await this.#advance(sent)
-    if (action === 'finish') return await this.#finish(sent)
-    if (action !== 'resume') return invalid('the action must be check, begin, resume, advance or finish')
-    const resumed = await this.#registry.change(registry => machine.resume(registry, sent))
-    return resumed.ok ? ok({ id, ts: tsZero }) : resumed
+    if (action === 'close' || action === 'finish') return await this.#finish(sent, action)
+    if (action !== 'resume' && action !== 'release')
+      return invalid('the action must be probe, check, begin, resume, advance, close, release or finish')
+    const done = await this.#registry.change(registry => machine[action](registry, sent))
+    return done.ok ? ok({ id, ts: tsZero }) : done
   }
 
   /** Refuses a new restore that could not begin, or could not finish as things are. It changes nothing. */
@@ -147,17 +149,18 @@ export class HandoverService {
     return done.ok ? ok({ id: sent.id, ts }) : done
   }
 
-  async #finish(sent: UnfinishedRestore): Promise<Response> {
-    const { id, name, run } = sent
+  async #finish(sent: UnfinishedRestore, step: 'close' | 'finish'): Promise<Response> {
+    const { id, name } = sent
     const delivered = await this.#handOver(name, id, {
       check: (registry, holder) => {
-        const due = machine.toFinish(registry, sent)
+        const due = machine.toHandOver(registry, sent, step)
         if (!due.ok) return due
         const own = due.value
         if (own === undefined) return ok(undefined)
         const obstacle = holder && holderObstacle(own, holder)
         if (obstacle !== undefined) return invalid(obstacle)
         return ok(async ts => {
+          if (step === 'close') return ok([])
           const used = holder && own.job.mode === 'fill' ? await this.#numbers.used([holder.id]) : undefined
           if (used?.ok === false) return used
           return ok(machine.finish(registry, own, holder && { ...holder, isUnused: used?.value.size === 0 }, ts))
@@ -167,10 +170,7 @@ export class HandoverService {
     })
     if (delivered.ok) return ok({ id, ts: finishedOf(this.#node.state.registry, id)?.finishedTs ?? tsZero })
     // An earlier leader may have disabled it.
-    await this.#registry.change(registry => {
-      const stored = unfinishedOf(registry, id)
-      return ok(stored?.run === run && stored.closedId !== undefined ? machine.reopened(registry, stored) : [])
-    })
+    await this.#registry.change(registry => machine.release(registry, sent))
     return delivered
   }
 

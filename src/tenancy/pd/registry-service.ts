@@ -42,7 +42,7 @@ export class RegistryService {
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
   #calling = 0
-  /** The newest revision of the table `histories` that this member has delivered, and a time after its commit. */
+  /** The newest revision of the tables `histories` and `closure` that this member has delivered, and a time after its commit. */
   #delivery = { revision: 0, sinceMs: 0 }
 
   /** @param loggedTs  up to where a continuous backup has stored the journal; undefined if none logs the registry */
@@ -95,7 +95,7 @@ export class RegistryService {
   awaitedStores({ liveness, config }: Leadership, unconfirmed: readonly StoreId[]): readonly StoreId[] {
     const { env, state } = this.#node
     const nowMs = env.clock.monotonicMs()
-    const revision = state.registry.revisionOf('histories')
+    const revision = Math.max(state.registry.revisionOf('histories'), state.registry.revisionOf('closure'))
     if (revision !== this.#delivery.revision) this.#delivery = { revision, sinceMs: nowMs }
     const waitedMs = nowMs - this.#delivery.sinceMs
     const lacking = unconfirmed.filter(

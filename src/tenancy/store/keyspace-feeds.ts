@@ -3,6 +3,7 @@
  * A removal commits no deletes, so a consumer from before it would keep rows that are gone, and gets a final error. So does one
  * of a keyspace that a restore has replaced.
  */
+import { Closure, closureText } from '../../meta/closure.js'
 import { lostNameText } from '../../meta/keyspace-restores.js'
 import { keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
 import type { RegistrySource } from '../../meta/registry.js'
@@ -51,8 +52,11 @@ function gatedSession<Tag>(
     subscribe: (request, tag) => {
       const { regionId, start, end, checkpointTs, isProgressOnly } = request
       const keyspace = keyspacesOverlapping(start, end).only ?? 0
-      if (keyspace === 0 || isProgressOnly === true) return inner.subscribe(request, tag)
-      const error = errorOf(source, keyspace, checkpointTs)
+      const isClosed = Closure.of(source.registry)?.overlaps(start, end) === true
+      if ((keyspace === 0 && !isClosed) || isProgressOnly === true) return inner.subscribe(request, tag)
+      const error = isClosed
+        ? ({ kind: 'busy', reason: closureText } as const)
+        : errorOf(source, keyspace, checkpointTs)
       const subscription = error === undefined ? inner.subscribe(request, tag) : undefined
       const close = (): void => {
         followed.delete(one)

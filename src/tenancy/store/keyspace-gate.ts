@@ -1,5 +1,6 @@
 /**
- * Refuses requests for keyspaces that are not enabled. Both protocols reach the store through these handlers.
+ * Refuses requests for keyspaces that are not enabled, or that the restore of the cluster fills.
+ * Both protocols reach the store through these handlers.
  *
  * Requests that only settle locks stay allowed. GC resolves the locks of all keyspaces, so one that refused them would stop GC for the
  * whole cluster. A disabled keyspace also belongs in a backup, and its removal has to delete it. Those tools mark their requests as
@@ -7,6 +8,7 @@
  *
  * For a restored keyspace it also refuses snapshots from before the restore.
  */
+import { Closure, closureText } from '../../meta/closure.js'
 import { firstReadTimes } from '../../meta/histories.js'
 import { lostNameText, unfinishedOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import { keyspaceIdOf, keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
@@ -21,13 +23,29 @@ import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
 import { keyAt, keyFieldsOf, keyTest } from '../../wire/request-keys.js'
 import { rowOf } from '../../wire/requests.js'
 
-type Closed = ReadonlyMap<number, Keyspace>
+interface Closed {
+  readonly keyspaces: ReadonlyMap<number, Keyspace>
+  readonly closure: Closure | undefined
+}
+type Obstacle = Keyspace | 'closure'
 
-export function closedText(registry: Registry, { id, name, state }: Keyspace): string {
-  const isReplaced = unfinishedRestores(registry).some(
-    ({ name: wanted, job, closedId }) => closedId === id || (job.mode === 'fill' && wanted === name),
-  )
-  if (state === 'disabled' && isReplaced)
+/** TiDB's rows in API V2, whose codec has no prefix. */
+const tidbRows = Uint8Array.of(0x74)
+
+const isBeingReplaced = (registry: Registry, { id, name, state }: Keyspace): boolean =>
+  state === 'disabled' &&
+  unfinishedRestores(registry).some(one => one.closedId === id || (one.job.mode === 'fill' && one.name === name))
+
+/** Whether another keyspace has the name by now, or may get it. */
+const hasLostName = (registry: Registry, keyspace: Keyspace): boolean =>
+  keyspace.state === 'tombstone' ||
+  keyspace.state === 'removed' ||
+  isBeingReplaced(registry, keyspace) ||
+  lostNameText(registry, keyspace) !== undefined
+
+export function closedText(registry: Registry, keyspace: Keyspace): string {
+  const { id, name, state } = keyspace
+  if (isBeingReplaced(registry, keyspace))
     return `keyspace "${name}" (${id}) is disabled while a restore replaces it: connect again when that has finished`
   const what = state === 'tombstone' ? 'is being removed' : state === 'removed' ? 'was removed' : `is ${state}`
   const advice = state === 'disabled' ? `: an admin can run \`karst ctl keyspace enable ${name}\`` : ''
@@ -39,8 +57,16 @@ function restoreText(registry: Registry, keyspace: Keyspace): string | undefined
   return own ? `keyspace "${own.name}" (${keyspace.id}) is being restored` : lostNameText(registry, keyspace)
 }
 
+const closedAt = ({ keyspaces, closure }: Closed, key: Uint8Array): Obstacle | undefined =>
+  closure?.has(key) === true ? 'closure' : keyspaces.get(keyspaceIdOf(key) ?? 0)
+
 /** A range that covers several keyspaces passes over the removed ones, which have no rows. */
-function closedInRange(closed: Closed, start: Uint8Array, end: Uint8Array): Keyspace | undefined {
+function closedInRange(
+  { keyspaces: closed, closure }: Closed,
+  start: Uint8Array,
+  end: Uint8Array,
+): Obstacle | undefined {
+  if (closure?.overlaps(start, end) === true) return 'closure'
   const { only, includes } = keyspacesOverlapping(start, end)
   if (only !== undefined) return closed.get(only)
   if (includes === undefined) return undefined
@@ -49,7 +75,7 @@ function closedInRange(closed: Closed, start: Uint8Array, end: Uint8Array): Keys
 }
 
 /** @returns a function that finds the closed keyspace that a request would use; undefined if the request is always allowed */
-function finderOf(name: RpcName): ((request: Requests[RpcName], closed: Closed) => Keyspace | undefined) | undefined {
+function finderOf(name: RpcName): ((request: Requests[RpcName], closed: Closed) => Obstacle | undefined) | undefined {
   const { work, inClosedKeyspace } = rowOf(name)
   if (inClosedKeyspace === 'served') return undefined
   const [start, end] = [keyFieldsOf(name, 'engineStart')[0], keyFieldsOf(name, 'engineEnd')[0]]
@@ -57,13 +83,13 @@ function finderOf(name: RpcName): ((request: Requests[RpcName], closed: Closed) 
     if (work === 'control') return undefined
     return (request, closed) => closedInRange(closed, keyAt(request, start), keyAt(request, end))
   }
-  const search: { closed?: Closed; found?: Keyspace | undefined } = {}
+  const search: { closed?: Closed; found?: Obstacle | undefined } = {}
   // Without its heartbeats, a transaction's locks expire, so that it cannot hold back GC.
   const hasClosedKey = keyTest(
     name,
     inClosedKeyspace === 'refused' ? ['data', 'start', 'lock'] : ['data', 'start'],
     key => {
-      search.found = search.closed!.get(keyspaceIdOf(key) ?? 0)
+      search.found = closedAt(search.closed!, key)
       return search.found !== undefined
     },
   )
@@ -97,7 +123,8 @@ export class KeyspaceGate {
     this.#source = source
     const update = (): void => {
       const { closed } = keyspacesOf(source.registry)
-      this.#closed = closed.size === 0 ? undefined : closed
+      const closure = Closure.of(source.registry)
+      this.#closed = closed.size === 0 && closure === undefined ? undefined : { keyspaces: closed, closure }
       const times = firstReadTimes(source.registry)
       this.#firstReadTimes = times.size === 0 ? undefined : times
     }
@@ -106,17 +133,13 @@ export class KeyspaceGate {
   }
 
   /** The keyspace may have been enabled while the store was down, so the refusal is final only once PD has confirmed the store's copy. */
-  #refusalOf(keyspace: Keyspace): ServerError {
-    return this.#source.isCurrent === false
-      ? {
-          kind: 'ServerIsBusy',
-          reason: `PD has not confirmed the state of keyspace "${keyspace.name}"`,
-          backoffMs: 100,
-        }
-      : {
-          kind: 'InvalidArgument',
-          reason: restoreText(this.#source.registry, keyspace) ?? closedText(this.#source.registry, keyspace),
-        }
+  #refusalOf(obstacle: Obstacle): ServerError {
+    const { isCurrent, registry } = this.#source
+    const what = obstacle === 'closure' ? 'that the restore is unfinished' : `the state of keyspace "${obstacle.name}"`
+    if (isCurrent === false) return { kind: 'ServerIsBusy', reason: `PD has not confirmed ${what}`, backoffMs: 100 }
+    if (obstacle === 'closure') return { kind: 'InvalidArgument', reason: closureText }
+    const reason = restoreText(registry, obstacle) ?? closedText(registry, obstacle)
+    return { kind: 'InvalidArgument', reason, ...(hasLostName(registry, obstacle) && { code: 'KeyspaceReplaced' }) }
   }
 
   #snapshotRefusal(id: number | undefined, { ts, isolation }: Requests['KvGet']['at']): ServerError | undefined {
@@ -150,8 +173,9 @@ export class KeyspaceGate {
   coprocessor(inner: Coprocessor): Coprocessor {
     return {
       run: (request, done, rpc) => {
-        const id = keyspaceIdOf(request.codec.layout.prefix)
-        const keyspace = this.#closed?.get(id ?? 0)
+        const { prefix } = request.codec.layout
+        const id = keyspaceIdOf(prefix)
+        const keyspace = this.#closed && closedAt(this.#closed, id === undefined ? tidbRows : prefix)
         const refusal = keyspace
           ? this.#refusalOf(keyspace)
           : this.#firstReadTimes && this.#snapshotRefusal(id, request.at)
