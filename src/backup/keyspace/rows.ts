@@ -19,8 +19,8 @@ import type { Contents, FileSet } from '../contents.js'
 import { BackupError } from '../errors.js'
 import { countKeys } from '../foreign-changes.js'
 import { writeRows } from '../ingest-file.js'
-import { inLanes } from '../log/log-folder.js'
 import { replayInOrder } from '../log/ordered-replay.js'
+import { writeRound } from '../log/write-round.js'
 import { listFiles, totalOf } from '../pieces.js'
 import type { FileMarks, ListedFile } from '../pieces.js'
 import { presplit } from '../presplit.js'
@@ -187,7 +187,7 @@ export class KeyspaceRows {
     const tasks = new Tasks({ ...options, onProgress }, 0, await link.upStores())
     const rest = { ...interval, baseTs: laterTs(interval.baseTs, BigInt(claim.record.job.replayedTs) as Ts) }
     const changes = await replayInOrder(rest, destructions, keyspaceRanges(this.#source.keyspace.id)[1], {
-      write: async round => await this.#writeRound(round, tasks, await claim.advance()),
+      write: round => this.#writeRound(round, tasks),
       onRead: files => options.onLogProgress?.({ done: (done = files), total, bytes }, 'replayed'),
       onRound: async ({ doneTs }) => {
         if (link.router.nowMs - recordedMs >= (options.recordMs ?? recordMs)) {
@@ -201,16 +201,13 @@ export class KeyspaceRows {
     return { logFiles: total, changes }
   }
 
-  #writeRound(round: readonly LoggedChange[], tasks: Tasks, commitTs: Ts): Promise<void> {
-    const runLength = Math.ceil(round.length / tasks.lanes)
-    const runs = Array.from({ length: tasks.lanes }, (_, lane) => round.slice(lane * runLength, (lane + 1) * runLength))
-    return inLanes(runs.values(), tasks.lanes, async run => {
-      for (const kind of ['put', 'delete'] as const) {
-        const rows = run
-          .filter(({ isDelete }) => isDelete === (kind === 'delete'))
-          .map(({ key, value }) => ({ key: inKeyspace(decodeBytes(key)!.plain, this.#claim.id), value }))
-        await writeRows({ link: this.#link, tasks, commitTs }, kind, PackedRows.of(rows))
-      }
-    })
+  #writeRound(round: readonly LoggedChange[], tasks: Tasks): Promise<void> {
+    const claim = this.#claim
+    const rows = round.map(({ key, value, isDelete }) => ({
+      key: inKeyspace(decodeBytes(key)!.plain, claim.id),
+      value,
+      isDelete,
+    }))
+    return writeRound({ link: this.#link, tasks, newTs: () => claim.advance() }, rows)
   }
 }
