@@ -85,7 +85,7 @@ await t.test('create --continuous, status and stop', async t => {
   t.match(await karst(command('status')), { code: 1, out: /the newest base cannot be restored/ })
   renameSync(join(root, 'moved'), join(location, base!.name))
   const allowing = (grant: string) =>
-    karst(command('restore', location, '--allow-grant', grant, '--allow-grant', 'b:c'))
+    karst(command('restore', location, base!.name, '--allow-grant', grant, '--allow-grant', 'b:c'))
   t.match(await allowing('shop-app'), { code: 2, err: /such as shop-app:shop/ })
   t.match(await allowing('urn:app:shop'), {
     code: 1,
