@@ -16,6 +16,7 @@ const task: LogTask = {
   heads: ['one', 'two'],
   bases: [],
   registrySteps: [],
+  isUnconfirmed: false,
 }
 const report = {
   incarnation: 2 ** 40,
@@ -25,6 +26,7 @@ const report = {
   head: 'one',
   storedTs: ts(3n),
   wantedTs: ts(4n),
+  isOnlyChecking: false,
 }
 const synced = {
   flush: 9,
