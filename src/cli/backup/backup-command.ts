@@ -106,6 +106,26 @@ function grantOption(text: string, before: readonly AllowedGrant[] = []): readon
   return [...before, { name, keyspace }]
 }
 
+function addCreateOptions(command: Command): void {
+  command
+    .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
+    .addOption(
+      new Option('--plaintext', 'let an encrypted cluster begin a location without a key').conflicts('keyFile'),
+    )
+    .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
+    .addOption(
+      new Option('--continuous', 'also start a log of all later transactions, until `karst backup stop`').conflicts(
+        'direct',
+      ),
+    )
+    .addOption(
+      new Option(
+        '--node-credentials',
+        'with --continuous: the stores write the log with their own S3 credentials',
+      ).implies({ continuous: true }),
+    )
+}
+
 function addRestoreOptions(command: Command): void {
   command
     .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
@@ -122,7 +142,7 @@ function addRestoreOptions(command: Command): void {
     .option('--other-cluster', "with --replace: accept another cluster's backup")
     .option(
       '--to <time>',
-      "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest (default: latest, unless a backup is named)",
+      "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest (the default without a name)",
       pointOption,
     )
 }
@@ -175,30 +195,16 @@ export function register(program: Command): void {
         "the nodes' cluster secret; required without TLS unless all nodes are reached over loopback",
       )
 
-  direct(
-    connected(
-      paced(
-        add('create', 'back up a running cluster', create),
-        `${defaults.createRate} for rows that the command reads`,
+  addCreateOptions(
+    direct(
+      connected(
+        paced(
+          add('create', 'back up a running cluster', create),
+          `${defaults.createRate} for rows that the command reads`,
+        ),
       ),
     ),
   )
-    .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
-    .addOption(
-      new Option('--plaintext', 'let an encrypted cluster begin a location without a key').conflicts('keyFile'),
-    )
-    .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
-    .addOption(
-      new Option('--continuous', 'also start a log of all later transactions, until `karst backup stop`').conflicts(
-        'direct',
-      ),
-    )
-    .addOption(
-      new Option(
-        '--node-credentials',
-        'with --continuous: the stores write the log with their own S3 credentials',
-      ).implies({ continuous: true }),
-    )
   addTaskCommands(backup, connected)
   add('list', 'list the backups of a location, and the intervals that its logs can restore', list).option(
     '--check-all',
