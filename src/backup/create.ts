@@ -121,7 +121,7 @@ export async function createBackup(
       ...(pieces && { pieces }),
     }
     // The first sections may be hours old, and `list` and `status` will not look for their files.
-    const problem = await checkFiles(piecesOf({ folder, manifest }))
+    const problem = await checkFiles(piecesOf({ folder, manifest }), { acceptsArchived: true })
     if (problem !== undefined) throw problem
     // Check again: if a restore has begun or another cluster has taken the location meanwhile, the files must not be used.
     await checkNotRestoring(link)
@@ -169,7 +169,7 @@ async function baseOf(storage: BackupStorage, clusterId: string): Promise<Backup
     const { folder, manifest } = chain.at(-1)!
     if (manifest.clusterId !== clusterId)
       throw new BackupError('NoBackup', `backup ${folder.name} is of another cluster`)
-    const problem = await checkFiles(chain.flatMap(piecesOf))
+    const problem = await checkFiles(chain.flatMap(piecesOf), { acceptsArchived: true })
     if (problem !== undefined) throw problem
     return { folder, manifest }
   } catch (cause) {

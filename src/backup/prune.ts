@@ -133,9 +133,11 @@ async function listForPrune(storage: BackupStorage, latestCutMs: number): Promis
   const newestMs = physicalOf(BigInt(newest.at(-1)?.manifest.ts ?? 0) as Ts)
   const lastOld = nameOf(composeTs(Math.max(0, Math.floor(Math.min(latestCutMs, newestMs))), 0))
   const isChecked = (name: string): boolean => name <= lastOld || newest.some(({ folder }) => folder.name === name)
-  const backups = await listBackups(storage, isChecked)
+  // Archived data is not lost, so it changes nothing about what the period needs.
+  const options = { acceptsArchived: true }
+  const backups = await listBackups(storage, isChecked, options)
   const complete = backups.findLast(({ status }) => status === 'complete')
-  return complete === undefined || isChecked(complete.name) ? backups : await listBackups(storage)
+  return complete === undefined || isChecked(complete.name) ? backups : await listBackups(storage, true, options)
 }
 
 interface LocationState {

@@ -125,6 +125,11 @@ await t.test('archived data shows in list and status, and a restore refuses befo
     t.match(await restore(...flags), { code: 1, err: /\.sst: it is archived/ }, flags.join(' '))
     t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
   }
+  s3.isArchived = key => key.endsWith('.log')
+  t.match(await status(), { code: 1, out: /\.log: it is archived/ })
+  t.match(await list(), { out: /\d +complete[^]*\d +damaged[^]*\.log: it is archived/ })
+  t.match(await restore('--to', 'latest'), { code: 1, err: /\.log: it is archived/ })
+  t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined)
   // The listing shows the same class while S3 has a restored copy.
   Object.assign(s3, { isArchived: () => false, classOf: () => 'DEEP_ARCHIVE' })
   t.same(await statuses(storage), ['complete'])
@@ -155,6 +160,16 @@ await t.test('a backup counts as archived with its base, with one section, and i
   t.same(new Set(dataReads()), new Set(['HEAD']), 'a read would move an object to a more expensive tier')
   Object.assign(s3, { isArchived: () => false, modified: new Date() })
   t.same([await statuses(storage), dataReads()], [['complete', 'complete', 'complete'], []])
+})
+
+await t.test('create and prune go on in a bucket that archives data at once', async t => {
+  s3.isArchived = key => key.endsWith('.sst')
+  const storage = await open()
+  const names: string[] = []
+  for (const isIncremental of [false, false, true])
+    names.push((await onCluster(source, link => createBackup(link, storage, { ...options, isIncremental }))).name)
+  t.match(await prune(storage, { keepMs: 1, isDryRun: false }), { backups: [names[0]], warnings: { length: 0 } })
+  t.same(await statuses(storage), ['archived', 'archived'])
 })
 
 await t.test('a pruned backup is gone, although the server still lists its folder', async t => {

@@ -21,6 +21,7 @@ import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { decodeMetadata, readChanges } from '../../logbackup/format/metadata.js'
 import type { RegistryStep } from '../../meta/registry-journal.js'
 import { BackupError, isArchived, isDamage } from '../errors.js'
+import type { OnArchived } from '../storage/api.js'
 import { listChains } from './chain-listing.js'
 import type { Chain } from './chain-listing.js'
 import { MetaList } from './meta-list.js'
@@ -29,7 +30,7 @@ import { MetaList } from './meta-list.js'
 export interface LogStorage {
   describe(path: string): string
   read(path: string): Promise<Uint8Array | undefined>
-  files(folder: string, isShallow?: boolean): AsyncIterable<string>
+  files(folder: string, isShallow?: boolean, onArchived?: OnArchived): AsyncIterable<string>
 }
 
 export type FileGroup = Metadata['fileGroups'][number]
@@ -56,8 +57,9 @@ export class LogFolder {
   }
 
   /** @param group  lists only that folder below it */
-  files(folder: keyof typeof logFolders, group?: string): AsyncIterable<string> {
-    return this.storage.files(`${this.name}/${logFolders[folder]}${group === undefined ? '' : `/${group}`}`)
+  files(folder: keyof typeof logFolders, group?: string, onArchived?: OnArchived): AsyncIterable<string> {
+    const path = `${this.name}/${logFolders[folder]}${group === undefined ? '' : `/${group}`}`
+    return this.storage.files(path, false, onArchived)
   }
 
   missing(path: string): BackupError {
@@ -210,7 +212,7 @@ export class LogFolder {
     return { steps: listed.names.flatMap(name => steps.get(name) ?? []), previousTs: listed.previousTs, problems }
   }
 
-  /** Those of the data files that are missing. It lists only their folders. */
+  /** Those of the data files that are missing. It lists only their folders. It rejects if one of them is archived. */
   async absent(paths: Iterable<string>): Promise<string[]> {
     const unseen = new Set(paths)
     const folders = new Set([...unseen].map(path => path.slice(0, path.lastIndexOf('/'))))
@@ -218,7 +220,11 @@ export class LogFolder {
       (folders.has(logFolders.data) ? [logFolders.data] : [...folders]).values(),
       listLanes,
       async folder => {
-        for await (const name of this.storage.files(`${this.name}/${folder}`)) unseen.delete(`${folder}/${name}`)
+        const onArchived: OnArchived = (name, error) => {
+          if (unseen.has(`${folder}/${name}`)) throw error
+        }
+        for await (const name of this.storage.files(`${this.name}/${folder}`, false, onArchived))
+          unseen.delete(`${folder}/${name}`)
       },
     )
     return [...unseen]

@@ -68,10 +68,17 @@ export async function restorableOf({ folder, checkpoint, bases }: BasedLog): Pro
   return { intervals, problem }
 }
 
+/** The sequence numbers of a group's data files. */
+interface DataGroup {
+  /** Without the archived ones. */
+  readonly sequences: ReadonlySet<number>
+  readonly archived: ReadonlyMap<number, BackupError>
+}
+
 /** Finds the data files of `.meta` files. It lists one group at a time, so call it in the order of a chain. */
 class DataFiles {
   /** By store. */
-  readonly #lastGroups = new Map<number, { readonly group: number; readonly sequences: ReadonlySet<number> }>()
+  readonly #lastGroups = new Map<number, DataGroup & { readonly group: number }>()
   /** The sequence numbers of each store's ungrouped files. */
   #ungrouped: Promise<ReadonlyMap<number, ReadonlySet<number>>> | undefined
 
@@ -80,6 +87,8 @@ class DataFiles {
   /** @returns undefined if the data file is there, or if the `.meta` file has only range destructions and needs none */
   async problemOf(file: MetaFile): Promise<BackupError | undefined> {
     if (await this.#isListed(file)) return undefined
+    const archived = this.#lastGroups.get(file.storeId)!.archived.get(file.sequence)
+    if (archived !== undefined) return archived
     try {
       const [group] = (await this.folder.readMeta(file)).fileGroups
       return group && this.folder.missing(group.path)
@@ -92,7 +101,7 @@ class DataFiles {
   async #isListed({ storeId, sequence }: MetaFile): Promise<boolean> {
     const group = groupOf(sequence)
     if (this.#lastGroups.get(storeId)?.group !== group)
-      this.#lastGroups.set(storeId, { group, sequences: await sequencesIn(this.folder, storeId, group) })
+      this.#lastGroups.set(storeId, { group, ...(await sequencesIn(this.folder, storeId, group)) })
     if (this.#lastGroups.get(storeId)!.sequences.has(sequence)) return true
     return (await (this.#ungrouped ??= this.#listUngrouped())).get(storeId)?.has(sequence) === true
   }
@@ -108,11 +117,14 @@ class DataFiles {
   }
 }
 
-async function sequencesIn(folder: LogFolder, storeId: number, group: number): Promise<Set<number>> {
+async function sequencesIn(folder: LogFolder, storeId: number, group: number): Promise<DataGroup> {
   const sequences = new Set<number>()
-  for await (const name of folder.files('data', groupFolder(storeId, group)))
-    sequences.add(placeOf(name)?.sequence ?? 0)
-  return sequences
+  const archived = new Map<number, BackupError>()
+  const sequenceOf = (name: string): number => placeOf(name)?.sequence ?? 0
+  const onArchived = (name: string, error: BackupError): void => void archived.set(sequenceOf(name), error)
+  for await (const name of folder.files('data', groupFolder(storeId, group), onArchived))
+    if (!archived.has(sequenceOf(name))) sequences.add(sequenceOf(name))
+  return { sequences, archived }
 }
 
 async function filesByLink(folder: LogFolder, storeId: number, group: number): Promise<Map<string, MetaFile>> {
@@ -140,7 +152,7 @@ async function isWhole(head: MetaFile, baseTs: Ts, data: DataFiles, groupsAtOnce
       ),
     )
     for (; sequence > 0 && groupOf(sequence) > last - count; sequence--) {
-      const [files, withData] = groups[last - groupOf(sequence)]!
+      const [files, { sequences: withData }] = groups[last - groupOf(sequence)]!
       const file = files.get(`${sequence}-${hash}`)
       if (file === undefined) return false
       if (file.maxTs > baseTs && !withData.has(sequence) && (await data.problemOf(file)) !== undefined) return false
