@@ -65,11 +65,11 @@ export class Claim {
     await drainRestores(this.#link, keyspaceRanges(this.id))
   }
 
-  /** Voids this command's requests so far, and lets it go on. */
+  /** Voids this command's requests so far. Like `resume`, it continues from the recorded progress. */
   async renew(): Promise<void> {
-    await this.advance()
     this.#change({}, { run: newRun(this.#link) })
-    await this.#send('resume')
+    await this.resume(this.record)
+    await this.drain()
   }
 
   /** Disables the keyspace that has the name, on every store. */

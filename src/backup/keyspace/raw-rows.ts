@@ -64,6 +64,15 @@ export function rawNotes(source: Source, raw: RawChoice | undefined): string[] {
   ]
 }
 
+/** Deletes the copy of an interrupted command, which is out of date. Call it before this command writes. */
+export async function dropCopiedRaw(link: ClusterLink, claim: Claim): Promise<void> {
+  while (await hasRawRows(link, claim.id)) {
+    await new RawClient(link.router, claim.id, link.timeoutMs).deleteRange({ all: true }, { retryUndetermined: true })
+    // A delayed attempt of that deletion must not hit the new copy.
+    await claim.renew()
+  }
+}
+
 /**
  * Disables the keyspace that has the name, copies its raw rows with their expiry times, and seals the claim. PD moves the name only if that
  * keyspace has stayed disabled since.
@@ -72,12 +81,6 @@ export function rawNotes(source: Source, raw: RawChoice | undefined): string[] {
  */
 export async function copyPresentRaw(link: ClusterLink, claim: Claim, options: WorkOptions): Promise<number> {
   const { id, name } = claim.record
-  if (await hasRawRows(link, id)) {
-    // An interrupted copy is out of date. A delayed attempt of this deletion must not hit the new one.
-    await new RawClient(link.router, id, link.timeoutMs).deleteRange({ all: true }, { retryUndetermined: true })
-    await claim.renew()
-    await claim.drain()
-  }
   await claim.closeHolder()
   const holder = keyspacesOf(await fetchRegistry(link)).byName(name)
   if (holder === undefined || holder.state === 'enabled')

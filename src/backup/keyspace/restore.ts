@@ -31,7 +31,7 @@ import { locationArguments, RestoreState } from '../restore-state.js'
 import type { BackupStorage } from '../storage/api.js'
 import { Claim } from './claim.js'
 import { copyPlacement, dropCopiedPlacement } from './placement.js'
-import { checkRawChoice, copyPresentRaw, rawNotes } from './raw-rows.js'
+import { checkRawChoice, copyPresentRaw, dropCopiedRaw, rawNotes } from './raw-rows.js'
 import { KeyspaceRows } from './rows.js'
 import type { Written } from './rows.js'
 import { openSource } from './source.js'
@@ -179,6 +179,7 @@ class KeyspaceRestore {
       error => this.#adviceAfter(error),
       async () => {
         await claim.drain()
+        if (options.raw === 'present') await dropCopiedRaw(fenced, claim)
         await this.#checkHistory()
         this.#warnings.push(...(await passSource(link, pointTs, registryAt.latestTs)))
         const rows = await this.#write(fenced, earlier !== undefined)

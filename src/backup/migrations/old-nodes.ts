@@ -35,4 +35,4 @@ export const oldNodesError = ({ old }: Releases, lack: string): BackupError =>
     `release ${oldRelease} runs on ${old.join(', ')}, and ${lack}. Nothing was written. Finish the upgrade, and run the command again`,
   )
 
-export const unclosedWarning = `release ${oldRelease} runs on all nodes, so clients could read some of the rows before the restore was complete`
+export const unclosedWarning = `release ${oldRelease} runs on all nodes, so the keyspaces were open to clients during the restore`

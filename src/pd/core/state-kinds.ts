@@ -81,6 +81,6 @@ export const kindsOfPart: Readonly<Record<Exclude<Property, 'registry'> | Regist
   guards: ['guards'],
   histories: ['histories'],
   restores: ['histories'],
-  closure: ['keyspaces'],
+  closure: ['histories'],
   journal: ['logTask'],
 }
