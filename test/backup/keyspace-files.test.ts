@@ -101,6 +101,10 @@ await t.test('--replace prints how to undo it, with an encrypted location', asyn
   t.same(await rowsOf('shop'), saved)
   t.match(await run(.../to undo this: +karst (.*)/.exec(out)![1]!.split(' ')), { code: 0 })
   t.same(await rowsOf('shop'), mistaken)
+  t.match(await backup('restore', '--keyspace', 'shop', '--raw', 'none'), { code: 2, err: /--raw needs --replace/ })
+  const kept = await backup('restore', '--keyspace', 'shop', '--replace', '--raw', 'present')
+  t.match(kept, { code: 0, err: /keeps its present raw rows/ })
+  t.same(await rowsOf('shop'), saved)
 })
 
 await t.test(

@@ -28,7 +28,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { sharedKarst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { onFaultyLink } from './faulty-link.js'
-import { checksumOf, onCluster } from './kit.js'
+import { checksumOf, onCluster, pastClosure } from './kit.js'
 import { LogMaker } from './log-kit.js'
 import { bucket, isolateProcess, S3Server } from './s3-server.js'
 import { longOnly } from '../long.js'
@@ -227,19 +227,19 @@ await t.test("a client's write fails the restore, and `abandon` keeps it unless 
   const abandon = (isForced: boolean): Promise<unknown> =>
     onCluster(target, link => abandonRestore(link, storage, { ...work, isForced }))
   await interrupt(3)
-  await to.transact(txn => txn.delete('a'))
+  await pastClosure(() => to.transact(txn => txn.delete('a')))
   await t.rejects(restore(at(middle.ts)), {
     code: 'TargetMismatch',
     message: /1 of its transactional keys were deleted/,
   })
-  await target.client({ keyspace: 7 }).transact(txn => txn.put('mine', 'v'))
+  await pastClosure(() => target.client({ keyspace: 7 }).transact(txn => txn.put('mine', 'v')))
   await t.rejects(abandon(false), { code: 'TargetMismatch', message: /is not from the backup/ })
   await abandon(true)
   t.same([await checksumOf(target), await problems()], [empty, []])
   let written: Promise<unknown> | undefined
   const slow = Object.assign(new DirectoryStorage(location), {
     read: async (path: string) => {
-      if (path.endsWith('.log')) await (written ??= to.transact(txn => txn.put('b', 'mine')))
+      if (path.endsWith('.log')) await (written ??= pastClosure(() => to.transact(txn => txn.put('b', 'mine'))))
       return await storage.read(path)
     },
   })

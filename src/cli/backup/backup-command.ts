@@ -23,6 +23,8 @@ import { openStorage } from '../../backup/storage/open.js'
 import type { Progress, WorkOptions } from '../../backup/tasks.js'
 import { verifyLocation } from '../../backup/verify.js'
 import { parseBytes } from '../../config/units.js'
+import { rawChoices } from '../../meta/keyspace-restores.js'
+import type { RawChoice } from '../../meta/keyspace-restores.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { karstVersion } from '../../runtime/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
@@ -59,6 +61,7 @@ interface Options extends LinkOptions {
   readonly replace?: true
   readonly again?: true
   readonly otherCluster?: true
+  readonly raw?: RawChoice
   readonly keepData?: true
   readonly force?: true
   readonly to?: TypedPoint
@@ -139,6 +142,11 @@ function addRestoreOptions(command: Command): void {
     .addOption(new Option('--as <name>', 'with --keyspace: restore a copy under this name').conflicts('replace'))
     .option('--replace', 'with --keyspace: take the place of the present keyspace, which is kept disabled')
     .option('--again', 'with --replace: go on although the same restore has already finished')
+    .addOption(
+      new Option('--raw <rows>', 'with --replace: the raw rows to keep, because they are not logged').choices(
+        rawChoices,
+      ),
+    )
     .option('--other-cluster', "with --replace: accept another cluster's backup")
     .option(
       '--to <time>',
@@ -238,9 +246,10 @@ export function register(program: Command): void {
     )
     .option('--force', "delete all rows of the backup's keyspaces, even if clients have written some of them")
     .addOption(
-      new Option('--keep-data', 'delete nothing, and accept the incomplete data; the location is not read').conflicts(
-        'force',
-      ),
+      new Option(
+        '--keep-data',
+        'delete nothing, and open the keyspaces with incomplete data; the location is not read',
+      ).conflicts('force'),
     )
 }
 
@@ -389,6 +398,7 @@ const restore: Action = async (storage, options, name) => {
   if (keyspace === undefined && (as !== undefined || replace)) throw usageError('--as and --replace need --keyspace')
   if (!replace && (options.again ?? options.otherCluster))
     throw usageError('--again and --other-cluster need --replace')
+  if (!replace && options.raw !== undefined) throw usageError('--raw needs --replace')
   const to = options.to ?? (name === undefined && (await isNewestInLog(storage)) ? newestPoint : undefined)
   if (to?.note !== undefined) printNote(to.note)
   const place = storage.describe('')
@@ -435,6 +445,7 @@ const restore: Action = async (storage, options, name) => {
         as,
         replaces: replace === true,
         isAgain: options.again === true,
+        raw: options.raw,
         allowsOtherCluster: options.otherCluster === true,
         isRelative: to?.isRelative === true,
         to: to?.wanted,
