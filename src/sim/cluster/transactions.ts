@@ -7,6 +7,7 @@ import { Cf } from '../../engine/api.js'
 import { engineKeyOfVersion, userKey, versionKey } from '../../mvcc/keys.js'
 import { decodeLock, lockInfo } from '../../mvcc/lock.js'
 import { decodeWrite, WriteType } from '../../mvcc/write.js'
+import type { PdClient } from '../../pd/api.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { checkBank } from '../../verify/isolation/bank.js'
@@ -56,6 +57,7 @@ const libraryShare = 0.3
 interface Machine {
   readonly node: SimNode
   readonly env: SimEnv
+  readonly pd: PdClient
   readonly client: TxnClient
   readonly library: TxnSource
 }
@@ -132,7 +134,7 @@ export class Transactions {
     const { world } = this
     const env = node.boot()
     const protocol = world.gateway?.protocolOf(env, 'txn')
-    const client = this.#minimalClient(env, protocol)
+    const { pd, client } = this.#minimalClient(env, protocol)
     const readFrom = this.#random.pick(['leader', 'leader', 'follower'] as const)!
     const library = connectFrom(env, world.pdAddresses, {
       pdTimeoutMs: 3_000,
@@ -141,17 +143,23 @@ export class Transactions {
       prefersStoreTimestamps: true,
       protocol,
     })
-    return { node, env, client, library: librarySource(library, Math.max(1_000, world.plan.transactions.lockTtlMs)) }
+    return {
+      node,
+      env,
+      pd,
+      client,
+      library: librarySource(library, Math.max(1_000, world.plan.transactions.lockTtlMs)),
+    }
   }
 
-  #minimalClient(env: SimEnv, protocol?: Protocol): TxnClient {
+  #minimalClient(env: SimEnv, protocol?: Protocol): Pick<Machine, 'pd' | 'client'> {
     const { world } = this
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
     const open = (address: string): ReturnType<typeof openChannel> => openChannel({ env, address, hello })
     const channelFor = (address: string): ReturnType<typeof openChannel> =>
       protocol?.toPd(open(address)) ?? open(address)
     const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor, deadlineMs: 3_000 })
-    return new TxnClient({
+    const client = new TxnClient({
       env,
       pd,
       openChannel: protocol?.toStore ?? open,
@@ -166,6 +174,7 @@ export class Transactions {
         this.#broken(error)
       },
     })
+    return { pd, client }
   }
 
   #step(): void {
@@ -327,13 +336,14 @@ export class Transactions {
           .map(lock => `${textOfTxnKey(lock.key)}: ${lock.lockType} of ${lock.lockVersion}`)
           .join(', '),
     )
-    const read = { isDone: false }
+    const read = { isDone: false, attempts: 0 }
     await wait(
       'all that was written can be read',
       () => {
         if (!read.isDone && this.#open === 0)
           this.#run(0, async () => {
-            read.isDone = await this.#workload.readAll(this.#source(0))
+            const readAll = (): Promise<boolean> => this.#workload.readAll(this.#source(0))
+            read.isDone = await (read.attempts++ === 0 ? readAll() : this.#holdingGc(readAll))
           })
         return read.isDone && this.#open === 0
       },
@@ -341,11 +351,27 @@ export class Transactions {
     )
   }
 
+  /** Over slow links, a read can take longer than the seed's GC life time. */
+  async #holdingGc(read: () => Promise<boolean>): Promise<boolean> {
+    const { pd } = this.#clients[0]!
+    const owner = 'final-read'
+    try {
+      const { now } = await pd.getGcStatus()
+      await pd.setGcBarrier({ owner, ts: now, ttlMs: 2 * timeoutMs, reason: 'the final read' })
+      const isDone = await read()
+      await pd.dropGcBarrier(owner)
+      return isDone
+    } catch (error) {
+      if (isTrouble(error)) return false
+      throw error
+    }
+  }
+
   async #resolve(lock: ReturnType<typeof lockInfo>): Promise<void> {
     const { env, client } = this.#clients[0]!
     // A client of the V1 view cannot reach the locks of the other workloads, which are in keyspace 0.
     const isOutside = this.world.gateway !== undefined && !isInSharedSpace(lock.key)
-    const { resolver } = isOutside ? (this.#nativeClient ??= this.#minimalClient(env)) : client
+    const { resolver } = isOutside ? (this.#nativeClient ??= this.#minimalClient(env).client) : client
     const seen = (key: Uint8Array): Uint8Array => wireKeyOf(textOfTxnKey(key))
     try {
       await resolver.resolve({ ...lock, key: seen(lock.key), primaryLock: seen(lock.primaryLock) }, tsZero)
