@@ -213,7 +213,7 @@ const rows = {
     advice: "check the host's network and CPU; `karst ctl explain store {id}` shows whether it may lead",
     barsLeaders: 'relative',
     comparedBy: 'distance',
-    // A distance is the lowest of eight pings, so a store with more connections notices a delay seconds before the others.
+    // The other stores need two pings, a poll and a heartbeat response to report the same delay.
     evictAfterMs: 5_000,
   },
   'loop-slow': {

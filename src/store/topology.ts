@@ -6,7 +6,12 @@ export interface Topology {
   /** A store's `zone` label; '' if it has none. */
   zoneOf(storeId: StoreId): string
   /** What the transport has measured on this store's connections to another one. */
-  pathTo(storeId: StoreId): { readonly rttMs: number; readonly receivedBytes: number; readonly connections: number }
+  pathTo(storeId: StoreId): {
+    readonly rttMs: number
+    readonly recentRttMs: number
+    readonly receivedBytes: number
+    readonly connections: number
+  }
   /** Whether PD keeps leaders off the store. */
   isBarred(storeId: StoreId): boolean
   /** Whether two different stores are on one node, and so fail together. */

@@ -34,6 +34,7 @@ export interface NeighboursHolder extends Pick<StoreDependencies, 'env' | 'confi
 interface Neighbour {
   readonly stability: Stability
   rttMs: number
+  recentRttMs: number
   receivedBytes: number
   silentPolls: number
   /** The silent polls since it was last stable or linked. Occasional requests on another connection reset only `silentPolls`. */
@@ -78,9 +79,13 @@ export class Neighbours {
   /**
    * The round-trip time to a quorum that most of a sample of this store's regions have; 0 if all stores are near. Followers send each
    * other nothing, so it dials the stores that it has not measured. Meanwhile `leastMs` counts them as near, and `mostMs` as far.
+   *
+   * A store with more connections has more samples, and notices a delay seconds before the others. `mostMs` therefore uses only the
+   * latest samples: by the time one store looks for a nearer one, the others have reported a delay that they share.
    */
   measureQuorumRtt(): { readonly leastMs: number; readonly mostMs: number } {
-    if (this.farthestMs < nearMs) return { leastMs: 0, mostMs: 0 }
+    const farthestMs = [...this.#known.values()].reduce((ms, one) => Math.max(ms, one.recentRttMs), this.farthestMs)
+    if (farthestMs < nearMs) return { leastMs: 0, mostMs: 0 }
     const { deps, peers } = this.#shared
     const sample: Region[] = []
     for (const { region } of peers.values())
@@ -88,10 +93,10 @@ export class Neighbours {
     for (const { storeId } of sample.flatMap(region => region.peers))
       if (storeId !== deps.storeId && !this.#known.has(storeId)) deps.links.redial?.(storeId)
     const isMeasured = (id: StoreId): boolean =>
-      id === deps.storeId || (this.#known.get(id)?.polls ?? 0) >= settlingPolls + this.farthestMs / storeLimits.pollMs
+      id === deps.storeId || (this.#known.get(id)?.polls ?? 0) >= settlingPolls + farthestMs / storeLimits.pollMs
     return {
       leastMs: quorumRttMsOf(sample, id => this.rttMs(id)),
-      mostMs: quorumRttMsOf(sample, id => (isMeasured(id) ? this.rttMs(id) : this.farthestMs)),
+      mostMs: quorumRttMsOf(sample, id => (isMeasured(id) ? (this.#known.get(id)?.recentRttMs ?? 0) : farthestMs)),
     }
   }
 
@@ -108,7 +113,8 @@ export class Neighbours {
     let one = this.#known.get(id)
     if (one === undefined) {
       const stability = new Stability(this.#shared.config.stableMs ?? storeLimits.stableMs)
-      this.#known.set(id, (one = { stability, rttMs: 0, receivedBytes: 0, silentPolls: 0, missedPolls: 0, polls: 0 }))
+      one = { stability, rttMs: 0, recentRttMs: 0, receivedBytes: 0, silentPolls: 0, missedPolls: 0, polls: 0 }
+      this.#known.set(id, one)
     }
     one.missedPolls = 0
     this.#measure(id, one)
@@ -148,9 +154,10 @@ export class Neighbours {
   }
 
   #measure(id: StoreId, one: Neighbour): void {
-    const { rttMs, receivedBytes, connections } = this.#shared.deps.topology!.pathTo(id)
+    const { rttMs, recentRttMs, receivedBytes, connections } = this.#shared.deps.topology!.pathTo(id)
     const isResponsive = connections > 0 && receivedBytes !== one.receivedBytes
     one.rttMs = rttMs
+    one.recentRttMs = recentRttMs
     one.receivedBytes = receivedBytes
     one.silentPolls = isResponsive ? 0 : one.silentPolls + 1
     if (isResponsive) one.stability.responded(this.#nowMs)

@@ -3,6 +3,8 @@ import { Pacer } from '../pacing/pacer.js'
 
 /** The round-trip time is the lowest of this many samples, so that a queue or a busy event loop does not count as distance. */
 const rttSamples = 8
+/** The lowest of this many shows a new delay sooner, and is still not raised by one late response. */
+const recentSamples = 2
 /** A path with no more samples than this is new. */
 const newSamplesMax = 2
 /** A path is local if its round-trip time was ever below `lowestMax` and is now below `recentMax`, which allows for load. */
@@ -43,6 +45,10 @@ export class PeerPath {
   /** The path's round-trip time; 0 until it has been measured. */
   get rttMs(): number {
     return this.#rttMs
+  }
+  /** At least `rttMs`. */
+  get recentRttMs(): number {
+    return this.#rtts.length === 0 ? 0 : Math.min(...this.#rtts.slice(-recentSamples))
   }
   get lowestRttMs(): number {
     return this.#lowestRttMs
