@@ -1,13 +1,14 @@
-import { formatBytes } from './units.js'
+import { formatBytes, parseDurationMs } from './units.js'
 import {
   plainNumber,
   kmsCredentials,
   logAliases,
   logTranslations,
   redactionTranslation,
+  unless,
   zeroMeans,
 } from './upstream.js'
-import type { FixedSetting, Translation, Upstream } from './upstream.js'
+import type { FixedSetting, Safeguard, Translation, Upstream } from './upstream.js'
 
 /** The key's upper bound in MiB. A bare number above this can only mean bytes. */
 const mergeMibMax = 65_536
@@ -25,6 +26,23 @@ function mergeSize(raw: unknown): Translation | undefined {
 const noDashboardTls: FixedSetting = {
   accepted: [''],
   advice: "karst's dashboard does not connect to TiDB. Remove this key",
+}
+
+const hourMs = 3_600_000
+
+const keepsReplicas = unless(
+  true,
+  'PD would remove such replicas all the same. To stop that, run karst ctl scheduler pause all. Remove this key',
+)
+
+/** More than PD's default of one hour. A number counts hours or revisions, and 0 keeps everything. */
+const etcdHistory: Safeguard = {
+  isRequested: raw => {
+    const count = plainNumber(raw)
+    const ms = count === undefined ? parseDurationMs(raw) : count * hourMs
+    return ms !== undefined && (ms === 0 || ms > hourMs)
+  },
+  advice: "PD limits its etcd store's history by size, and cannot keep it for a given time. Remove this key",
 }
 
 export const pdUpstream: Upstream = {
@@ -75,6 +93,21 @@ export const pdUpstream: Upstream = {
       advice: 'karst commits a write on a majority of replicas only',
     },
     'schedule.halt-scheduling': { accepted: [false], advice: 'to halt scheduling, run: karst ctl scheduler pause all' },
+  },
+  safeguards: {
+    'auto-compaction-retention': etcdHistory,
+    'auto-compaction-retention-v2': etcdHistory,
+    'pd-server.block-safe-point-v1': unless(
+      false,
+      'clients could still move the GC safe point. Set gc.life-time, which limits them all, and remove this key',
+    ),
+    'pd-server.max-gap-reset-ts': {
+      isRequested: raw => (parseDurationMs(raw) ?? Infinity) < 24 * hourMs,
+      advice: 'a reset can always move timestamps by up to 24h. Remove this key',
+    },
+    'schedule.enable-remove-down-replica': keepsReplicas,
+    'schedule.enable-remove-extra-replica': keepsReplicas,
+    'schedule.enable-replace-offline-replica': keepsReplicas,
   },
   aliases: logAliases,
   flags: {

@@ -1,7 +1,7 @@
 /** How a store reads TiKV's configuration file and flags. */
 import { unusedTikvKeys } from './tikv-key-names.js'
-import { kmsCredentials, logAliases, logTranslations, redactionTranslation, zeroMeans } from './upstream.js'
-import type { FixedSetting, Translation, Upstream } from './upstream.js'
+import { kmsCredentials, logAliases, logTranslations, redactionTranslation, unless, zeroMeans } from './upstream.js'
+import type { FixedSetting, Safeguard, Translation, Upstream } from './upstream.js'
 
 const oneFolder: FixedSetting = {
   accepted: [''],
@@ -21,6 +21,17 @@ const createsData: FixedSetting = {
 }
 const zeroIsDefault = (raw: unknown): Translation | undefined =>
   /^0+(\.0+)? *[a-z]*$/i.test(String(raw)) ? 'default' : undefined
+/** TiKV collects nothing if the ratio is infinite or has a minus sign, as -0 has too. */
+const gcOff: Safeguard = {
+  isRequested: raw => Object.is(raw, -0) || /^\s*(-|\+?inf)/i.test(String(raw)),
+  advice:
+    "it turns TiKV's GC off, but karst would go on deleting old versions. Set PD's gc.life-time to the time for which " +
+    'they must be kept, at most 8760h, and remove this key',
+}
+const walArchive: Safeguard = {
+  isRequested: raw => zeroIsDefault(raw) === undefined,
+  advice: 'karst keeps no archive of its log. Use karst backup create --continuous, and remove this key',
+}
 export const shareOfMemory = (raw: unknown, memoryBytes: number): Translation | undefined => {
   const percent = typeof raw === 'string' ? Number(/^(\d+(?:\.\d+)?) *%$/.exec(raw)?.[1]) : Number.NaN
   return percent <= 100 ? { raw: Math.floor((memoryBytes * percent) / 100) } : undefined
@@ -54,6 +65,22 @@ export const tikvUpstream: Upstream = {
     },
     'rocksdb.create-if-missing': createsData,
     'raftdb.create-if-missing': createsData,
+  },
+  safeguards: {
+    'gc.ratio-threshold': gcOff,
+    'storage.gc-ratio-threshold': gcOff,
+    'rocksdb.wal-ttl-seconds': walArchive,
+    'rocksdb.wal-size-limit': walArchive,
+    'raftdb.wal-ttl-seconds': walArchive,
+    'raftdb.wal-size-limit': walArchive,
+    'pessimistic-txn.pipelined': unless(
+      true,
+      'to replicate each lock before it is granted, set pessimistic-txn.in-memory = false, and remove this key',
+    ),
+    'panic-when-unexpected-key-or-data': unless(
+      false,
+      'a store fails the request that meets unexpected data, and keeps running. Remove this key',
+    ),
   },
   aliases: { ...logAliases, 'server.snap-max-write-bytes-per-sec': 'server.snap-io-max-bytes-per-sec' },
   flags: {

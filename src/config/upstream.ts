@@ -16,11 +16,19 @@ export interface FixedSetting {
   readonly isSecret?: true
 }
 
+/** An unused key, some of whose values ask to keep or protect data in a way that karst lacks. Those values are errors. */
+export interface Safeguard {
+  readonly isRequested: (raw: unknown) => boolean
+  /** Explains what karst would do instead, and what the operator can do. */
+  readonly advice: string
+}
+
 export interface Upstream {
   readonly name: 'TiKV' | 'PD'
   /** Keys without meaning here: names separated by white space, by table. The name `*` stands for everything in the table. */
   readonly unused: Readonly<Record<string, string>>
   readonly fixed: Readonly<Record<string, FixedSetting>>
+  readonly safeguards: Readonly<Record<string, Safeguard>>
   /** Other names of a key. */
   readonly aliases: Readonly<Record<string, string>>
   /** Further flags without their dashes, and the key that each sets. One letter is a short flag. */
@@ -36,6 +44,18 @@ export const unusedKeys = ({ unused }: Upstream): string[] =>
 
 export const isListed = (names: readonly string[], key: string): boolean =>
   names.some(name => name === key || (name.endsWith('.*') && `${key}.`.startsWith(name.slice(0, -1))))
+
+/** Why an unused key cannot have this value; undefined if it can be ignored. */
+export function safeguardRefusal({ safeguards }: Upstream, key: string, raw: unknown): string | undefined {
+  const safeguard = Object.hasOwn(safeguards, key) ? safeguards[key] : undefined
+  return safeguard?.isRequested(raw) ? `${key} = ${String(raw)} is not supported: ${safeguard.advice}` : undefined
+}
+
+/** A safeguard that every value but `usual` requests. */
+export const unless = (usual: boolean, advice: string): Safeguard => ({
+  isRequested: raw => String(raw).toLowerCase() !== String(usual),
+  advice,
+})
 
 /** A number without a unit: in a file a number, in a flag its digits. */
 export const plainNumber = (raw: unknown): number | undefined =>
