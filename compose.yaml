@@ -7,6 +7,8 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 90s
   ulimits: { nofile: 65536 }
+  # There is no TLS: the containers of this network, and the users of this machine, can read and change all data.
+  environment: { KARST_ALLOW_PLAINTEXT: "1" }
 
 x-store: &store
   <<: *node

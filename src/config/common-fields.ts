@@ -1,6 +1,7 @@
 import { parseNetwork } from '../runtime/network/host-list.js'
 import { encryptionFields } from './encryption-fields.js'
 import type { Field, Rule } from './fields.js'
+import { plaintextField } from './plaintext.js'
 import { tlsFields } from './security-fields.js'
 
 const kib = 1 << 10
@@ -28,6 +29,7 @@ export const securityFields: readonly Field[] = [
       'A TiDB on another host needs this for SET CONFIG, CLUSTER_LOG and CLUSTER_LOAD. Empty: loopback only.',
   },
   ...tlsFields,
+  plaintextField,
   ...encryptionFields,
 ]
 

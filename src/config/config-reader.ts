@@ -108,11 +108,16 @@ export class ConfigReader {
 
   warnings(): string[] {
     const unused = `these ${this.#schema.upstream.name} settings have no effect in karst: ${[...this.#unused].join(', ')}`
-    const isPlaintext = this.#httpsKeys.size > 0 && !this.given.get('security.cert-path')?.value
-    const plaintext =
-      `TLS is off, so the https addresses in ${[...this.#httpsKeys].join(', ')} use plaintext. ` +
-      'Set security.ca-path, security.cert-path and security.key-path, or write http'
-    return [...(this.#unused.size > 0 ? [unused] : []), ...(isPlaintext ? [plaintext] : []), ...this.#warnings.values()]
+    return [...(this.#unused.size > 0 ? [unused] : []), ...this.#warnings.values()]
+  }
+
+  /** An `https` address does not turn TLS on, and must not be served or dialled in plaintext. Call this after the last value. */
+  httpsMistakes(): ConfigMistake[] {
+    if (this.given.get('security.cert-path')?.value || this.broken.has('security.cert-path')) return []
+    return [...this.#httpsKeys].map(key => ({
+      where: this.given.get(key)!.where,
+      text: `${key} has an https address, but TLS is off. Set security.ca-path, security.cert-path and security.key-path, or write http`,
+    }))
   }
 
   #withinMemory({ key, memoryShareMax }: Field, value: Value): Value {

@@ -136,6 +136,7 @@ export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   }
   for (const [key, raw] of Object.entries(input.keys ?? {})) reader.take(key, raw, key)
   const { given, mistakes, newDataMistakes } = reader
+  mistakes.push(...reader.httpsMistakes())
   const values = new ConfigValues(schema, given)
   for (const rule of schema.rules) {
     const text = rule.keys.some(key => reader.broken.has(key)) ? undefined : rule.check(values)

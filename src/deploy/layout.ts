@@ -31,6 +31,13 @@ export const hostPaths = {
   staging: '/opt/karst-staging',
 } as const
 
+/** The settings that turn TLS on. */
+export const tlsPaths = {
+  'security.ca-path': hostPaths.ca,
+  'security.cert-path': hostPaths.cert,
+  'security.key-path': hostPaths.key,
+} as const
+
 /** An address as a part of a file name or label. */
 export const slugOf = (address: string): string => address.replaceAll(':', '-').replace(/^-/, '0-').replace(/-$/, '-0')
 export const withPort = (address: string, port: number): string =>
@@ -46,18 +53,19 @@ export const configPathOf = (address: string, service: Service): string =>
 export const dataPathOf = (address: string, service: Service): string =>
   `${hostPaths.data}/${instanceOf(address, service)}`
 
+export const dropInFolderOf = (address: string, service: Service): string =>
+  `/etc/systemd/system/${unitOf(address, service)}.d`
+/** The drop-in that lets a service listen without TLS. */
+export const plaintextDropInOf = (address: string, service: Service): string =>
+  `${dropInFolderOf(address, service)}/karst-plaintext.conf`
 /** The drop-in that gives a node its disks. */
-export const disksDropInOf = (address: string): string =>
-  `/etc/systemd/system/${unitOf(address, 'node')}.d/karst-disks.conf`
+export const disksDropInOf = (address: string): string => `${dropInFolderOf(address, 'node')}/karst-disks.conf`
 /** The drop-in that keeps PD's sole founder from starting without its data. */
-export const founderDropInOf = (address: string): string =>
-  `/etc/systemd/system/${unitOf(address, 'pd')}.d/karst-founder.conf`
+export const founderDropInOf = (address: string): string => `${dropInFolderOf(address, 'pd')}/karst-founder.conf`
 /** The drop-in that runs a PD member from the unpacked release during an upgrade. */
-export const upgradeDropInOf = (address: string): string =>
-  `/etc/systemd/system/${unitOf(address, 'pd')}.d/karst-upgrade.conf`
+export const upgradeDropInOf = (address: string): string => `${dropInFolderOf(address, 'pd')}/karst-upgrade.conf`
 /** The drop-in that lets a node write to the directory of the backup. */
-export const backupDropInOf = (address: string): string =>
-  `/etc/systemd/system/${unitOf(address, 'node')}.d/karst-backup.conf`
+export const backupDropInOf = (address: string): string => `${dropInFolderOf(address, 'node')}/karst-backup.conf`
 
 /** Every host runs an exporter as soon as one has the service `monitor`. */
 export type AddonCertificateKind = Addon | 'exporter'

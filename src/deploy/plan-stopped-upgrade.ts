@@ -87,7 +87,7 @@ export function planStoppedUpgrade(surveyed: RollingInput, edited: Topology, rel
   // A host whose installation was interrupted may have no program that could check its files.
   const isAllAtOnce = hostsBelowFloor(survey.hosts).length > 0 || survey.hosts.some(one => !one.facts.isPackageWhole)
   const files = fileSteps(input, topology, isAllAtOnce ? release : undefined)
-  const plan = isAllAtOnce ? planAllAtOnce(input, release, files) : planUpgrade(input, release)
+  const plan = isAllAtOnce ? planAllAtOnce(input, release, files) : planUpgrade(input, release, true)
   return {
     ...plan,
     problems: [...plan.problems, ...found.problems],

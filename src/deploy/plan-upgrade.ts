@@ -13,6 +13,7 @@ import { isOlder, releaseOf } from './floor.js'
 import { instanceOf } from './layout.js'
 import type { Service } from './layout.js'
 import { storesOn } from './live-cluster.js'
+import { configureStep } from './plan-deploy.js'
 import {
   busyOf,
   checkDeployed,
@@ -24,6 +25,7 @@ import {
   startStages,
 } from './plan-rolling.js'
 import type { RollingInput } from './plan-rolling.js'
+import { plaintextDropIns } from './render.js'
 import { stagedProgram } from './scripts.js'
 import type { DebianPackage } from './scripts.js'
 import { startCheckSteps } from './start-check.js'
@@ -74,7 +76,8 @@ export function checkRelease(
   }
 }
 
-export function planUpgrade(input: RollingInput, release: DebianPackage): Plan {
+/** @param hasFiles  earlier steps bring all of the hosts' files up to date */
+export function planUpgrade(input: RollingInput, release: DebianPackage, hasFiles = false): Plan {
   const found = checkDeployed(input)
   checkRelease(found, input, release)
   checkStarts(found, input, () => true)
@@ -115,6 +118,10 @@ export function planUpgrade(input: RollingInput, release: DebianPackage): Plan {
   const staging = outdated
     .filter(one => !isInstalled(one))
     .map(({ host }): Step => ({ kind: 'stage', host, release, checked: host.services }))
+  // The release that deployed a host may not have needed these.
+  const consents = hasFiles
+    ? []
+    : order.flatMap(one => configureStep(one, plaintextDropIns(input.state.tls, one.host)) ?? [])
   const checks = outdated.flatMap(one =>
     // The check copies the units, which an interrupted installation may have removed.
     one.facts.isPackageWhole
@@ -141,7 +148,7 @@ export function planUpgrade(input: RollingInput, release: DebianPackage): Plan {
     found,
     input,
     // A member is ready only once PD has a leader, so those that are down start together.
-    [staging, checks, stops, [...pdStarts, ...down!]],
+    [staging, consents, checks, stops, [...pdStarts, ...down!]],
     [
       ...each(up!),
       ...each(ordered.filter(one => rankOf(one) < 2).map(ofNode)),

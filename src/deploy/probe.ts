@@ -7,6 +7,7 @@ import {
   disksDropInOf,
   founderDropInOf,
   hostPaths,
+  plaintextDropInOf,
   services,
   unitOf,
   upgradeDropInOf,
@@ -72,6 +73,7 @@ export function probeScript(address: string, disks: readonly string[], more: rea
     hostPaths.key,
     hostPaths.access,
     founderDropInOf(address),
+    ...services.map(service => plaintextDropInOf(address, service)),
     ...texts,
   ]
   return `${waitForOtherScripts}

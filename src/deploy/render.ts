@@ -1,6 +1,9 @@
 /** Derives the files of each host, of TiDB and of Prometheus from the topology. */
+import { X509Certificate } from 'node:crypto'
 import { roles } from '../common/roles.js'
+import { plaintextVariable } from '../config/plaintext.js'
 import {
+  addonCertificateOf,
   apiV2Ports,
   backupDropInOf,
   configPathOf,
@@ -9,7 +12,9 @@ import {
   founderDropInOf,
   hostPaths,
   instanceOf,
+  plaintextDropInOf,
   ports,
+  tlsPaths,
   withPort,
 } from './layout.js'
 import type { Service } from './layout.js'
@@ -70,9 +75,7 @@ export const pdAddresses = (topology: Topology): string[] =>
 function securitySettings({ tls, clients }: Topology, { listed }: Credentials): Settings {
   if (!tls) return {}
   return {
-    'security.ca-path': hostPaths.ca,
-    'security.cert-path': hostPaths.cert,
-    'security.key-path': hostPaths.key,
+    ...tlsPaths,
     ...Object.fromEntries(roles.map(role => [`security.${role}-cn`, [...clients[role], ...(listed?.[role] ?? [])]])),
   }
 }
@@ -159,6 +162,15 @@ function founderGuard(topology: Topology, state: State, { address }: Host): Rend
   return [{ path: founderDropInOf(address), text }]
 }
 
+/**
+ * The consent of `tls = false`. It is a variable, because a release that does not know the setting would refuse the configuration file
+ * during an upgrade or a rollback. A service that runs needs no restart for it.
+ */
+export function plaintextDropIns(tls: boolean, { address, services }: Host): RenderedFile[] {
+  const text = `${header}\n[Service]\nEnvironment=${plaintextVariable}=1\n`
+  return tls ? [] : services.map(service => ({ path: plaintextDropInOf(address, service), text }))
+}
+
 export const certificateFiles = (address: string, { pem, access }: Credentials): RenderedFile[] => [
   { path: hostPaths.ca, text: pem('ca') },
   { path: hostPaths.cert, text: pem(certificateOf(address)) },
@@ -184,6 +196,7 @@ export function hostFiles(topology: Topology, state: State, host: Host, credenti
   return [
     { path: hostPaths.secret, text: credentials.secret, isPrivate: true },
     ...(topology.tls ? certificateFiles(host.address, credentials) : []),
+    ...plaintextDropIns(topology.tls, host),
     ...host.services.map(config),
     ...(host.services.includes('pd') ? founderGuard(topology, state, host) : []),
     ...(hasDisks ? [{ path: disksDropInOf(host.address), text: disksDropIn(host), service: 'node' } as const] : []),
@@ -218,8 +231,24 @@ scrape_configs:
 ${jobs.join('')}`
 }
 
+/**
+ * The common names that TiDB's status port accepts. It gives data and control, and TiDB knows no roles. So of the read-only certificates
+ * it accepts only those of the monitor hosts.
+ */
+export function tidbCallers(topology: Topology, { pem }: Credentials): string[] {
+  const peers = (['tidb', 'monitor'] as const).flatMap(kind =>
+    hostsWith(topology, kind).map(({ address }) => addonCertificateOf(address, kind)),
+  )
+  return [...topology.clients.admin, ...peers]
+    .map(pem)
+    .filter(Boolean)
+    .flatMap(text => /^CN=(.*)$/m.exec(new X509Certificate(text).subject)?.[1] ?? [])
+    .sort()
+}
+
 /** The folders `tidb` and `prometheus`, with relative paths. Each is complete, so it can be copied to the machine that needs it. */
-export function clientFiles(topology: Topology, { pem }: Credentials, alerts: string): RenderedFile[] {
+export function clientFiles(topology: Topology, credentials: Credentials, alerts: string): RenderedFile[] {
+  const { pem } = credentials
   const certificate = (folder: string, name: string): RenderedFile[] =>
     topology.tls
       ? [
@@ -235,6 +264,7 @@ export function clientFiles(topology: Topology, { pem }: Credentials, alerts: st
       'security.cluster-ssl-ca': 'ca.pem',
       'security.cluster-ssl-cert': 'tidb.pem',
       'security.cluster-ssl-key': 'tidb-key.pem',
+      'security.cluster-verify-cn': tidbCallers(topology, credentials),
     }),
   }
   return [

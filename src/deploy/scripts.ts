@@ -4,6 +4,7 @@
  */
 import { posix } from 'node:path'
 import { shellWord } from '../common/shell.js'
+import { plaintextVariable } from '../config/plaintext.js'
 import { configPathOf, hostPaths, unitOf, upgradeDropInOf } from './layout.js'
 import type { Service } from './layout.js'
 import type { RenderedFile } from './render.js'
@@ -52,9 +53,12 @@ export const installScript = (release: DebianPackage): string => `${packageTools
 with_apt install --reinstall ${uploadOf(release)}
 rm -rf ${hostPaths.staging}`
 
-/** Prints the release's warnings, and fails with its errors. */
+/**
+ * Prints the release's warnings, and fails with its errors. A file lacks TLS only if its topology says so, and this check runs outside the
+ * unit that has that consent.
+ */
 const configCheck = (program: string, service: Service, path: string): string =>
-  `${program} ${service} --config ${shellWord(path)} --config-check 2>&1 >/dev/null`
+  `${plaintextVariable}=1 ${program} ${service} --config ${shellWord(path)} --config-check 2>&1 >/dev/null`
 
 /** Replaces files. No configuration file is replaced unless the host's own release accepts all of them. */
 export function configureScript(files: readonly RenderedFile[], newDisks: readonly string[]): string {

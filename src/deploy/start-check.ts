@@ -7,7 +7,7 @@
 import { posix } from 'node:path'
 import { shellWord } from '../common/shell.js'
 import { configuredValue, newDisksOf } from './checks.js'
-import { configPathOf, dataPathOf, hostPaths, instanceOf, unitOf } from './layout.js'
+import { configPathOf, dataPathOf, dropInFolderOf, hostPaths, instanceOf, unitOf } from './layout.js'
 import type { Service } from './layout.js'
 import type { RenderedFile } from './render.js'
 import { waitForOtherScripts } from './scripts.js'
@@ -79,7 +79,7 @@ printf %s ${shellWord(withCopies(text))} >> ${shellWord(copyOf(path))}`
       ...pathsIn(withCopies(configOf(service)), neededFiles).map(path => `head -c 1 ${shellWord(path)} >/dev/null`),
       `exec ${command} --config-check`,
     ]
-    const dropIns = files.filter(file => file.service === service && file.path.endsWith('.conf'))
+    const dropIns = files.filter(({ path }) => posix.dirname(path) === dropInFolderOf(address, service))
     const overrides = [...unitOverrides, `ExecStart=/bin/sh -e ${folder}/${service}.sh`]
     // A data folder marks a host as used, so only the service's first start creates it.
     return `printf '%s\\n' ${shellWord(body.join('\n'))} > ${folder}/${service}.sh
@@ -111,6 +111,8 @@ fi`
     ...(isNew && keys.size > 0 ? ['chmod 755 /etc/karst/', ...[...keys].map(adoptKey)] : []),
     ...newDisks.map(disk => `install -d -m 700 -o karst -g karst ${shellWord(disk)}`),
     ...files.map(copy),
+    // `systemctl cat` shows only the drop-ins that systemd has loaded.
+    'systemctl daemon-reload',
     ...services.map(define),
     'systemctl daemon-reload',
     ...services.map(run),

@@ -8,7 +8,7 @@ import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { readGrants, tenantsOf } from './topology-grants.js'
 import type { WantedGrant } from './topology-grants.js'
 import { readEncryption } from './encryption-section.js'
-import { addonCertificates, addons, hostPaths, services, slugOf } from './layout.js'
+import { addonCertificates, addons, hostPaths, services, slugOf, tlsPaths } from './layout.js'
 import type { Addon, Service } from './layout.js'
 import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
 import type { BackupSection, MonitorSection } from './services/sections.js'
@@ -63,7 +63,7 @@ export const pdMembersMax = 7
 
 const cacheKey = 'storage.block-cache.capacity'
 
-type Shared = Readonly<Record<Service, readonly TomlEntry[]>> & { readonly tidb: Settings }
+type Shared = Readonly<Record<Service, readonly TomlEntry[]>> & { readonly tidb: Settings; readonly tls: boolean }
 
 /**
  * A node and TiDB would each size themselves for the whole host. So the node gets half, unless the operator has sized its memory, and
@@ -102,7 +102,7 @@ function readHost(reader: Reader, index: string, shared: Shared): Host {
     const loaded = loadConfig(schemas[service], {
       files: [{ path: reader.file, toml: { entries: entries.map(withoutShare), mistakes: [] } }],
       flags: {},
-      keys: service === 'node' ? { 'server.labels': labels } : {},
+      keys: { ...(service === 'node' && { 'server.labels': labels }), ...(shared.tls && tlsPaths) },
       exists: () => false,
     })
     for (const mistake of loaded.ok ? [] : loaded.mistakes) {
@@ -134,7 +134,9 @@ export function parseTopology(file: string, source: string): Topology {
   const reader = new Reader(file, toml.entries)
   for (const { text: message, place } of toml.mistakes) reader.report(message, place)
   const { entries: encryption, backupKey } = readEncryption(reader)
+  const tls = reader.take('tls', expected.boolean) ?? true
   const shared = {
+    tls,
     pd: [...encryption, ...reader.settings('pd', 'pd')],
     node: [...encryption, ...reader.settings('node', 'node')],
     tidb: readTidbSettings(reader, 'tidb.config'),
@@ -155,7 +157,6 @@ export function parseTopology(file: string, source: string): Topology {
     reader.take('ssh.port', expected.port),
     reader.take('ssh.config', expected.file),
   ]
-  const tls = reader.take('tls', expected.boolean) ?? true
   const topology: Topology = {
     tls,
     apiV2: reader.take('api-v2', expected.boolean) ?? false,

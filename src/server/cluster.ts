@@ -12,6 +12,7 @@ import { pdSchema, pdSettings } from '../config/pd-schema.js'
 import { drawClusterSecret, openClusterSecret } from '../security/cluster-secret.js'
 import { LiveConfig } from '../config/live.js'
 import { mustLoadConfig } from '../config/load.js'
+import { refusePlaintext } from '../config/plaintext.js'
 import { tlsSettings } from '../config/security-fields.js'
 import { storeSchema, storeSettings } from '../config/store-schema.js'
 import { clientTls, openConnection } from '../client/connect/connection.js'
@@ -454,6 +455,7 @@ class StoreSlot implements ClusterStore {
         ...(address !== '' && { 'server.addr': address }),
       },
     })
+    refusePlaintext(values)
     const settings = storeSettings(values)
     const node: StoreNode = new StoreNode({
       name: this.name,
@@ -527,6 +529,7 @@ class PdSlot {
       flags: {},
       keys: { ...this.keys, name: this.name, ...(this.folder !== undefined && { 'data-dir': this.folder }) },
     })
+    refusePlaintext(values)
     const settings = pdSettings(values)
     this.maxReplicas = settings.config.maxReplicas ?? 1
     const node: PdProcess = new PdProcess({

@@ -6,6 +6,7 @@ import type { Env } from '../common/env.js'
 import { defaultHostLabel } from '../meta/nodes.js'
 import { grpcAddressLabel, standardAddressLabel } from '../gateway/store-labels.js'
 import type { ConfigValues } from '../config/load.js'
+import { refusePlaintext } from '../config/plaintext.js'
 import { dataDirsKey } from '../config/node-schema.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import {
@@ -162,8 +163,12 @@ export class Layout {
       throw new StartupError('dataDirMissing', [...problems, ...stores].join('\n'))
     }
     if (existing.length > 0) await this.#adopt(existing)
+    const { values } = this.#options
+    const bases = basesOf(values, this.record.bases)
+    // The addresses may come from the record or from an adopted store, which the check of the configuration has not seen.
+    refusePlaintext(values.withAll(bases))
     this.#beforeStart = this.record
-    this.record = await assignAddresses(this.record, basesOf(this.#options.values, this.record.bases), portFinder())
+    this.record = await assignAddresses(this.record, bases, portFinder())
   }
 
   /** For a store that does not run here: the advice if another host runs it, as the original of a cloned machine does. */

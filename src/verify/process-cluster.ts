@@ -4,6 +4,7 @@ import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync
 import { join } from 'node:path'
 import { addonPath } from '#first-use'
 import { programPath } from '#package'
+import { plaintextVariable } from '../config/plaintext.js'
 import { hostOf } from '../runtime/network/advertise.js'
 import { freePorts } from './free-ports.js'
 import type { Hosts } from './hosts.js'
@@ -214,7 +215,14 @@ export class ProcessCluster {
     ]
     const child = spawn(command!, args, {
       stdio: ['pipe', log, log],
-      env: { ...process.env, HOME: this.folder, ...this.environment, ...more.environment },
+      // The hosts' network is a namespace that nobody else can reach.
+      env: {
+        ...process.env,
+        HOME: this.folder,
+        ...(this.hosts && { [plaintextVariable]: '1' }),
+        ...this.environment,
+        ...more.environment,
+      },
     })
     closeSync(log)
     if (child.pid !== undefined) this.zones?.network.place(child.pid, zoneOf(node, this.zones))

@@ -206,18 +206,3 @@ t.test('a flag whose value another replaces gets a warning', async t => {
   t.same((await checked('store', '--addr', '127.0.0.1:7', '--addr', '127.0.0.1:7')).warnings, [])
   t.same((await checked('node', '--data-dir', folder(t), '--data-dir', folder(t))).warnings, [])
 })
-
-t.test('an https address without TLS gets a warning', async t => {
-  const pd = await checked(
-    'pd',
-    '--client-urls',
-    'https://127.0.0.1:2379',
-    '--initial-cluster',
-    'pd=https://127.0.0.1:2380',
-    '--name',
-    'pd',
-  )
-  t.match(pd.warnings, [/TLS is off, so the https addresses in client-urls, initial-cluster use plaintext/])
-  t.match((await checked('store', '--pd', 'https://127.0.0.1:2379')).warnings, [/pd\.endpoints use plaintext/])
-  t.same((await checked('store', '--pd', 'http://127.0.0.1:2379')).warnings, [])
-})

@@ -8,6 +8,7 @@ import { configPathOf, founderDropInOf, hostPaths, instanceOf } from '../../src/
 import { healthOf } from '../../src/deploy/live-cluster.js'
 import type { StatusJson } from '../../src/deploy/live-cluster.js'
 import { deploy, render, renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
+import { clientFiles } from '../../src/deploy/render.js'
 import { folder } from '../cli/kit.js'
 import { assertSettled, interruptEverywhere } from './model-checks.js'
 import { Model, release } from './model.js'
@@ -216,6 +217,33 @@ t.test('an upgrade halts at a service that fails, and can be rolled back until t
     await t.rejects(upgrade(model.session, old), /A rollback is possible only while a node still runs 0\.8\.0/)
     await t.rejects(redeploy(model), /the cluster runs karst 0\.10\.0-1, not 0\.8\.0-1/)
   }
+})
+
+t.test(
+  'an upgrade gives hosts without TLS the consent before the new release runs, and a rollback can keep it',
+  async t => {
+    const model = await deployed()
+    const consents = (): string[] =>
+      [...model.hosts.values()].flatMap(({ files }) =>
+        [...files].flatMap(([path, text]) => (text.includes('Environment=KARST_ALLOW_PLAINTEXT=1') ? path : [])),
+      )
+    const all = consents()
+    t.equal(all.length, 6)
+    for (const { files } of model.hosts.values()) for (const path of all) files.delete(path)
+    model.startFailure = () => (consents().length === 6 ? '' : 'TLS is off')
+    model.isBroken = (service, version, config) =>
+      config.includes('plaintext') || (service === 'node' && version === next.version)
+    await t.rejects(upgrade(model.session, next), /10\.0\.0\.2: it exited/)
+    await upgrade(model.session, old)
+    await assertSettled(model, old.version)
+    t.same(consents().sort(), all.sort())
+    t.notMatch([...(await deployed(3, true)).host(1).files.keys()].join(), 'plaintext')
+  },
+)
+
+t.test("the status port of a TiDB that is started by hand accepts only admins' certificates", async t => {
+  const { topology, credentials } = (await deployed(3, true)).session.folder
+  t.match(clientFiles(topology, credentials, '')[0]!.text, /^security\.cluster-verify-cn = \["admin","tidb"]$/m)
 })
 
 t.test('hosts with only PD are upgraded before any node', async t => {

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { packageRoot } from '#package'
 import { parseFacts } from '../../src/deploy/probe.js'
+import { plaintextDropIns } from '../../src/deploy/render.js'
 import { unitScript } from '../../src/deploy/scripts.js'
 import { startCheckScript } from '../../src/deploy/start-check.js'
 import { parseTopology } from '../../src/deploy/topology.js'
@@ -91,6 +92,13 @@ function run(script: string): { status: number | null; stderr: string } {
     env: { ...process.env, PATH: `${root}/bin:${process.env['PATH']}` },
   })
 }
+
+t.test('the check of a host without TLS has the consent that its unit will get', async t => {
+  const host = parseTopology('t', 'tls = false\n[[host]]\naddress = "db"\nservices = ["pd", "node"]').hosts[0]!
+  const check = { services: ['pd'], files: plaintextDropIns(false, host), program: 'old-karst' } as const
+  t.match(run(startCheckScript({ host, facts: parseFacts('', [], 0, 0) }, check)), { status: 0 })
+  t.match(read('unit'), /^Environment=KARST_ALLOW_PLAINTEXT=1$/m)
+})
 
 t.test("the script runs the check in a copy of the unit, on copies of the host's new files", async t => {
   const host = parseTopology('t', '[[host]]\naddress = "db"\nservices = ["pd", "node"]').hosts[0]!

@@ -1,4 +1,5 @@
 /** The topology file, and the files that are derived from it. */
+import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { parse } from 'yaml'
 import { stateFor } from '../../src/deploy/plan-deploy.js'
@@ -10,6 +11,8 @@ import { nodeSchema } from '../../src/config/node-schema.js'
 import { pdSchema } from '../../src/config/pd-schema.js'
 import { readToml } from '../../src/config/toml.js'
 import type { CommandError } from '../../src/runtime/process/command-error.js'
+import { TestAuthority } from '../../src/security/test-authority.js'
+import { folder } from '../cli/kit.js'
 import { read } from '../docs/markdown.js'
 
 const credentials = { secret: 'secret\n', access: '{}', pem: (name: string) => `${name}\n` }
@@ -124,16 +127,18 @@ t.test('paths stay text in the configuration and in the unit', async t => {
 })
 
 t.test('TiDB and Prometheus get complete folders, with or without TLS', async t => {
+  const certificate = readFileSync(new TestAuthority(folder(t)).create().issue('admin').certPath, 'utf8')
+  const issued = { ...credentials, pem: () => certificate }
   for (const tls of [true, false]) {
     const text = `tls = ${tls}\ntidb.hosts = ["10.0.0.21"]\n${host}`
-    const files = new Map(clientFiles(parseTopology('t', text), credentials, '').map(file => [file.path, file.text]))
+    const files = new Map(clientFiles(parseTopology('t', text), issued, '').map(file => [file.path, file.text]))
     const [tidb, prometheus] = [files.get('tidb/tidb.toml')!, files.get('prometheus/prometheus.yml')!]
     t.match(tidb, 'path = "db-1:2379"')
     t.match(parse(prometheus), {
       scrape_configs: [3380, 20180].map(port => ({ static_configs: [{ targets: [`db-1:${port}`] }] })),
     })
-    const named = Object.entries({ tidb, prometheus }).flatMap(([folder, config]) =>
-      (config.match(/[\w-]+\.pem/g) ?? []).map(name => `${folder}/${name}`),
+    const named = Object.entries({ tidb, prometheus }).flatMap(([program, config]) =>
+      (config.match(/[\w-]+\.pem/g) ?? []).map(name => `${program}/${name}`),
     )
     t.same(new Set(named), new Set([...files.keys()].filter(path => path.endsWith('.pem'))))
     t.equal(named.length > 0, tls)

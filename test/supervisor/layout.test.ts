@@ -275,10 +275,11 @@ t.test("an adopted store keeps its addresses and labels, and its folder stays a 
   const addresses = async (dirs: string[], keys: Keys): Promise<string[]> =>
     (await host.open(dirs, keys)).usable.map(one => one.listeners.address)
   t.same(await addresses(['five', 'four'], {}), ['127.0.0.1:7000', '127.0.0.1:7010'])
-  t.same(
-    await addresses(['five', 'four'], { 'server.addr': '0.0.0.0:6000', 'server.advertise-addr': '127.0.0.1:7000' }),
-    ['0.0.0.0:6000', '0.0.0.0:6010'],
-  )
+  const mapped = { 'server.addr': '0.0.0.0:6000', 'server.advertise-addr': '127.0.0.1:7000' }
+  t.same(await addresses(['five', 'four'], { ...mapped, 'security.allow-plaintext': true }), [
+    '0.0.0.0:6000',
+    '0.0.0.0:6010',
+  ])
   t.same(await addresses(['four'], { 'server.addr': '127.0.0.1:6000' }), ['127.0.0.1:6000'])
   await t.rejects(host.open(['alien'], {}), { code: 'clusterMismatch' })
   await t.rejects(host.open(['old', 'four'], {}), /both hold store 4/)

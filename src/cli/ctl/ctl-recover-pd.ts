@@ -58,7 +58,7 @@ export function addRecoverPd(ctl: Command): void {
   addNodeOptions(command, pdSchema)
     .addHelpText('after', help)
     .action(async (options: RecoverOptions) => {
-      const values = await readNodeOptions(command, pdSchema)
+      const values = await readNodeOptions(command, pdSchema, false)
       if (values !== undefined) await recover(pdSettings(values), tlsSettings(values), options)
     })
 }

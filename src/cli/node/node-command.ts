@@ -11,7 +11,8 @@ import { printJson, printLine, printTable } from '../output.js'
 const help = `
 Examples:
   karst node --pd 127.0.0.1:2379 --data-dir ./data/node  the first start chooses the number of stores, and records it
-  karst node --addr 10.0.0.7:20160 --labels zone=a --pd 10.0.0.1:2379,10.0.0.2:2379 --data-dir /mnt/a/karst --data-dir /mnt/b/karst
+  karst node --addr 10.0.0.7:20160 --labels zone=a --pd 10.0.0.1:2379,10.0.0.2:2379 --config tls.toml \\
+    --data-dir /mnt/a/karst --data-dir /mnt/b/karst
   karst node --data-dir ./data/node --stores 6           add stores, or drain and delete some
   karst node --data-dir ./data/store-1                   adopt the folder of karst store, with its address and labels
   karst node --config tikv.toml --config-check           report all configuration errors with line numbers

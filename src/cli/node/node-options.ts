@@ -6,7 +6,9 @@ import type { Field, Schema, Value } from '../../config/fields.js'
 import { LiveConfig } from '../../config/live.js'
 import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../config/load.js'
 import type { ConfigInput, ConfigMistake, ConfigValues } from '../../config/load.js'
+import { plaintextMistakes } from '../../config/plaintext.js'
 import { tlsSettings } from '../../config/security-fields.js'
+import { exposureAt } from '../../runtime/files/secret-mode.js'
 import { readLines, TextFileError } from '../../runtime/files/text-file.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { printJson, printLine, printNote } from '../output.js'
@@ -34,10 +36,8 @@ const collect = (text: string, before: readonly string[] = []): readonly string[
 export function addNodeOptions(command: Command, schema: Schema): Command {
   for (const field of schema.fields) {
     if (field.flag === undefined) continue
-    const option = new Option(
-      `--${field.flag} <${placeholder(field)}>`,
-      `${field.doc} [${field.key}${defaultText(field)}]`,
-    )
+    const value = field.kind === 'boolean' ? `[${placeholder(field)}]` : `<${placeholder(field)}>`
+    const option = new Option(`--${field.flag} ${value}`, `${field.doc} [${field.key}${defaultText(field)}]`)
     command.addOption(field.isRepeated ? option.argParser(collect) : watchRepeats(command, option))
   }
   for (const flag of Object.keys(schema.upstream.flags)) {
@@ -122,9 +122,14 @@ function shown(value: Value): string {
 
 /**
  * Loads the configuration. Returns undefined if no node should start (--config-check, --start-check, --config-info).
+ * @param listens  false for a command that only works on a server's folder
  * @throws CommandError that lists all errors
  */
-export async function readNodeOptions(command: Command, schema: Schema): Promise<ConfigValues | undefined> {
+export async function readNodeOptions(
+  command: Command,
+  schema: Schema,
+  listens = true,
+): Promise<ConfigValues | undefined> {
   const options = command.opts<NodeOptions>()
   if (options.configInfo !== undefined) {
     printJson({ program: schema.program, keys: describeSchema(schema) })
@@ -140,12 +145,12 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
     ownsProcess: true,
   })
   if (!loaded.ok) mistakes.push(...loaded.mistakes)
+  else if (listens) mistakes.push(...plaintextMistakes(loaded.values))
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
   if (options.configCheck === undefined && options.startCheck === undefined) return loaded.values
-  if (options.startCheck) {
-    mistakes.push(...(await (await import('./start-check.js')).startMistakes(loaded.values)))
-    if (mistakes.length > 0) throw mistakesError(mistakes)
-  }
+  if (options.startCheck) mistakes.push(...(await (await import('./start-check.js')).startMistakes(loaded.values)))
+  else mistakes.push(...exposedMasterKeys(loaded.values))
+  if (mistakes.length > 0) throw mistakesError(mistakes)
   const warnings = [...loaded.values.warnings, ...(await checkTls(loaded.values))]
   if (options.json) printJson({ ok: true, mistakes: [], warnings, config: loaded.values.all() })
   else {
@@ -154,6 +159,13 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   }
   return undefined
 }
+
+const exposedMasterKeys = (values: ConfigValues): ConfigMistake[] =>
+  ['master-key', 'previous-master-key'].flatMap(name => {
+    const [where, type] = [`security.encryption.${name}.path`, values.text(`security.encryption.${name}.type`)]
+    const exposure = type === 'file' ? exposureAt(values.text(where)) : undefined
+    return exposure === undefined ? [] : { where, text: `${values.text(where)} ${exposure}` }
+  })
 
 /** @returns warnings @throws CommandError */
 async function checkTls(values: ConfigValues): Promise<readonly string[]> {

@@ -12,9 +12,10 @@ import { playgroundOfParent } from '../playground/playground-link.js'
 const help = `
 Examples:
   karst pd --data-dir ./data/pd                          a single member: clients on 127.0.0.1:2379, HTTP on 127.0.0.1:2380
-  karst pd --name pd-1 --client-urls http://10.0.0.1:2379 --peer-urls http://10.0.0.1:2380 \\
+  karst pd --name pd-1 --client-urls http://10.0.0.1:2379 --peer-urls http://10.0.0.1:2380 --allow-plaintext \\
     --initial-cluster pd-1=http://10.0.0.1:2380,pd-2=http://10.0.0.2:2380,pd-3=http://10.0.0.3:2380
-  karst pd --name pd-4 --client-urls http://10.0.0.4:2379 --peer-urls http://10.0.0.4:2380 --join http://10.0.0.1:2379
+  karst pd --name pd-4 --client-urls http://10.0.0.4:2379 --peer-urls http://10.0.0.4:2380 --allow-plaintext \\
+    --join http://10.0.0.1:2379
   karst pd --config pd.toml --config-check               report all configuration errors with line numbers
   karst pd --set replication.max-replicas=5
   karst pd --config-info json                            list every key with its description and default

@@ -15,7 +15,7 @@ import { faultsOfParent } from '../playground/playground-link.js'
 const help = `
 Examples:
   karst store --pd 127.0.0.1:2379 --data-dir ./data/store-1
-  karst store --addr 0.0.0.0:20160 --advertise-addr 10.0.0.7:20160 --labels zone=a,host=h7 --pd 10.0.0.1:2379,10.0.0.2:2379
+  karst store --addr 0.0.0.0:20160 --advertise-addr 10.0.0.7:20160 --labels zone=a,host=h7 --pd 10.0.0.1:2379 --allow-plaintext
   karst store --config store.toml --config-check         report all configuration errors with line numbers
   karst store --set raftstore.raft-log-gc-count-limit=50000
   karst store --config-info json                         list every key with its description and default

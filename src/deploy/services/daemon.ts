@@ -5,7 +5,6 @@
  * says that the process has not read its files yet. It is written before they change and deleted when the process is ready again, so
  * any later command finishes an interrupted one, also from a folder that was rebuilt.
  */
-import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { packageRoot } from '#package'
@@ -66,12 +65,6 @@ export function changedLines(facts: Facts, files: readonly ServiceFile[]): strin
     ]
   })
 }
-
-export const commonNamesOf = ({ pem }: Credentials, names: readonly string[]): string[] =>
-  names
-    .map(pem)
-    .filter(Boolean)
-    .flatMap(text => /^CN=(.*)$/m.exec(new X509Certificate(text).subject)?.[1] ?? [])
 
 /** @param needs  what the service needs after its own certificate has changed. Each reads its CA only when it starts. */
 export function certificateFilesOf(

@@ -5,20 +5,11 @@
  * sql-password.ts writes after it has seen that root has one. If a TiDB with that file ever finds an empty cluster, `initialize.sql`
  * locks root before the port opens.
  */
-import { addonCertificateOf, addonCertificatePaths, addonNames, tidbPorts, withPort } from '../layout.js'
-import { header, pdAddresses, toml } from '../render.js'
+import { addonCertificatePaths, addonNames, tidbPorts, withPort } from '../layout.js'
+import { header, pdAddresses, tidbCallers, toml } from '../render.js'
 import type { Credentials } from '../render.js'
-import { hostsWith } from '../topology.js'
 import type { Host, Settings, Topology } from '../topology.js'
-import {
-  certificateFilesOf,
-  commonNamesOf,
-  hostNode,
-  ownFilesOnly,
-  packagedText,
-  schemeOf,
-  unitFileOf,
-} from './daemon.js'
+import { certificateFilesOf, hostNode, ownFilesOnly, packagedText, schemeOf, unitFileOf } from './daemon.js'
 import type { Daemon } from './daemon.js'
 
 const name = addonNames.tidb
@@ -45,18 +36,14 @@ CREATE USER '${user}'@'localhost' IDENTIFIED WITH auth_socket;
 GRANT ALL ON *.* TO '${user}'@'localhost';
 `
 
-/** The status port gives data and control, and TiDB knows no roles. So of the read-only certificates it accepts only Prometheus's own. */
 function securitySettings(topology: Topology, credentials: Credentials): Settings {
   if (!topology.tls) return { 'security.auto-tls': true }
   const { ca, cert, key } = addonCertificatePaths('tidb')
-  const peers = (['tidb', 'monitor'] as const).flatMap(kind =>
-    hostsWith(topology, kind).map(({ address }) => addonCertificateOf(address, kind)),
-  )
   return {
     'security.cluster-ssl-ca': ca,
     'security.cluster-ssl-cert': cert,
     'security.cluster-ssl-key': key,
-    'security.cluster-verify-cn': commonNamesOf(credentials, [...topology.clients.admin, ...peers]).sort(),
+    'security.cluster-verify-cn': tidbCallers(topology, credentials),
     // With ssl-ca, TiDB would also require a certificate from every SQL client.
     'security.ssl-cert': cert,
     'security.ssl-key': key,

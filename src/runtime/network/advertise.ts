@@ -13,7 +13,7 @@ export function advertised(given: string, listening: string): string {
 
 export const portOf = (address: string): number => Number(address.substring(address.lastIndexOf(':') + 1))
 export const hostOf = (address: string): string => address.substring(0, address.lastIndexOf(':'))
-export const isLoopback = (address: string): boolean => /^(127\.|localhost:|\[::1\]:)/.test(address)
+export const isLoopback = (address: string): boolean => /^(127(\.\d+){1,3}|localhost|\[[0:]+:0*1\]):/i.test(address)
 
 const addressPattern = /^(\[[0-9a-fA-F:]+\]|[A-Za-z0-9_.-]+):(\d{1,5})$/
 
