@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { shellWord } from '../common/shell.js'
 import type { ClusterSecret } from '../transport/auth/handshake.js'
 import { isCode, syncFolder } from '../runtime/files/files.js'
-import { isPrivateMode } from '../runtime/files/secret-mode.js'
+import { exposureOf } from '../runtime/files/secret-mode.js'
 import { readText } from '../runtime/files/text-file.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 
@@ -123,10 +123,8 @@ export function readSecretFile(path: string, name: 'the cluster secret' | 'the s
   try {
     const found = statSync(path)
     if (!found.isFile()) throw refused('is not a file')
-    if (process.platform !== 'win32' && !isPrivateMode(found)) {
-      const mode = (found.mode & 0o777).toString(8)
-      throw refused(`can be read or written by other users (mode ${mode}); run: chmod 600 ${shellWord(path)}`)
-    }
+    const exposure = exposureOf(path, found)
+    if (exposure !== undefined) throw refused(exposure)
     if (found.size > charactersMax) throw refused(`has ${found.size} bytes; the limit is ${charactersMax}`)
     text = readText(path).trim()
   } catch (error) {

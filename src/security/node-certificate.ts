@@ -2,6 +2,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { checkServerIdentity } from 'node:tls'
 import { roles } from '../common/roles.js'
+import { exposureAt } from '../runtime/files/secret-mode.js'
 import { wrongHost } from '../transport/tls/tls-errors.js'
 import { commonNameOf, expiryMsOf, TlsConfigError, TlsCredentials } from '../transport/tls/credentials.js'
 import type { LoadedTls } from '../transport/tls/credentials.js'
@@ -46,7 +47,7 @@ export const certificateWarnings = (loaded: LoadedTls, { certPath, hosts }: TlsS
 /** A node is also a client of nodes that have its settings. @throws TlsConfigError */
 export async function checkNodeCertificate(
   loaded: LoadedTls,
-  { certPath, caPath, names, hosts }: TlsSettings,
+  { certPath, keyPath, caPath, names, hosts }: TlsSettings,
 ): Promise<void> {
   const [own] = loaded.chain
   const problem = (text: string): TlsConfigError => new TlsConfigError(`the TLS certificate ${certPath} ${text}`)
@@ -65,6 +66,8 @@ export async function checkNodeCertificate(
   if (missingHost !== undefined) throw new TlsConfigError(missingHost)
   const failure = await handshakeProblem(loaded)
   if (failure !== undefined) throw problem(`and the CA ${caPath} fail a handshake with themselves: ${failure}`)
+  const exposure = exposureAt(keyPath)
+  if (exposure !== undefined) throw new TlsConfigError(`the TLS key ${keyPath} ${exposure}`)
 }
 
 /** Checks the certificate files, for `--config-check`. */

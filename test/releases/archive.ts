@@ -39,7 +39,8 @@ export function unpack(name: string, home: string): void {
     JSON.parse(gunzipSync(readFileSync(archivePath(name))).toString()) as Archive,
   )) {
     mkdirSync(dirname(join(home, path)), { recursive: true })
-    writeFileSync(join(home, path), Buffer.from(base64, 'base64'), { mode })
+    // A key that others can read is refused, and the upgrade step is to change its mode.
+    writeFileSync(join(home, path), Buffer.from(base64, 'base64'), { mode: path.endsWith('.key') ? 0o600 : mode })
     truncateSync(join(home, path), size)
   }
 }

@@ -54,7 +54,8 @@ export async function recordLoggedCluster(
   home: string,
 ): Promise<void> {
   const encryption = kind === 'encrypted' ? setFlags(encryptionSettings(writeMasterKey(home))) : []
-  if (kind === 'encrypted') writeFileSync(join(home, 'backup.key'), `${randomBytes(32).toString('hex')}\n`)
+  if (kind === 'encrypted')
+    writeFileSync(join(home, 'backup.key'), `${randomBytes(32).toString('hex')}\n`, { mode: 0o600 })
   const nodes = await Nodes.plan(home, {
     pd: 1,
     stores: 1,
