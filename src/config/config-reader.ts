@@ -5,7 +5,7 @@ import { parseField, show } from './fields.js'
 import type { Field, Schema, Value } from './fields.js'
 import type { Place, TomlEntry, TomlFile } from './toml.js'
 import { formatBytes } from './units.js'
-import { isListed, unusedKeys } from './upstream.js'
+import { isListed, safeguardRefusal, unusedKeys } from './upstream.js'
 
 export interface ConfigMistake {
   /** Where the mistake is: `karst.toml:12:3`, `--addr`, or a key if only default values are involved. */
@@ -137,7 +137,9 @@ export class ConfigReader {
   #takeForeign(key: string, raw: unknown, where: string): void {
     const fixed = own(this.#schema.upstream.fixed, key)
     if (fixed === undefined) {
-      if (isListed(this.#unusedNames, key)) this.#unused.add(key)
+      const refusal = safeguardRefusal(this.#schema.upstream, key, raw)
+      if (refusal !== undefined) this.mistakes.push({ where, text: refusal })
+      else if (isListed(this.#unusedNames, key)) this.#unused.add(key)
       else this.mistakes.push({ where, text: this.#unknownKey(key) })
     } else if (!fixed.accepted.some(one => String(one).toLowerCase() === String(raw).toLowerCase())) {
       this.mistakes.push({
