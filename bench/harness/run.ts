@@ -27,7 +27,6 @@ const openLoopInFlight = 1_024
 /** This karst beside itself with another setting. */
 const variants: Readonly<Record<string, { readonly own: SystemPlan; readonly other: SystemPlan }>> = {
   ws: { own: { settings: ['server.sockets=uwebsockets'] }, other: { settings: ['server.sockets=ws'] } },
-  snapshot: { own: { isolation: 'serializable' }, other: {} },
   one: { own: {}, other: { regions: 1 } },
   // Life times of seconds: in the time of a run as much is collected as is written.
   keep: {
@@ -47,6 +46,7 @@ async function startSystems(bench: Bench, works: readonly Workload[]): Promise<S
   const start = (name: string, plan: SystemPlan = {}): Promise<KarstSystem> =>
     KarstSystem.start(bench, { ...common, ...plan, name, settings: [...common.settings, ...(plan.settings ?? [])] })
   if (vs === 'untimed') return await startTimedAndUntimed(bench, common)
+  if (vs === 'snapshot') return await (await start('karst', { isolation: 'serializable', pd })).withSnapshotClient()
   const variant = variants[vs ?? '']
   const own =
     pd !== undefined && hasGrpc ? GrpcSystem.at(bench, 'karst', regions) : await start('karst', { ...variant?.own, pd })

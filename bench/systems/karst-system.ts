@@ -30,6 +30,13 @@ export interface SystemPlan extends ClusterPlan {
   readonly regions?: number
 }
 
+const typeScriptDriver = (client: ClientProcess): Driver => ({
+  client: '1 process, TypeScript',
+  sharing: 'shared',
+  skips: () => undefined,
+  run: (cell, settings) => client.run(jobOf(cell, settings), settings.signal),
+})
+
 export class KarstSystem implements System {
   readonly drivers: readonly Driver[]
   #hasTxnRecords = false
@@ -53,12 +60,7 @@ export class KarstSystem implements System {
       run: (cell, settings) => this.#native(cell, settings, isWide ? cell.inFlight : 1),
     })
     this.drivers = [
-      {
-        client: '1 process, TypeScript',
-        sharing: 'shared',
-        skips: () => undefined,
-        run: (cell, settings) => client.run(jobOf(cell, settings), settings.signal),
-      },
+      typeScriptDriver(client),
       native('1 connection, native', 'shared', false),
       native('N connections, native', 'separate', true),
       ...(grpcAddress === undefined ? [] : [goDriver('karst', () => Promise.resolve(grpcAddress))]),
@@ -75,6 +77,17 @@ export class KarstSystem implements System {
     )
     if (plan.pd !== undefined) bench.teardown(() => system.#hasTxnRecords && system.#removeTxnRecords())
     return system
+  }
+
+  /** This system, and its cluster with a client that uses snapshot isolation. Both then work on the same regions and versions. */
+  async withSnapshotClient(): Promise<System[]> {
+    const other: System = {
+      name: 'snapshot',
+      drivers: [typeScriptDriver(await startClient(this.cluster))],
+      serverPids: () => this.serverPids(),
+      prepare: (...cell) => this.prepare(...cell),
+    }
+    return [this, other]
   }
 
   serverPids(): readonly number[] {
