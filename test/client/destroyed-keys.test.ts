@@ -2,6 +2,8 @@
 import { KarstClient } from '../../src/client/client.js'
 import { openTable } from '../../src/client/table/index.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import type { RegionId } from '../../src/common/ids.js'
 import { engineKey, TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start()
@@ -149,7 +151,7 @@ for (const [primary, readsBoth] of [
       txn.put(`${prefix}a/1`, `${Buffer.from(value!).toString()}+`)
       txn.put(`${prefix}b/1`, '')
     })
-    await (primary === 'a/1' ? t.resolves(outcome) : t.rejects(outcome, { name: 'CommitUndeterminedError' }))
+    await t.resolves(outcome)
     t.equal(Buffer.from((await other.snapshot().get(`${prefix}a/1`))!).toString(), 'old+')
   })
 
@@ -205,6 +207,85 @@ test('a lost commit is found at a surviving key, after its primary was destroyed
     )
     t.equal(Buffer.from((await other.snapshot().get(`${prefix}a/1`))!).toString(), 'old+')
   }
+})
+
+const stored = async (key: string): Promise<string | undefined> => {
+  const value = await other.snapshot().get(key)
+  return value && fromUtf8(value)
+}
+const undetermined = { name: 'CommitUndeterminedError' }
+
+/** A client whose first request of this name is served, but gets no response. `meanwhile` runs before the client repeats it. */
+function losing(lost: string, meanwhile: () => Promise<unknown>): KarstClient {
+  let disturbed: Promise<unknown> | undefined
+  return world.client(name => {
+    if (name !== lost || disturbed !== undefined) return 'served'
+    disturbed = pause(50).then(meanwhile)
+    return 'mute'
+  })
+}
+
+test('a repeated prewrite does not write a destroyed key again', async t => {
+  for (const written of [['b/1'], ['b/1', 'a/1'], ['a/1', 'b/1']]) {
+    const prefix = await filled()
+    const unlucky = losing('KvPrewrite', () => world.split(`${prefix}b`).then(() => destroy(prefix)))
+    const outcome = unlucky.transact(txn => {
+      for (const name of written) txn.put(prefix + name, 'mine')
+    })
+    await (written.length > 1 ? t.resolves(outcome) : t.rejects(outcome, undetermined))
+    t.equal(await stored(`${prefix}b/1`), undefined, written.join())
+  }
+})
+
+test('a repeated commit request whose primary was destroyed does not run the body again', async t => {
+  for (const written of [['b/1'], ['b/1', 'a/1'], ['a/1', 'b/1']]) {
+    const prefix = await filled()
+    let runs = 0
+    const outcome = losing('KvCommit', () => destroy(prefix)).transact(
+      txn => {
+        runs++
+        for (const name of written) txn.put(prefix + name, 'mine')
+      },
+      { onePc: false, asyncCommit: false },
+    )
+    await (written.length > 1 ? t.resolves(outcome) : t.rejects(outcome, undetermined))
+    t.same([runs, await stored(`${prefix}b/1`)], [1, undefined], written.join())
+  }
+})
+
+test('a commit that is found at one key is completed at those that are still locked', async t => {
+  const prefix = await filled()
+  await world.split(`${prefix}y`)
+  await losing('KvCommit', () => destroy(prefix)).transact(async txn => {
+    await txn.get(`${prefix}c/1`)
+    for (const name of ['b/1', 'a/1', 'z']) txn.put(prefix + name, `attempt ${txn.attempt}`)
+  })
+  await pause(1_000)
+  t.same([await stored(`${prefix}a/1`), await stored(`${prefix}z`)], ['attempt 1', 'attempt 1'])
+})
+
+test('a large transaction whose commit record may have been destroyed has an unknown outcome', async t => {
+  const prefix = await filled()
+  const txn = await losing('KvCommit', () => destroy(prefix)).beginLarge()
+  await txn.put(`${prefix}b/1`, 'mine')
+  await t.rejects(txn.commit(), undetermined)
+})
+
+test('the refusal of a first prewrite is definite, although another region does not respond', async t => {
+  const prefix = await filled()
+  await world.split(`${prefix}b`)
+  let silent: RegionId | undefined
+  const unlucky = world.client((name, { regionId }) => {
+    if (name === 'KvPrewrite') silent ??= regionId
+    return regionId === silent ? 'deaf' : 'served'
+  })
+  const txn = unlucky.begin({ timeoutMs: 3_000 })
+  await txn.batchGet([`${prefix}a/1`, `${prefix}b/1`])
+  for (const name of ['a/1', 'b/1']) {
+    await put(prefix + name)
+    txn.put(prefix + name, 'mine')
+  }
+  await t.rejects(txn.commit(), { name: 'WriteConflictError' })
 })
 
 test('transact runs again, and transactions of other keys commit', async t => {

@@ -168,6 +168,7 @@ test('a scan that lacks a key which is locked while it is open has read its abse
   for (const [options, read] of [
     [{ isolation: 'snapshot', pessimistic: true }, { pageRows: 1 }],
     [{ pessimistic: true }, { pageRows: 1, snapshot: true }],
+    [{ isolation: 'snapshot', pessimistic: true }, {}],
   ] as const)
     for (const method of ['scan', 'reverseScan'] as const)
       for (const take of [lock, forUpdate]) {

@@ -98,6 +98,33 @@ test('the next scan of a held snapshot continues the hold, and GC resumes after 
   await client.close()
 })
 
+test('an abandoned scan or query holds its snapshot for a minute after its transaction has ended', async t => {
+  await write('old')
+  const client = world.client()
+  const table = await openTable(client, definition)
+  const [scanner, querier, large] = [client.begin(), client.begin(), client.beginLarge()]
+  for (const rows of [scanner.scan(range, onePerPage), table.query(querier), large.scan(range, onePerPage)])
+    await rows[Symbol.asyncIterator]().next()
+  await pause(90_000)
+  t.same(await held(), [scanner.startTs])
+  await Promise.all([scanner.commit(), querier.rollback(), large.commit()])
+  await pause(70_000)
+  t.same(await held(), [])
+  await client.close()
+})
+
+test('a scan that is still being read after its transaction has ended keeps its hold', async t => {
+  await write('old')
+  const client = world.client()
+  const txn = client.begin()
+  const rows = txn.scan(range, onePerPage)[Symbol.asyncIterator]()
+  await rows.next()
+  await txn.commit()
+  await write('new')
+  t.equal((await slowly(rows)).length, ids.length - 1)
+  await client.close()
+})
+
 test('a transaction commits after a slow scan', async t => {
   await write('old')
   const client = world.client()

@@ -6,6 +6,7 @@ import { AbortedError } from '../errors.js'
 import { newProgress } from '../progress.js'
 import { isSnapshotRead } from '../txn/get-options.js'
 import type { SnapshotReadOption } from '../txn/get-options.js'
+import type { RowCursor } from '../txn/plain-reads.js'
 import { ScanHold } from '../txn/scan-holds.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
@@ -53,6 +54,7 @@ export async function* execute(
   open: () => ReadAccess,
   options: QueryOptions = {},
   hold = new ScanHold(),
+  cursor: RowCursor = {},
 ): AsyncGenerator<Record<string, Value>[], void, undefined> {
   checkOptions(options)
   checkSignal(options.signal)
@@ -69,7 +71,7 @@ export async function* execute(
     wireKeyOf(keyspace, layout.rows.prefix),
     wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)),
   )
-  const recording = plainReads && { reads: plainReads, open: plainReads.beginScan(hold), isPessimistic }
+  const recording = plainReads && { reads: plainReads, open: plainReads.beginScan(cursor), isPessimistic }
   const progress = newProgress()
   try {
     const run = {
@@ -83,6 +85,7 @@ export async function* execute(
       concurrency,
       skipsCache: !cache,
     }
+    hold.owner = access.owner
     hold.begin(run.reads)
     const current = given.versions.mayHaveChanged ? await given.versions.at(run.reads, run.deadline()) : layout
     const statement = { ...given, layout: current }
@@ -118,9 +121,11 @@ export async function* executeRows(
   options?: QueryOptions,
 ): AsyncGenerator<Record<string, Value>, void, undefined> {
   const hold = new ScanHold()
-  for await (const page of execute(statement, open, options, hold)) {
+  const cursor: RowCursor = {}
+  for await (const page of execute(statement, open, options, hold, cursor)) {
     for (const row of page) {
-      hold.take()
+      hold.touch()
+      cursor.onTake?.()
       yield row
     }
   }

@@ -4,6 +4,8 @@ import { newProgress } from '../progress.js'
 export class Activity {
   /** Shared by all requests of the transaction. */
   readonly progress = newProgress()
+  /** The transaction has ended, so its open scans are probably abandoned. */
+  hasEnded = false
   readonly #clock: { readonly nowMs: number }
   #running = 0
   #usedAtMs: number

@@ -11,16 +11,9 @@ import type { CarriedReads } from '../../wire/txn-messages.js'
 import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
+import { mayBeDestroyed, tracesAt } from './commit-records.js'
 import { checkLockedPut } from './entry-size.js'
-import {
-  CommitUndeterminedError,
-  isBulkWriteConflict,
-  KeyExistsError,
-  lockOf,
-  RetryableTxnError,
-  txnErrorOf,
-  userKey,
-} from './errors.js'
+import { CommitUndeterminedError, isBulkWriteConflict, lockOf, txnErrorOf, userKey } from './errors.js'
 import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
@@ -104,6 +97,8 @@ export class Committer {
   #triedOnePc = false
   /** The mutations of the prewrites that got no response, and may yet arrive. */
   #unanswered: Set<Mutation> | undefined
+  /** A store has refused keys that no unanswered prewrite had, so those cannot have decided the transaction. */
+  #isRefusedOutright = false
   /** The prewrite has met locks, but its unanswered copies would decide the transaction once those are gone. */
   #isInDoubt = false
   #primarySentAtMs = Infinity
@@ -143,21 +138,29 @@ export class Committer {
       return await this.#run(deadline)
     } catch (error) {
       if (error instanceof CommitUndeterminedError) void this.#parts.background.run(() => this.#settle())
-      const isRefused = error instanceof RetryableTxnError || error instanceof KeyExistsError
-      const commitTs = isRefused ? await this.#survivingCommit(deadline) : undefined
-      if (commitTs === undefined) throw error
-      return commitTs
+      throw error
     }
   }
 
+  /** Whether a prewrite whose response was lost may have decided the transaction. */
+  get #mayBeDecided(): boolean {
+    if (this.#unanswered === undefined || this.#isRefusedOutright) return false
+    return this.#triedOnePc || this.#secondaries !== undefined
+  }
+
   /**
-   * A prewrite whose response was lost may have committed. A destruction can then remove the commit records of some keys, so that its
-   * repetition is refused like a new transaction. Any other key still shows the commit.
+   * Looks for the commit of a request whose response was lost, and completes it. Call it before any rollback.
+   * @param isRefusalTrusted  the caller knows what it means if the keys show nothing; otherwise the outcome is then unknown
    */
-  async #survivingCommit(deadline: Deadline): Promise<Ts | undefined> {
-    if (this.#unanswered === undefined || (!this.#triedOnePc && this.#secondaries === undefined)) return undefined
-    const found = await Promise.all(this.#locking.map(key => this.#commitTsAt(key, deadline)))
-    return found.find(commitTs => commitTs !== undefined)
+  async #survivingCommit(deadline: Deadline, isRefusalTrusted = false): Promise<Ts | undefined> {
+    const keys = this.#locking.length <= togetherMax ? this.#locking : [this.#plan.primary]
+    const { commitTs, locked, isRolledBack } = await tracesAt(this.#calls, this.#plan, keys, deadline)
+    if (commitTs !== tsZero) {
+      await this.#commitLater(keys === this.#locking ? locked : this.#locking, commitTs)
+      return commitTs
+    }
+    if (isRefusalTrusted || isRolledBack || locked.some(key => equalBytes(key, this.#plan.primary))) return undefined
+    throw mayBeDestroyed(this.#plan)
   }
 
   /** Decides an undetermined commit in the background, so that other transactions need not wait for its locks to expire. */
@@ -222,8 +225,10 @@ export class Committer {
         take: (part: readonly number[], response: Responses['KvPrewrite']): number => {
           for (const error of response.errors) {
             const lock = lockOf(error)
-            if (lock === undefined) refusal ??= error
-            else locks.push(lock)
+            if (lock === undefined) {
+              refusal ??= error
+              this.#isRefusedOutright ||= part.some(at => this.#unanswered?.has(round[at]!) !== true)
+            } else locks.push(lock)
           }
           if (response.errors.length > 0) left.push(...part.map(at => round[at]!))
           else {
@@ -294,7 +299,8 @@ export class Committer {
     if (hasPrimary) this.#primarySentAtMs = Math.min(this.#primarySentAtMs, this.#calls.nowMs)
     return {
       context,
-      mutations,
+      // With `wasRead`, a store reports that a key was destroyed, instead of writing it a second time.
+      mutations: this.#mayBeDecided ? mutations.map(one => ({ ...one, wasRead: true })) : mutations,
       primary,
       startTs,
       forUpdateTs,
@@ -353,13 +359,15 @@ export class Committer {
    * A write conflict or an existing key is permanent, so no copy of the request can succeed. Other refusals may be temporary. If a prewrite
    * can decide the transaction, a delayed copy could then still commit it, so the outcome is forced at the primary key.
    *
-   * A destruction may have removed the commit record of a copy whose response was lost. If the primary key does not show a commit, it may
-   * have been destroyed too, so the outcome is unknown.
+   * A destruction may have removed the commit record of a copy whose response was lost. If no key shows a commit, all may have been
+   * destroyed, so the outcome is unknown.
    */
   async #giveUp(refusal: KeyError, deadline: Deadline): Promise<Ts> {
     const { startTs, primary } = this.#plan
-    const mayHideCommit = this.#unanswered !== undefined && isBulkWriteConflict(refusal)
-    const isFinal = !mayHideCommit && (refusal.kind === 'WriteConflict' || refusal.kind === 'AlreadyExist')
+    const survivingTs = this.#mayBeDecided ? await this.#survivingCommit(deadline, true) : undefined
+    if (survivingTs !== undefined) return survivingTs
+    if (this.#mayBeDecided && isBulkWriteConflict(refusal)) throw mayBeDestroyed(this.#plan)
+    const isFinal = refusal.kind === 'WriteConflict' || refusal.kind === 'AlreadyExist'
     if (!isFinal && (this.#isAsync || this.#tryOnePc)) {
       const commitTs = await this.#parts.resolver.end(startTs, primary, deadline).catch((error: unknown) => {
         throw error instanceof KarstError ? this.#undetermined(error) : error
@@ -367,10 +375,6 @@ export class Committer {
       if (commitTs !== tsZero) {
         await this.#commitLater(this.#locking, commitTs)
         return commitTs
-      }
-      if (mayHideCommit) {
-        const reason = 'a response was lost, and its keys may have been destroyed or ingested since'
-        throw new CommitUndeterminedError(startTs, userKey(primary), reason)
       }
     }
     throw txnErrorOf(refusal, startTs)
@@ -380,32 +384,9 @@ export class Committer {
 
   /** @returns the commit timestamp if an earlier one-phase request has already committed the transaction */
   async #committedInOnePhase(deadline: Deadline): Promise<Ts | undefined> {
-    return this.#mayHaveCommitted ? await this.#commitTsAt(this.#plan.primary, deadline) : undefined
-  }
-
-  /** The timestamp of this transaction's commit record at a key. It changes nothing. */
-  async #commitTsAt(key: Uint8Array, deadline: Deadline): Promise<Ts | undefined> {
-    const { startTs } = this.#plan
-    const { commitTs } = await this.#calls
-      .ask(
-        'KvCheckTxnStatus',
-        key,
-        context => ({
-          context,
-          primary: key,
-          lockTs: startTs,
-          callerStartTs: tsZero,
-          currentTs: startTs,
-          rollbackIfNotExist: false,
-          forceSyncCommit: false,
-          resolvingPessimisticLock: false,
-          verifyIsPrimary: false,
-        }),
-        deadline,
-      )
-      .catch((error: unknown) => {
-        throw error instanceof KarstError ? this.#undetermined(error) : error
-      })
+    if (!this.#mayHaveCommitted) return undefined
+    if (this.#mayBeDecided) return await this.#survivingCommit(deadline)
+    const { commitTs } = await tracesAt(this.#calls, this.#plan, [this.#plan.primary], deadline)
     return commitTs === tsZero ? undefined : commitTs
   }
 
@@ -415,6 +396,7 @@ export class Committer {
       this.#locking.length <= togetherMax ? this.#locking.map(key => ({ key, engineKey: engineKeyOf(key) })) : []
     for (;;) {
       let together: readonly Uint8Array[] = [primary]
+      let isRepeated = false as boolean
       try {
         const commitTs = await this.#commitTs(deadline)
         if (this.#plan.checkAt !== undefined) await this.#plan.checkAt(commitTs)
@@ -431,6 +413,8 @@ export class Committer {
             return { context, keys: together, startTs, commitTs }
           },
           deadline,
+          undefined,
+          () => (isRepeated = true),
         )
         if (error === undefined) {
           const done = new Set(together)
@@ -442,8 +426,11 @@ export class Committer {
         }
         // A reader has pushed the lock's minimum commit timestamp, so retry with a new one.
         if (error.kind === 'CommitTsExpired') continue
+        const survivingTs = isRepeated ? await this.#survivingCommit(deadline) : undefined
+        if (survivingTs !== undefined) return survivingTs
         throw txnErrorOf(error, startTs)
       } catch (error) {
+        if (error instanceof CommitUndeterminedError) throw error
         if (error instanceof KarstError && error.isUndetermined) throw this.#undetermined(error)
         this.#rollBack()
         throw error

@@ -21,6 +21,7 @@ import { familyOfRange } from '../values/value-keys.js'
 import type { Input, Plain, SomeTyped, ValueKey, ValueRange, ValuesOf } from '../values/value-keys.js'
 import { Activity } from './activity.js'
 import type { Deadline } from './calls.js'
+import { mayBeDestroyed, tracesAt } from './commit-records.js'
 import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, lockOf, TxnEndedError, TxnLostError, txnErrorOf, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
@@ -262,7 +263,7 @@ export class LargeTransaction {
       this.#services.warnings,
       settings,
       familyOfRange(range),
-      this.#activity.touch,
+      this.#activity,
     )
   }
 
@@ -482,6 +483,7 @@ export class LargeTransaction {
       if (error instanceof CommitUndeterminedError) {
         const kept = this.#kept!
         this.#end = 'undetermined'
+        this.#activity.hasEnded = true
         this.#services.keeper.leave(kept)
         // Settle the outcome now, so that other transactions need not wait for the locks to expire.
         void background.run(async () => {
@@ -498,15 +500,21 @@ export class LargeTransaction {
       const commitTs = await calls.timestamp(deadline)
       if (this.#options.fence !== undefined) await checkFenceAt(this.#services, this.#options.fence, deadline, commitTs)
       const toCommit = (context: RequestContext) => ({ context, keys: [primary], startTs, commitTs })
+      let isRepeated = false as boolean
       const {
         errors: [error],
-      } = await calls.ask('KvCommit', primary, toCommit, deadline).catch((error: unknown) => {
-        if (!(error instanceof KarstError) || !error.isUndetermined) throw error
-        throw new CommitUndeterminedError(startTs, userKey(primary), error.message, { cause: error })
-      })
+      } = await calls
+        .ask('KvCommit', primary, toCommit, deadline, undefined, () => (isRepeated = true))
+        .catch((error: unknown) => {
+          if (!(error instanceof KarstError) || !error.isUndetermined) throw error
+          throw new CommitUndeterminedError(startTs, userKey(primary), error.message, { cause: error })
+        })
       if (error === undefined) return commitTs
       // A reader has pushed the lock's minimum commit timestamp, so retry with a new one.
-      if (error.kind !== 'CommitTsExpired') throw txnErrorOf(error, startTs)
+      if (error.kind === 'CommitTsExpired') continue
+      if (isRepeated && !(await tracesAt(calls, { startTs, primary }, [primary], deadline)).isRolledBack)
+        throw mayBeDestroyed({ startTs, primary })
+      throw txnErrorOf(error, startTs)
     }
   }
 
@@ -532,6 +540,7 @@ export class LargeTransaction {
   /** Records the outcome at the primary key, then resolves the other locks region by region. */
   async #leave(end: TxnEnd, commitTs = tsZero, error?: unknown): Promise<void> {
     this.#end = end
+    this.#activity.hasEnded = true
     this.#onEnd?.({ startTs: this.#startTs, commitTs: end === 'committed' ? commitTs : undefined, error })
     this.#buffer = new WriteBuffer()
     const { calls, background, keeper } = this.#services

@@ -11,8 +11,12 @@ import type { Ts } from '../../common/ids.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
 import type { OwnScan } from './own-writes.js'
 import { ReadSet } from './read-set.js'
-import type { ScanHold } from './scan-holds.js'
 import type { WriteBuffer } from './write-buffer.js'
+
+/** Connects the iterator of a scan or query with its recording. The iterator calls `onTake` as the program takes each row. */
+export interface RowCursor {
+  onTake?: () => void
+}
 
 /** An open scan or query. It shows the locks that were taken before it began, and the snapshot's version of keys that were locked later. */
 export interface OpenScan {
@@ -88,7 +92,7 @@ export class PlainReads {
   }
 
   /** Call it when the scan or query takes its copy of the write buffer. */
-  beginScan(hold: Pick<ScanHold, 'onTake'>): OpenScan {
+  beginScan(cursor: RowCursor): OpenScan {
     const count = this.#lockOrder.length
     let next = count
     let late: string[] = []
@@ -106,7 +110,7 @@ export class PlainReads {
       },
       onPage: onTake => {
         let taken = 0
-        hold.onTake = () => {
+        cursor.onTake = () => {
           if (this.#lockOrder.length > count) onTake(taken)
           taken++
         }
@@ -117,24 +121,31 @@ export class PlainReads {
   /** Records a scan. */
   async *scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, open: OpenScan): AsyncGenerator<Row[], void, undefined> {
     const prefix = textKey(scan.start.subarray(0, wirePrefixBytes))
-    // The part of the range that no page has covered yet.
-    let [start, end] = [textKey(scan.start), textKey(scan.end)]
-    const isAhead = (name: string): boolean => start <= name && name < end
+    const [start, end] = [textKey(scan.start), textKey(scan.end)]
+    const isBeyond = (name: string, row: string): boolean => (scan.isReverse ? name < row : name > row)
+    /** The keys of the range after one row, up to and including another. Undefined stands for an end of the range. */
+    const between =
+      (from: string | undefined, to?: string) =>
+      (name: string): boolean =>
+        start <= name &&
+        name < end &&
+        (from === undefined || isBeyond(name, from)) &&
+        (to === undefined || !isBeyond(name, to))
+    let last: string | undefined
     let left = scan.limit
     for await (const rows of this.#reads.scanning(pages, scan)) {
-      const [from, to] = [start, end]
-      const last = prefix + textKey(rows[Math.min(left, rows.length) - 1]!.key)
-      if (scan.isReverse) end = last
-      else start = `${last}\0`
+      const before = last
+      const nameAt = (at: number): string => prefix + textKey(rows[at]!.key)
+      last = nameAt(Math.min(left, rows.length) - 1)
       if (this.hasLocks) {
-        open.onKeys(name => from <= name && name < to && !isAhead(name), isAhead)
+        open.onKeys(between(before, last), between(before))
         for (const { key } of rows.slice(0, left)) open.onRow(prefix + textKey(key), !scan.keysOnly)
       }
-      open.onPage(at => open.onRow(prefix + textKey(rows[at]!.key), !scan.keysOnly))
+      open.onPage(at => open.onKeys(between(at === 0 ? before : nameAt(at - 1), nameAt(at)), between(nameAt(at))))
       left -= rows.length
       yield rows
     }
-    if (left > 0) open.onKeys(isAhead)
+    if (left > 0) open.onKeys(between(last))
   }
 
   /** The keys that were written when their last read was from the snapshot, and that were locked after it. */

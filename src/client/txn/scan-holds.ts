@@ -9,7 +9,7 @@ import type { WatchBarrier } from './watch-barrier.js'
 const checkMs = 5_000
 /** A held snapshot outlives its last scan by this long, so that the program can begin the next scan of it, or commit. */
 const lingerMs = 60_000
-/** A scan that nobody has read for this long counts as abandoned. */
+/** A scan that nobody has read for this long counts as abandoned. After the end of its transaction, `lingerMs` is enough. */
 const idleMsMax = 3_600_000
 /** PD refuses a tenant's barrier at an older snapshot, and the client's other scans and watches share that barrier. */
 const ageMsMax = tenantLimits.barrierAgeMsMax
@@ -25,11 +25,18 @@ interface HoldingClient {
   readonly scanHolds: ScanHolds
 }
 
+/** The transaction that a scan belongs to. */
+export interface ScanOwner {
+  readonly hasEnded: boolean
+}
+
 /** What the open scans at one timestamp share. */
 interface ScannedSnapshot {
   readonly ts: Ts
   readonly sinceMs: number
   scans: number
+  /** Undefined unless all its scans have been those of one transaction. */
+  owner: ScanOwner | undefined
   /** A scan has advanced since the last check. Rows come too often to read the clock for each. */
   isRead: boolean
   readAtMs: number
@@ -49,15 +56,25 @@ export class ScanHolds {
   }
 
   /** @returns undefined if the client is closed, or tracks too many snapshots */
-  join(ts: Ts): ScannedSnapshot | undefined {
+  join(ts: Ts, owner: ScanOwner | undefined): ScannedSnapshot | undefined {
     let snapshot = this.#snapshots.get(ts)
     if (snapshot === undefined) {
       if (this.#isClosed || this.#snapshots.size >= snapshotsMax) return undefined
       const { nowMs, env } = this.#calls
-      snapshot = { ts, sinceMs: nowMs, scans: 0, isRead: true, readAtMs: nowMs, isHeld: false, isForgotten: false }
+      snapshot = {
+        ts,
+        sinceMs: nowMs,
+        scans: 0,
+        owner,
+        isRead: true,
+        readAtMs: nowMs,
+        isHeld: false,
+        isForgotten: false,
+      }
       this.#snapshots.set(ts, snapshot)
       this.#timer ??= env.setTimer(checkMs, this.#check)
     }
+    if (snapshot.owner !== owner) snapshot.owner = undefined
     snapshot.scans++
     return snapshot
   }
@@ -76,10 +93,11 @@ export class ScanHolds {
     this.#timer = undefined
     const { nowMs, about, barrier } = this.#calls
     for (const snapshot of this.#snapshots.values()) {
-      const { ts, sinceMs, scans, isRead, isHeld } = snapshot
+      const { ts, sinceMs, scans, owner, isRead, isHeld } = snapshot
       if (isRead) snapshot.readAtMs = nowMs
       snapshot.isRead = false
-      if (nowMs - snapshot.readAtMs >= (scans > 0 ? idleMsMax : lingerMs)) this.#forget(snapshot)
+      if (nowMs - snapshot.readAtMs >= (scans > 0 && owner?.hasEnded !== true ? idleMsMax : lingerMs))
+        this.#forget(snapshot)
       else if (Math.max(nowMs - sinceMs, physicalOf(about) - physicalOf(ts)) >= ageMsMax) this.#release(snapshot)
       else if (isHeld ? isRead : nowMs - sinceMs >= checkMs) {
         snapshot.isHeld = true
@@ -108,8 +126,8 @@ export class ScanHolds {
 export class ScanHold {
   #source: { readonly calls: HoldingClient; readonly ts: Ts } | undefined
   #snapshot: ScannedSnapshot | undefined
-  /** Set by a transaction that must know when the program receives each row of a page (plain-reads.ts). */
-  onTake: (() => void) | undefined
+  /** Set it before `begin`. */
+  owner: ScanOwner | undefined
 
   /** Call it as soon as the scan's timestamp is known. */
   begin(source: { readonly calls: HoldingClient; readonly ts: Ts }): void {
@@ -119,14 +137,9 @@ export class ScanHold {
 
   /** The scan has sent a request, or the program has taken a row. A scan that counted as abandoned is held again. */
   touch(): void {
-    if (this.#snapshot?.isForgotten !== false) this.#snapshot = this.#source?.calls.scanHolds.join(this.#source.ts)
+    if (this.#snapshot?.isForgotten !== false)
+      this.#snapshot = this.#source?.calls.scanHolds.join(this.#source.ts, this.owner)
     if (this.#snapshot !== undefined) this.#snapshot.isRead = true
-  }
-
-  /** The program takes the next row from an iterator. */
-  take(): void {
-    this.touch()
-    this.onTake?.()
   }
 
   end(): void {

@@ -10,7 +10,9 @@ import { decodeRows } from '../values/typed-values.js'
 import type { Erased, ValueFamily, ValueKey, ValueRow } from '../values/value-keys.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
+import type { Activity } from './activity.js'
 import type { SnapshotReadOption } from './get-options.js'
+import type { RowCursor } from './plain-reads.js'
 import { ScanHold } from './scan-holds.js'
 
 export const pageRowsDefault = 1_024
@@ -56,28 +58,30 @@ export function toScanSettings(options: TxnScanOptions, warnings: Warnings): Sca
 export type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In> & Erased<V>, Value>>
 export type WithValues = TxnScanOptions & { readonly keysOnly?: false }
 
+type OpenPages = (hold: ScanHold, cursor: RowCursor) => AsyncGenerator<Row[], void, undefined>
+
 /**
  * The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again.
- * A slow scan holds back GC, until nobody has read it for 1 h or its snapshot is 24 h old.
+ * A slow scan holds back GC, until nobody has read it for 1 h (1 min after its transaction has ended) or its snapshot is 24 h old.
  */
 export class TxnScan<R = Row> implements AsyncIterable<R> {
-  readonly #open: (hold: ScanHold) => AsyncGenerator<Row[], void, undefined>
+  readonly #open: OpenPages
   readonly #limit: number
   readonly #keysOnly: boolean
   readonly #family: ValueFamily | undefined
   readonly #warnings: Warnings
-  readonly #onRow: (() => void) | undefined
+  readonly #activity: Activity | undefined
 
-  /** @param onRow  called for each row that an iterator returns */
+  /** @param activity  of the transaction that scans */
   constructor(
-    open: (hold: ScanHold) => AsyncGenerator<Row[], void, undefined>,
+    open: OpenPages,
     warnings: Warnings,
     { limit, keysOnly }: ScanSettings,
     family: ValueFamily | undefined,
-    onRow?: () => void,
+    activity?: Activity,
   ) {
     this.#warnings = warnings
-    this.#onRow = onRow
+    this.#activity = activity
     this.#open = open
     this.#limit = limit
     this.#keysOnly = keysOnly
@@ -93,24 +97,27 @@ export class TxnScan<R = Row> implements AsyncIterable<R> {
 
   [Symbol.asyncIterator](): AsyncIterableIterator<R> {
     const hold = new ScanHold()
-    return new RowIterator(this.#pages(hold) as AsyncGenerator<R[], void, undefined>, () => {
-      hold.take()
-      this.#onRow?.()
+    const cursor: RowCursor = {}
+    return new RowIterator(this.#pages(hold, cursor) as AsyncGenerator<R[], void, undefined>, () => {
+      hold.touch()
+      cursor.onTake?.()
+      this.#activity?.touch()
     })
   }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
   pages(): AsyncGenerator<R[], void, undefined>
   pages(options?: unknown): AsyncGenerator<unknown[], void, undefined> {
-    return this.#pages(new ScanHold(), options)
+    return this.#pages(new ScanHold(), {}, options)
   }
 
-  async *#pages(hold: ScanHold, options?: unknown): AsyncGenerator<unknown[], void, undefined> {
+  async *#pages(hold: ScanHold, cursor: RowCursor, options?: unknown): AsyncGenerator<unknown[], void, undefined> {
     this.#warnings.checkOptions(scanResultNames, options)
     let left = this.#limit
     if (left === 0) return
+    hold.owner = this.#activity
     try {
-      for await (const rows of this.#open(hold)) {
+      for await (const rows of this.#open(hold, cursor)) {
         const page = rows.length > left ? rows.slice(0, left) : rows
         yield this.#family === undefined ? page : await decodeRows(this.#family, page, this.#keysOnly)
         hold.touch()

@@ -24,7 +24,7 @@ import type { LockResolver, Passes } from './lock-resolver.js'
 import type { OwnWrite } from './own-writes.js'
 import type { PlainReads } from './plain-reads.js'
 import type { ReadSet } from './read-set.js'
-import type { ScanHold } from './scan-holds.js'
+import type { ScanHold, ScanOwner } from './scan-holds.js'
 import { staleMsMin } from './stale-time.js'
 
 export interface PageRange {
@@ -55,6 +55,8 @@ export interface ReadAccess {
   /** Undefined except in a serializable transaction. A read through `reads` must add what it depends on. */
   readonly readSet: ReadSet | undefined
   readonly isPessimistic: boolean
+  /** Undefined in a snapshot. */
+  readonly owner?: ScanOwner
   reads(options: ReadOptions): Promise<SnapshotReads>
   deadline(options: ReadOptions): Deadline
   /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */

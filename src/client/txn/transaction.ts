@@ -2,7 +2,6 @@ import type { ByteSlab } from '../../common/encoding/byte-slab.js'
 import { textKey } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
-import type { Row } from '../../common/encoding/rows.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { checkList, toBytes } from '../arguments.js'
 import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
@@ -14,7 +13,6 @@ import { checkFenceAt, fenceCheck } from '../lock/fence-check.js'
 import { servicesFor } from '../lock/fence.js'
 import type { ReadOptions } from '../raw-client.js'
 import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../values/typed-values.js'
-import { familyOfRange } from '../values/value-keys.js'
 import type { Input, Plain, SomeTyped, ValueKey, ValueRange, ValuesOf } from '../values/value-keys.js'
 import { Activity } from './activity.js'
 import type { Attempt } from './attempt.js'
@@ -31,23 +29,21 @@ import { extrasOf, isSnapshotRead, resultOf, valueOnly } from './get-options.js'
 import type { CommitTsOption, Found, Versioned } from './get-options.js'
 import { checkDerivedWrites, checkHeldReads } from './held-reads.js'
 import type { Keeper, LockUser } from './keeper.js'
-import { toTxnKey, toTxnRange } from './keys.js'
-import { overlaid, pageRowsOf, writesIn } from './own-writes.js'
+import { toTxnKey } from './keys.js'
+import { writesIn } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
 import { PessimisticLocks } from './pessimistic-locks.js'
 import type { LockWait } from './pessimistic-locks.js'
 import { PlainReads } from './plain-reads.js'
 import { PrimaryLock } from './primary-lock.js'
 import { ReadSet } from './read-set.js'
-import { toScanSettings, TxnScan } from './scan.js'
-import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
-import type { ScanHold } from './scan-holds.js'
-import { withFirstRow } from './scan-starts.js'
-import { deadlineOf, pageDeadlines } from './snapshot.js'
+import type { TxnScan, TxnScanOptions, ValueScan, WithValues } from './scan.js'
+import { deadlineOf } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
-import { pageRange } from './snapshot-reads.js'
 import type { CommitCheck, ReadAccess } from './snapshot-reads.js'
 import { otherCallWaits, Timestamps } from './timestamps.js'
+import { scanIn } from './transaction-scan.js'
+import type { Scanning } from './transaction-scan.js'
 import { isolationOf, txnNames, withTimeToWait } from './txn-options.js'
 import type { LockOptions, TxnOptions, TxnReadOptions } from './txn-options.js'
 import { requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
@@ -134,9 +130,10 @@ export class Transaction {
       plainReads: txn.#plainReads,
       readSet: txn.#readSet,
       isPessimistic: txn.#isPessimistic,
+      owner: txn.#activity,
       reads: options => txn.#read(options, deadline => txn.#timestamps.reads(deadline)),
       deadline: options => txn.#deadline(options),
-      pages: pages => txn.#pages(pages),
+      pages: pages => txn.#activity.pages(txn.#work.pages(pages)),
       bufferedBytes: () => txn.#buffer.bytes,
       ownWrites: (start, end) => [...writesIn(txn.#buffer.runs(), { start, end, isReverse: false })],
     }
@@ -258,33 +255,15 @@ export class Transaction {
   }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
-    const settings = toScanSettings(options, this.#services.warnings)
-    const whole = extend(settings, extend(toTxnRange(this.#services.keyspace, range), { isReverse }))
-    const readSet = isSnapshotRead(options) ? undefined : this.#readSet
-    const open = (hold: ScanHold): Promise<AsyncIterable<Row[]>> =>
-      this.#read(settings, async first => {
-        const [runs, begun] = [this.#buffer.runs(), this.#plainReads?.beginScan(hold)]
-        const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
-        const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan), hold)
-        const pages = (await this.#timestamps.reader(first)).pages(
-          requested,
-          pageDeadlines(first, () => this.#deadline(settings)),
-        )
-        let merged = runs.length === 0 ? pages : overlaid(pages, runs, scan)
-        if (runs.length > 0 && this.#options.isolation !== 'committed') merged = withFirstRow(merged, onFirstRow)
-        return this.#pages(
-          readSet?.scanning(merged, whole) ?? this.#plainReads?.scanning(merged, whole, begun!) ?? merged,
-        )
-      })
-    return new TxnScan(
-      async function* rows(hold) {
-        yield* await open(hold)
-      },
-      this.#services.warnings,
-      settings,
-      familyOfRange(range),
-      this.#activity.touch,
-    )
+    const parts: Scanning = {
+      access: Transaction.accessOf(this),
+      buffer: this.#buffer,
+      timestamps: this.#timestamps,
+      activity: this.#activity,
+      isReadCommitted: this.#options.isolation === 'committed',
+      read: (settings, run) => this.#read(settings, run),
+    }
+    return scanIn(parts, range, options, isReverse)
   }
 
   // ---- writes: in memory until commit ----
@@ -687,6 +666,7 @@ export class Transaction {
   /** Ends the transaction, and resolves when its locks are released. @param held  the locks to release; by default, all */
   async #leave(end: TxnEnd, held?: readonly Uint8Array[], error?: unknown): Promise<void> {
     this.#end = end
+    this.#activity.hasEnded = true
     this.#attempt.onEnd?.({ startTs: this.startTs, commitTs: this.#attempt.commitTs, error })
     this.#primary.stopHeartbeats()
     const locks = this.#locks
@@ -742,9 +722,5 @@ export class Transaction {
       () => run(this.#deadline(withTimeToWait(options, this.#options.timeoutMs ?? this.#services.timeoutMs))),
       false,
     )
-  }
-
-  #pages<T>(pages: AsyncIterator<T, void>): AsyncIterable<T> {
-    return this.#activity.pages(this.#work.pages(pages))
   }
 }
