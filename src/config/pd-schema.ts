@@ -170,8 +170,8 @@ const stateFields: readonly Field[] = [
     min: 0,
     max: 365 * 24 * 60 * minute,
     doc:
-      "Minimum time for which old versions of transactional keys stay readable before PD's GC collects them. 0 disables PD's " +
-      'automatic GC.',
+      'Minimum time for which old versions of transactional keys stay readable. If you set it, it also limits external ' +
+      "collectors such as TiDB's. 0 disables PD's automatic GC, and leaves GC to them.",
   },
   {
     key: 'resource-control.enforce',
@@ -521,6 +521,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
       lowSpaceRatio: values.number('schedule.low-space-ratio'),
       learnerTimeoutMs: values.number('schedule.learner-timeout'),
       gcLifeTimeMs: values.number('gc.life-time'),
+      isGcLifeTimeSet: values.isGiven('gc.life-time'),
       baseAgeMsMax: values.number('log-backup.max-base-age'),
       resourceControl: values.text('resource-control.enforce') as PdConfig['resourceControl'],
       copysets: values.text('replication.copysets') as PdConfig['copysets'],

@@ -32,7 +32,8 @@ export async function setGcRatio(pause: BrGcPause, value: unknown): Promise<void
   const ratio = value === null ? usualRatio : typeof value === 'string' && value.trim() !== '' ? Number(value) : value
   if (typeof ratio !== 'number' || !Number.isFinite(ratio))
     throw invalid(`${key} must be a number: a negative one pauses GC, and any other resumes it`)
-  await pause.set(ratio < 0).catch((error: unknown) => {
+  // TiKV goes by the sign.
+  await pause.set(ratio < 0 || Object.is(ratio, -0)).catch((error: unknown) => {
     throw new ApiError('Unavailable', `${key} is kept by PD, and cannot be changed now: ${(error as Error).message}`)
   })
 }

@@ -106,6 +106,7 @@ export const defaultPdConfig: PdConfig = {
   scanRegionsMax: 4_096,
   splitCountMax: 1_024,
   gcLifeTimeMs: 10 * 60_000,
+  isGcLifeTimeSet: false,
   baseAgeMsMax: 48 * 3_600_000,
   logLevel: 'info',
   resourceControl: 'auto',

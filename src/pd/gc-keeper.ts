@@ -1,22 +1,23 @@
 import { shellWord } from '../common/shell.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { gcPauseText, isGcPause } from '../meta/files/gc-pause.js'
+import { gcPauseOwners, gcPauseText, isGcPause } from '../meta/files/gc-pause.js'
 import type { ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import type { KnownProblem } from '../meta/problems.js'
 import type { GcBarrier, GcStatus, Requests } from '../wire/messages.js'
+import type { PdConfig } from './config.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { foreignCollector } from './core/gc-state.js'
-import type { GcConfig } from './core/gc-state.js'
 import { SafePointDelay } from './core/safe-point-delay.js'
 import { oldestTidbTs } from './core/tidb-sessions.js'
+import { retentionMsOf } from './member-settings.js'
 
 export interface GcPorts {
-  readonly config: GcConfig
+  readonly config: PdConfig
   readonly state: () => ClusterState
   /** The TSO clock and the monotonic clock. */
   readonly tsoMs: () => number
@@ -24,6 +25,9 @@ export interface GcPorts {
   readonly notLeader: () => ServerError
   readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
 }
+
+/** Who raises the safe point. A restore gives up history that its target never had, so no retention limits it. */
+export type Raiser = 'pd' | 'external' | 'restore'
 
 type Done = (result: Result<GcStatus, ServerError>) => void
 
@@ -104,11 +108,34 @@ export class GcKeeper {
    * Versions older than this TSO time have outlived the life time. After a forward jump of the TSO clock, `#nowMs` needs as long as the
    * jump to catch up. GC does not wait for that: once this leadership has lasted a life time, all timestamps before it are old enough.
    */
-  get #expiredMs(): number {
+  #expiredMs(lifeTimeMs = this.#lifeTimeMs): number {
     const { tsoMs, monotonicMs } = this.#ports
-    const [ledMs, lifeTimeMs] = [monotonicMs() - this.#sinceMs, this.#lifeTimeMs]
+    const ledMs = monotonicMs() - this.#sinceMs
     const provenMs = ledMs < lifeTimeMs ? 0 : Math.floor(Math.min(tsoMs(), this.#sinceTsoMs + ledMs))
     return Math.max(this.#nowMs, provenMs) - lifeTimeMs
+  }
+
+  get #retentionMs(): number {
+    return retentionMsOf(this.#ports.config, this.#ports.state().scheduling.tuning.settings)
+  }
+
+  /** A negative `gc.ratio-threshold` turns GC off, so the versions before the pause stay too. */
+  get #isOff(): boolean {
+    return this.owners.includes(gcPauseOwners.br)
+  }
+
+  /** The operator's limit for every collector, never below the safe point; undefined if there is none. */
+  get #retainedTs(): Ts | undefined {
+    const [{ safePoint }, retentionMs] = [this.#ports.state().gc, this.#retentionMs]
+    if (this.#isOff) return safePoint
+    if (retentionMs === 0) return undefined
+    return laterTs(safePoint, composeTs(Math.max(0, this.#expiredMs(retentionMs)), 0))
+  }
+
+  /** How far the operator's settings let the safe point move towards `wanted`. */
+  allowed(wanted: Ts, raiser: Raiser): Ts {
+    const retainedTs = raiser === 'restore' ? undefined : this.#retainedTs
+    return retainedTs !== undefined && retainedTs < wanted ? retainedTs : wanted
   }
 
   /** The next safe point, once the locks below it are resolved; undefined: there is nothing to do, or an external collector does it. */
@@ -117,12 +144,12 @@ export class GcKeeper {
       config: { gcLifeTimeMs },
       state,
     } = this.#ports
-    const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs, state()]
+    const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs(), state()]
     if (gcLifeTimeMs === 0 || expiredMs <= 0 || !state().isBootstrapped || gc.isForeign(nowMs)) return undefined
     const [expired, tidbTs] = [composeTs(expiredMs, 0), oldestTidbTs(state().etcd.history)]
     const byAge = tidbTs !== undefined && tidbTs < expired ? tidbTs : expired
     const [lowest] = gc.barriers(nowMs)
-    const target = lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge
+    const target = this.allowed(lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge, 'pd')
     return target > gc.safePoint ? target : undefined
   }
 
@@ -191,11 +218,13 @@ export class GcKeeper {
     else this.#propose(tsZero, setRequestedAge(0), done)
   }
 
-  /** Proposes a higher GC safe point. The caller has resolved the locks up to `safePoint` in all keyspaces. */
-  raise(safePoint: Ts, isForeign: boolean, done: Done): void {
-    const pauseMs = isForeign
-      ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs))
-      : 0
+  /** Proposes a higher GC safe point. The caller has resolved the locks up to `wanted` in all keyspaces. */
+  raise(wanted: Ts, raiser: Raiser, done: Done): void {
+    const safePoint = this.allowed(wanted, raiser)
+    const pauseMs =
+      raiser !== 'pd'
+        ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs))
+        : 0
     this.#propose(safePoint, { kind: 'gcSafePoint', nowMs: this.#nowMs, safePoint, foreignMs: pauseMs }, done)
   }
 
@@ -212,7 +241,18 @@ export class GcKeeper {
     return Math.floor(this.#ports.tsoMs()) + unlimitedMs - this.#nowMs
   }
 
-  setBarrier({ owner, ts, ttlMs, reason }: Requests['SetGcBarrier'], done: Done): void {
+  /**
+   * Where an external collector's barrier goes. TiDB destroys the tables that were dropped before the lowest barrier, and does so
+   * before it raises the safe point, so the retention has to hold here already. The lowest barrier never goes back.
+   */
+  #collectorTs(wanted: Ts): Ts {
+    const barriers = this.#barriers()
+    const grantedTs = barriers.some(({ owner }) => owner === foreignCollector) ? barriers[0]!.ts : tsZero
+    return wanted < grantedTs ? wanted : laterTs(grantedTs, this.allowed(wanted, 'external'))
+  }
+
+  setBarrier({ owner, ts: wanted, ttlMs, reason }: Requests['SetGcBarrier'], done: Done): void {
+    const ts = owner === foreignCollector ? this.#collectorTs(wanted) : wanted
     const known = this.#barriers().find(barrier => barrier.owner === owner)
     const isRenewal = known?.unmovedMs !== undefined && known.ts === laterTs(ts, this.#ports.state().gc.safePoint)
     const proposed = {
@@ -221,7 +261,7 @@ export class GcKeeper {
     const nowMs = this.#nowMs
     const barrier = { owner, ts, reason, untilMs: ttlMs === 0 ? 0 : nowMs + proposed.leftMs }
     if (owner === foreignCollector) this.#proposed.add(proposed)
-    this.#propose(ts, { kind: 'gcBarrier', nowMs, barrier }, result => {
+    this.#propose(wanted, { kind: 'gcBarrier', nowMs, barrier }, result => {
       this.#proposed.delete(proposed)
       done(result)
     })
@@ -249,8 +289,16 @@ export class GcKeeper {
     if (isPoll) this.#delay.polled(monotonicMs())
     const [now, barriers] = [composeTs(Math.floor(tsoMs()), 0), this.#barriers()]
     const [{ safePoint }, requestedAgeMs] = [state().gc, this.#requestedAgeMs]
-    const status = { safePoint, lifeTimeMs: gcLifeTimeMs, now, barriers, heldBy: this.#heldBy(barriers) }
-    return requestedAgeMs === 0 ? status : { ...status, requestedAgeMs }
+    const retainedTs = this.#retainedTs
+    return {
+      safePoint,
+      lifeTimeMs: gcLifeTimeMs,
+      now,
+      barriers,
+      heldBy: this.#heldBy(barriers),
+      ...(requestedAgeMs !== 0 && { requestedAgeMs }),
+      ...(retainedTs !== undefined && { retainedTs }),
+    }
   }
 
   #barriers(): readonly GcBarrier[] {
@@ -270,11 +318,15 @@ export class GcKeeper {
       config: { gcLifeTimeMs },
       tsoMs,
     } = this.#ports
+    if (this.#isOff) return `${gcPauseOwners.br}: gc.ratio-threshold is negative, so nothing is collected`
     if (barriers.some(({ owner }) => owner === foreignCollector)) {
-      return `${foreignCollector}: an external collector sets the safe point${this.obstacle && `; ${this.obstacle}`}`
+      const retention = this.#retentionMs === 0 ? '' : `gc.life-time keeps the last ${this.#retentionMs / 1_000} s`
+      return [`${foreignCollector}: an external collector sets the safe point`, retention, this.obstacle]
+        .filter(Boolean)
+        .join('; ')
     }
-    if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected'
-    const [[lowest], expiredMs] = [barriers, this.#expiredMs]
+    if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected, unless an external collector does it'
+    const [[lowest], expiredMs] = [barriers, this.#expiredMs()]
     if (lowest !== undefined && physicalOf(lowest.ts) < expiredMs) return `${lowest.owner}: ${lowest.reason}`
     const tidbTs = oldestTidbTs(this.#ports.state().etcd.history)
     if (tidbTs !== undefined && physicalOf(tidbTs) < expiredMs)

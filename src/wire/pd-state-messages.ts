@@ -36,4 +36,6 @@ export interface GcStatus {
   readonly heldBy: string
   /** How old the safe point was that an external collector requested last. Automatic GC keeps versions for at least that long. */
   readonly requestedAgeMs?: number | undefined
+  /** No collector can move the safe point past this now, because the operator has set `gc.life-time` or turned GC off. */
+  readonly retainedTs?: Ts | undefined
 }

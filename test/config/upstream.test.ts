@@ -7,6 +7,7 @@ import { defaultPdConfig } from '../../src/pd/config.js'
 import type { Schema } from '../../src/config/fields.js'
 import { loadConfig } from '../../src/config/load.js'
 import type { ConfigInput, ConfigValues } from '../../src/config/load.js'
+import { parseChanges } from '../../src/config/online.js'
 import { pdSchema, pdSettings } from '../../src/config/pd-schema.js'
 import { raftConfig } from '../../src/config/raft-settings.js'
 import { storeSchema, storeSettings } from '../../src/config/store-schema.js'
@@ -138,6 +139,39 @@ t.test('a security or durability setting is accepted only with the value that ka
     t.strictSame(valuesOf(schema, `${key} = ${accepted}`).warnings, [], key)
     t.match(errorsOf(schema, `${key} = ${refused}`), `${key} = ${refused} is not supported`)
   }
+})
+
+t.test('a value that asks to keep or protect data is refused, also for an existing folder and online', async t => {
+  const gcOff = ['-1', '-1.0', '-0.0', 'inf', '"-1"']
+  const cases = [
+    [storeSchema, ['gc.ratio-threshold', 'storage.gc-ratio-threshold'], ['1.1', '0', '1e-3'], gcOff],
+    [storeSchema, ['rocksdb.wal-ttl-seconds', 'raftdb.wal-ttl-seconds'], ['0'], ['86400']],
+    [storeSchema, ['rocksdb.wal-size-limit', 'raftdb.wal-size-limit'], ['0', '"0KiB"'], ['"1GB"']],
+    [storeSchema, ['pessimistic-txn.pipelined'], ['true'], ['false']],
+    [storeSchema, ['panic-when-unexpected-key-or-data'], ['false'], ['true']],
+    [pdSchema, ['pd-server.block-safe-point-v1'], ['false', '"false"'], ['true']],
+    [pdSchema, ['pd-server.max-gap-reset-ts'], ['"24h0m0s"', '"48h"'], ['"1h"']],
+    [pdSchema, ['auto-compaction-retention', 'auto-compaction-retention-v2'], ['"1h"', '"1"'], ['"0"', '"72h"', '"5"']],
+    [
+      pdSchema,
+      ['remove-down', 'remove-extra', 'replace-offline'].map(name => `schedule.enable-${name}-replica`),
+      ['true'],
+      ['false'],
+    ],
+  ] as const
+  for (const [schema, keys, ignored, refused] of cases) {
+    for (const key of keys) {
+      for (const value of ignored)
+        t.match(valuesOf(schema, `${key} = ${value}`).warnings, [`no effect in karst: ${key}`])
+      for (const value of refused)
+        t.match(
+          errorsOf(schema, `${key} = ${value}`, hasData),
+          new RegExp(`${key} = .* is not supported: .*emove this key`),
+        )
+      t.throws(() => parseChanges({ [key]: JSON.parse(refused[0]) }, schema, true), /that karst does not have/)
+    }
+  }
+  t.match(errorsOf(storeSchema, '', { keys: { 'gc.ratio-threshold': '-1' } }), /gc\.life-time/, '--set')
 })
 
 t.test(

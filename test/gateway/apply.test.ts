@@ -170,13 +170,15 @@ await t.test('a restore, from before its GC pause until that is ended by hand', 
     for (const bad of ['', 'off', true, [1]]) t.equal(await setRatio(bad), 400)
     t.same(await problems(), [])
     t.equal(await setRatio('-1.0'), 200)
-    const [barrier] = (await pd.getGcStatus()).barriers
+    const { safePoint } = await pd.getGcStatus()
     t.equal(await setRatio(0, { gc: { ratio_threshold: -2 } }), 200)
     t.same([await ratio(), await problems()], [-1, ['gc-paused']])
-    t.equal((await pd.raiseSafePoint(await pd.tso(1))).safePoint, barrier!.ts)
+    t.equal((await pd.raiseSafePoint(await pd.tso(1))).safePoint, safePoint)
     t.equal(await setRatio('1.1'), 200)
     t.same([await ratio(), await problems()], [1.1, []])
-    await setRatio(-1)
+    await pd.raiseSafePoint(await pd.tso(1))
+    await setRatio('-0.0')
+    t.equal(await ratio(), -1, 'TiKV goes by the sign')
   })
 
   for (const [name, br] of Object.entries({ V1: v1, V2: v2 })) {

@@ -6,6 +6,7 @@ import { composeTs, physicalOf } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { savedSafePoint } from '../../src/gateway/pd/pd-safe-points.js'
+import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
 import { publishMs, SafePointDelay } from '../../src/pd/core/safe-point-delay.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
 import { GcWorker } from '../../src/server/pd/gc-worker.js'
@@ -228,5 +229,41 @@ t.test('GC keeps the history that an hourly collector requests, across restarts 
     t.match(await c.pd.resetGcAge(), { requestedAgeMs: undefined, barriers: { length: 0 } })
     await c.sleep(10_000)
     t.equal(Math.floor((await ageMs()) / minute), 1)
+  }),
+)
+
+t.test("the life time in one member's file limits an external collector under every leader", t => {
+  const file = { gcLifeTimeMs: 20_000, isGcLifeTimeSet: true }
+  return play(t, { members: 3, stores: 1, pd: file }, async c => {
+    await c.sleep(25_000)
+    Object.assign(file, { gcLifeTimeMs: 0 })
+    const client = c.client()
+    await client.transact(txn => void txn.put('k', 'old'))
+    const ts = await c.pd.tso(1)
+    await client.transact(txn => void txn.put('k', 'new'))
+    c.kill('pd-3')
+    for (const name of ['pd-1', 'pd-2']) {
+      c.kill(name)
+      await c.startMember(name)
+    }
+    await c.sleep(6_000)
+    const collected = async (): Promise<Ts> => (await c.pd.raiseSafePoint(await c.pd.tso(1))).safePoint
+    t.ok((await collected()) < ts)
+    await c.sleep(3_000)
+    t.same(await client.snapshot(ts).get('k'), utf8('old'))
+    await c.sleep(40_000)
+    t.ok((await collected()) > ts, 'and the collector goes on behind it')
+  })
+})
+
+t.test("a negative gc.ratio-threshold stops PD's own GC where it is", t =>
+  play(t, { members: 1, stores: 1, pd: { gcLifeTimeMs: 5_000 } }, async c => {
+    collect(c, c.members.get('pd-1')!)
+    await c.sleep(10_000)
+    const { safePoint } = await c.pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.br, await c.pd.tso(1)))
+    await c.sleep(10_000)
+    t.match(await c.pd.getGcStatus(), { safePoint, heldBy: /^br-restore-point/ })
+    await c.pd.dropGcBarrier(gcPauseOwners.br)
+    await c.until('GC continues', async () => (await c.pd.getGcStatus()).safePoint > safePoint)
   }),
 )

@@ -104,7 +104,7 @@ function begin(seed: number, members: number): Group {
 
 const raised = (group: Group, safePoint: Ts): GcStatus => {
   let status: GcStatus | undefined
-  group.awaitLeader().node!.leadership!.gc.raise(safePoint, false, result => {
+  group.awaitLeader().node!.leadership!.gc.raise(safePoint, 'pd', result => {
     if (result.ok) status = result.value
   })
   group.world.until(() => status !== undefined)
@@ -122,7 +122,7 @@ t.test('barriers survive a leader change, and a paused leader that resumes', asy
   t.ok(target > needed)
   // It sleeps between its decision and the log: nobody hears of it.
   for (const other of group.members) if (other !== old) group.cut.add(`${old.memberId}>${other.memberId}`)
-  old.node!.leadership!.gc.raise(target, false, () => {})
+  old.node!.leadership!.gc.raise(target, 'pd', () => {})
   t.ok(world.until(() => group.leader !== undefined && group.leader !== old))
   mustOk(group, 'SetGcBarrier', { owner: 'watch', ts: needed, ttlMs: 60_000, reason: 'a slow reader' })
   group.cut.clear()

@@ -1,6 +1,6 @@
 // Settings that differ between PD members, or between a store and PD, lose no data and move no healthy replica.
 import t from 'tap'
-import { recordChanges, safestValues } from '../../src/pd/member-settings.js'
+import { recordChanges, retentionMsOf, safestValues } from '../../src/pd/member-settings.js'
 import { play } from './cluster-kit.js'
 
 t.test('a member whose file asks for fewer replicas and a shorter GC life time applies neither alone', t => {
@@ -35,6 +35,18 @@ t.test('a GC life time of 0 is the longest, and the records of removed members a
   const alone = { memberId: 1, config, memberIds: [1] }
   t.equal(recordChanges({ ...alone, isLeader: false }, settings), undefined)
   t.same(Object.values(recordChanges({ ...alone, isLeader: true }, settings)!), [null, null])
+})
+
+t.test('the longest life time that an operator has set is the retention', async t => {
+  const usual = { maxReplicas: 3, gcLifeTimeMs: 600_000, isGcLifeTimeSet: false }
+  const member = { memberId: 2, memberIds: [1, 2], isLeader: false }
+  const recordsOf = (config: typeof usual) => recordChanges({ ...member, config }, {}) as Record<string, number>
+  const given = recordsOf({ ...usual, isGcLifeTimeSet: true })
+  t.equal(retentionMsOf(usual, recordsOf(usual)), 0)
+  t.equal(retentionMsOf(usual, given), 600_000)
+  t.equal(retentionMsOf(usual, { 'member:2:gcLifeTimeMs': 3_600_000 }), 3_600_000, 'also without its own record')
+  t.equal(retentionMsOf(usual, { ...given, gcLifeTimeMs: 1_000 }), 1_000, 'an online value overrides all files')
+  t.same(Object.values(recordChanges({ ...member, config: usual }, given)!), [null], 'the key was removed')
 })
 
 t.test('a store with the longest heartbeat interval is never down, even with the shortest down time', t =>

@@ -19,7 +19,7 @@ import type { UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
-import { collector, ttlMsOf, ttlSecondsOf } from './pd-safe-points.js'
+import { collector, ttlMsOf, ttlSecondsOf, withinRetention } from './pd-safe-points.js'
 
 type GcStateCalls =
   | 'AdvanceTxnSafePoint'
@@ -82,7 +82,10 @@ async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
       `[PD:gc:ErrDecreasingTxnSafePoint]the txn safe point is ${oldSafePoint}, and cannot go back to ${target}`,
     )
   }
-  const blockerDescription = blocker && `GC barrier "${blocker.owner}" at ${blocker.ts}`
+  const blockerDescription =
+    withinRetention(ts, after) < ts
+      ? "PD's gc.life-time, or a negative gc.ratio-threshold"
+      : blocker && `GC barrier "${blocker.owner}" at ${blocker.ts}`
   return { oldSafePoint, newSafePoint: txnSafePointOf(after), blockerDescription }
 }
 
@@ -170,7 +173,7 @@ export function gcStateCalls(
     const [status, saved] = await Promise.all([pd.getGcStatus(true), savedSafePoint()])
     const state = {
       keyspaceScope: { keyspaceId: nullKeyspace },
-      txnSafePoint: higher(txnSafePointOf(status), saved),
+      txnSafePoint: withinRetention(higher(txnSafePointOf(status), saved), status),
       gcSafePoint: status.safePoint,
       gcBarriers: excludeBarriers ? [] : barriersOf(status, ''),
     }

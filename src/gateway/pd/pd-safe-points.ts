@@ -20,6 +20,10 @@ export const ttlMsOf = (seconds: bigint): number =>
 export const ttlSecondsOf = ({ unmovedMs, leftMs }: GcBarrier): bigint =>
   unmovedMs === undefined ? BigInt(Math.ceil(leftMs / 1_000)) : unlimited
 
+/** Lowers a collector's timestamp to the start of the history that the operator keeps. */
+export const withinRetention = (ts: bigint, { retainedTs }: GcStatus): bigint =>
+  retainedTs !== undefined && retainedTs < ts ? retainedTs : ts
+
 /** Service safe points are barriers of PD, under the service's name. */
 export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePoints> => ({
   GetGCSafePoint: pdCall(pd, async (_request, header) => ({ header, safePoint: (await pd.getGcStatus()).safePoint })),
@@ -43,7 +47,9 @@ export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePo
     const isSet = status.barriers.some(barrier => barrier.owner === owner && barrier.ts === ts)
     const lacksCollector = service !== collector && !status.barriers.some(barrier => barrier.owner === collector)
     const lowest = lowestOf(isSet && lacksCollector ? { ...status, barriers: [] } : status)
-    return { header, ...lowest, serviceId: new TextEncoder().encode(lowest.service) }
+    // The collector's barrier may date from a shorter retention.
+    const minSafePoint = service === collector ? withinRetention(lowest.minSafePoint, status) : lowest.minSafePoint
+    return { header, ...lowest, minSafePoint, serviceId: new TextEncoder().encode(lowest.service) }
   }),
 })
 
@@ -72,10 +78,14 @@ function lowestOf({ barriers: [lowest], safePoint }: GcStatus): Lowest {
 /** client-go checks this key, and rejects reads below its value by itself. */
 export const savedSafePointKey = '/tidb/store/gcworker/saved_safe_point'
 
-/** @param saved  what an external collector wrote to that key @returns the higher of that and PD's safe point; undefined: none yet */
+/**
+ * @param saved  what an external collector wrote to that key
+ * @returns the higher of that, as far as the retention allows, and PD's safe point; undefined: none yet
+ */
 export async function savedSafePoint(pd: PdClient, saved: Uint8Array | undefined): Promise<Uint8Array | undefined> {
-  const { safePoint } = await pd.getGcStatus(true)
-  return safePointIn(saved) >= safePoint ? saved : new TextEncoder().encode(String(safePoint))
+  const [status, savedTs] = [await pd.getGcStatus(true), safePointIn(saved)]
+  const ts = savedTs < status.safePoint ? status.safePoint : withinRetention(savedTs, status)
+  return ts === savedTs ? saved : new TextEncoder().encode(String(ts))
 }
 
 /** @returns 0 unless the value of that key is a timestamp */

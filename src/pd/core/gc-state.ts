@@ -14,6 +14,8 @@ export const gcLimits = { barriersMax: 1_024, ownerLengthMax: 256, reasonLengthM
 export interface GcConfig {
   /** `gc.life-time`: the minimum time for which old versions stay readable. 0 disables PD's own collector. */
   readonly gcLifeTimeMs: number
+  /** This member's file or flags give `gc.life-time`, so it limits external collectors too. */
+  readonly isGcLifeTimeSet: boolean
 }
 
 export interface BarrierUpdate extends Omit<GcBarrier, 'leftMs'> {

@@ -3,6 +3,7 @@ import type { Ts } from '../../common/ids.js'
 import { err } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { historyMarkOf } from '../../pd/core/history-breaks.js'
+import type { Raiser } from '../../pd/gc-keeper.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -11,6 +12,7 @@ import { clearLocks, nextSweepTs } from './gc-worker.js'
 
 interface Waiting {
   readonly safePoint: Ts
+  readonly raiser: Raiser
   readonly respond: Parameters<RpcHandler<'RaiseSafePoint'>>[1]
 }
 
@@ -47,17 +49,19 @@ export class GcRequests {
 
   #raise(
     leadership: Leadership,
-    { safePoint, resetsAge }: Requests['RaiseSafePoint'],
+    { safePoint: wanted, resetsAge, restoreRun }: Requests['RaiseSafePoint'],
     respond: Parameters<RpcHandler<'RaiseSafePoint'>>[1],
   ): void {
     const { state, clusterId } = this.#node
     if (clusterId === 0n) return respond(err(this.#node.notLeader()))
-    const refusal = leadership.gc.refusal(safePoint)
+    const refusal = leadership.gc.refusal(wanted)
     if (refusal !== undefined) return respond(err(refusal))
     if (resetsAge === true) return leadership.gc.resetRequestedAge(respond)
-    leadership.gc.recordRequest(safePoint)
+    leadership.gc.recordRequest(wanted)
+    const raiser = restoreRun === undefined ? 'external' : 'restore'
+    const safePoint = leadership.gc.allowed(wanted, raiser)
     if (!state.isBootstrapped || safePoint <= laterTs(state.gc.safePoint, this.#sweptTs)) {
-      return leadership.gc.raise(safePoint, true, respond)
+      return leadership.gc.raise(safePoint, raiser, respond)
     }
     if (this.#waiting.length >= waitingMax) {
       return respond(
@@ -68,7 +72,7 @@ export class GcRequests {
         }),
       )
     }
-    this.#waiting.push({ safePoint, respond })
+    this.#waiting.push({ safePoint, raiser, respond })
     if (!this.#isSweeping) void this.#sweep()
   }
 
@@ -96,7 +100,7 @@ export class GcRequests {
         await new Promise(resolve => {
           const gc = this.#node.leadership?.gc
           if (gc === undefined) resolve(undefined)
-          else gc.raise(cleared, true, resolve)
+          else gc.raise(cleared, 'external', resolve)
         })
         continue
       }
@@ -105,10 +109,10 @@ export class GcRequests {
       this.#waiting = this.#waiting.filter(({ safePoint }) => safePoint > target)
       const gc = this.#node.leadership?.gc
       if (gc !== undefined) gc.obstacle = obstacle
-      for (const { safePoint, respond } of covered) {
+      for (const { safePoint, raiser, respond } of covered) {
         if (gc === undefined) respond(err(this.#node.notLeader()))
         else if (cleared === undefined) respond(err({ kind: 'ServerIsBusy', reason: obstacle, backoffMs }))
-        else gc.raise(safePoint < cleared ? safePoint : cleared, true, respond)
+        else gc.raise(safePoint < cleared ? safePoint : cleared, raiser, respond)
       }
     }
     this.#isSweeping = false

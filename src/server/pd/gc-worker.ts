@@ -86,7 +86,7 @@ export class GcWorker {
     const allowed = gc.target
     if (safePoint !== undefined && allowed !== undefined) {
       await new Promise(resolve => {
-        gc.raise(safePoint < allowed ? safePoint : allowed, false, resolve)
+        gc.raise(safePoint < allowed ? safePoint : allowed, 'pd', resolve)
       })
     }
     gc.obstacle = obstacle

@@ -3327,12 +3327,14 @@ export function writeGcStatusResponse(w: FrameWriter, v: Responses['GetGcStatus'
   w.setU64(t + 12, v.lifeTimeMs)
   w.setBig(t + 20, v.now)
   {
-    const list = w.offsetVector(t + 40, v.barriers.length)
+    const list = w.offsetVector(t + 48, v.barriers.length)
     for (let i = 0; i < v.barriers.length; i++) w.link(list + i * 4, writeGcBarrier(w, v.barriers[i]!))
   }
-  w.string(t + 44, v.heldBy)
+  w.string(t + 52, v.heldBy)
   if (v.requestedAgeMs === undefined) w.absent(t, 16)
   else w.setU64(t + 28, v.requestedAgeMs)
+  if (v.retainedTs === undefined) w.absent(t, 18)
+  else w.setBig(t + 36, v.retainedTs)
   return t
 }
 
@@ -3345,6 +3347,7 @@ export function readGcStatusResponse(r: BodyReader, t: number): Responses['GetGc
     barriers: r.tables(t, vt, 12, readGcBarrier),
     heldBy: r.string(t, vt, 14),
     requestedAgeMs: r.fieldU64OrNone(t, vt, 16) as never,
+    retainedTs: r.fieldBigOrNone(t, vt, 18) as never,
   }
 }
 

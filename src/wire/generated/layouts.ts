@@ -1814,7 +1814,7 @@ export const raiseSafePointRequestLayout: Layout = {
 }
 
 export const gcStatusResponseLayout: Layout = {
-  name: 'GcStatusResponse', isResponse: true, tableBytes: 48, vtable: [18, 48, 36, 4, 12, 20, 40, 44, 28],
+  name: 'GcStatusResponse', isResponse: true, tableBytes: 56, vtable: [20, 56, 44, 4, 12, 20, 48, 52, 28, 36],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'safePoint', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1823,6 +1823,7 @@ export const gcStatusResponseLayout: Layout = {
     { path: 'barriers', slot: 12, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => gcBarrierLayout },
     { path: 'heldBy', slot: 14, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'requestedAgeMs', slot: 16, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'retainedTs', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

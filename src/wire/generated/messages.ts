@@ -966,6 +966,7 @@ export interface GcStatusResponse {
   readonly barriers: readonly (GcBarrier)[]
   readonly heldBy: string
   readonly requestedAgeMs?: number | undefined
+  readonly retainedTs?: bigint | undefined
 }
 export interface PlacementResponse {
   readonly rules: string

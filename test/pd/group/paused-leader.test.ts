@@ -152,7 +152,7 @@ void t.test("a replaced leader cannot move the safe point past its successor's b
   t.ok(call(successor, 'SetGcBarrier', barrier).ok)
   let raised: unknown
   const late = resume(() => {
-    gc.raise(now, false, result => {
+    gc.raise(now, 'pd', result => {
       raised = result
     })
     return ask(node.server.handlers, 'SetGcBarrier', { ...barrier, owner: 'late' })
