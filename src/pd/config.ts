@@ -37,7 +37,7 @@ export interface PdConfig
   readonly leaseTicks: number
   /** `lease`: how long a leader may serve requests on its own, counted from when it sent the round that a quorum confirmed. */
   readonly leaseMs: number
-  /** `leadership.confirm-by`. `auto` is `quorum` in a new or rebuilt cluster, and `lease` in an upgraded one. */
+  /** `leadership.confirm-by`. `auto` is `quorum`. */
   readonly confirmBy: ConfirmBy
   /** Leadership returns to a preferred member once it has responded without a gap for this long. */
   readonly stableMs: number
