@@ -21,7 +21,7 @@ const seedMsMax = 600_000
 /** The number of seeds in a row whose plan may not fit a bug. */
 const unfitMax = 20_000
 /** Plans that turn a default off. */
-const notDefault = /store leases off|without a lease/
+const notDefault = /store leases off|raw reads by lease/
 /** Parts of a plan that cost several times the rest of a run. A run that ends after its faults never reaches degraded machines. */
 const [manyRegions, degradation] = [/quiet-regions=200/, /; then [^;]*/]
 

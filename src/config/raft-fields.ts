@@ -47,8 +47,19 @@ export const raftFields: readonly Field[] = [
     min: 1,
     max: 60 * second,
     doc:
-      'Leader lease: how long a leader serves reads without contacting a quorum. With 1ms, every read contacts a quorum. ' +
+      'Leader lease: how long a leader serves reads at a timestamp without contacting a quorum. ' +
       'The shortest vote guard of the voters caps it.',
+  },
+  {
+    key: 'raftstore.confirm-reads-by',
+    kind: 'choice',
+    choices: ['quorum', 'lease'],
+    default: 'quorum',
+    isLive: true,
+    doc:
+      "How a leader confirms that it still leads before it responds to a read without a timestamp, such as a raw get or TiDB's " +
+      'autocommit point get. quorum costs a round trip to a majority of the replicas. lease does not, but can return an overwritten ' +
+      "value if the leader's machine is paused and its clock stands still.",
   },
   {
     key: 'raftstore.raft-max-size-per-msg',

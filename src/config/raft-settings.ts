@@ -79,6 +79,7 @@ export function raftConfig(values: ConfigValues): StoreConfig {
     regionHeartbeatMs: raftstore('pd-heartbeat-tick-interval'),
     storeHeartbeatMs: raftstore('pd-store-heartbeat-tick-interval'),
     storeLeases: values.boolean('raftstore.hibernate-regions') && values.boolean('raftstore.store-leases'),
+    readsByLease: values.text('raftstore.confirm-reads-by') === 'lease',
     peerStaleMs: raftstore('peer-stale-state-check-interval'),
     reserveDiskBytes: Math.min(
       values.number('storage.reserve-space'),

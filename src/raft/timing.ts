@@ -39,8 +39,7 @@ export function raftTiming(settings: TimingSettings): RaftTiming {
     heartbeatTicks: parts * heartbeatTicks,
     electionTicks: parts * electionTicks,
     leaseTicks: parts * leaseTicks,
-    // The shortest setting turns the lease off. On a fast network some of it would remain, and a pause could stretch that.
-    leaseMs: leaseMs <= 1 ? 0 : Math.min(leaseMs, leaseMsMax),
+    leaseMs: Math.min(leaseMs, leaseMsMax),
     ticksPerConfigured: parts,
     idleHeartbeatTicks: parts * Math.max(heartbeatTicks, leaseTicks - 2),
     guardMs: (parts * leaseTicks - 1) * tickMs,

@@ -16,8 +16,9 @@ import type { TurnLimits } from './limits.js'
 
 /*
  * Raw reads of a region view. Cached data is read at once. The rest is read on a read thread, from the engine's state when the view was
- * obtained: the lease was valid then, and that state has every earlier acknowledged write. The read is thus linearizable whatever happens
- * to the region or its leadership meanwhile. It fails only if the replica is removed, because its files may be deleted with it.
+ * obtained: the store responds only if it was the latest leader when the read arrived, so that state has every earlier acknowledged write.
+ * The read is thus linearizable whatever happens to the region or its leadership meanwhile. It fails only if the replica is removed,
+ * because its files may be deleted with it.
  */
 type Stored = Uint8Array | undefined
 type Respond<T> = (result: Result<T, ServerError>) => void

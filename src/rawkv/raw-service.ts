@@ -10,7 +10,7 @@ import { allocateRecords, localTtlClock } from '../store/api.js'
 import type { RegionStore, TtlClock } from '../store/api.js'
 import { handlersOf } from '../transport/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
-import type { RawPair, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
+import type { RawPair, RequestContext, RpcName, RpcResult, Requests, Responses } from '../wire/messages.js'
 import { engineKeyOf, engineKeysOf, entryTtlMax, roundedDown } from './codec.js'
 import { decodeCasResult, foundMalformed } from './evaluator.js'
 import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl, turnKnobs } from './limits.js'
@@ -31,6 +31,7 @@ const unconfirmed: Result<never, ServerError> = err({
   reason: 'the store has not yet compared its clock with that of PD or another store',
   backoffMs: 20,
 })
+const valueBytes = ({ value }: Responses['RawGet']): number => value?.length ?? 0
 
 /**
  * The raw API of one store. It validates every request before Raft sees it, and converts wire keys to engine keys. A range's
@@ -71,9 +72,10 @@ class RawService {
     if (refusal) return respond(err(refusal))
     if (this.#isLate(request.context, rpc, request.context.trace?.sinceMs)) return respond(late)
     const key = engineKeyOf(request.key)
-    this.#store.read(request.context, singleKey(key), result => {
-      if (result.ok) readValue(result.value, key, respond)
-      else respond(result)
+    this.#store.readPoint(request.context, singleKey(key), {
+      serve: (view, done) => readValue(view, key, done),
+      bytesOf: valueBytes,
+      respond,
     })
   }
 
@@ -126,9 +128,10 @@ class RawService {
     if (refusal) return respond(err(refusal))
     if (this.#isLate(request.context, rpc)) return respond(late)
     const key = engineKeyOf(request.key)
-    this.#store.read(request.context, singleKey(key), result => {
-      if (result.ok) readTtl(result.value, key, respond, rpc.protocol === 'kvproto' ? Math.ceil : Math.floor)
-      else respond(result)
+    this.#store.readPoint(request.context, singleKey(key), {
+      serve: (view, done) => readTtl(view, key, done, rpc.protocol === 'kvproto' ? Math.ceil : Math.floor),
+      bytesOf: () => 0,
+      respond,
     })
   }
 
@@ -137,9 +140,10 @@ class RawService {
     if (refusal) return respond(err(refusal))
     if (this.#isLate(request.context, rpc)) return respond(late)
     const keys = engineKeysOf(request.keys)
-    this.#store.read(request.context, rangeOfPackedKeys(keys), result => {
-      if (result.ok) readBatch(result.value, keys, request.prefixWelcome, this.#turn, respond)
-      else respond(result)
+    this.#store.readPoint(request.context, rangeOfPackedKeys(keys), {
+      serve: (view, done) => readBatch(view, keys, request.prefixWelcome, this.#turn, done),
+      bytesOf: ({ values }) => values.reduce((sum, value) => sum + (value?.length ?? 0), 0),
+      respond,
     })
   }
 

@@ -8,8 +8,8 @@ import { isTxnValueKey } from '../common/keys/row-kinds.js'
 import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
 import { Cf } from '../engine/api.js'
 import type { Hot, ScanOptions, ScanPage } from '../engine/api.js'
-import { readFailure, readLater } from '../store/api.js'
-import type { RegionStore, RegionView } from '../store/api.js'
+import { furtherPage, readFailure, readLater } from '../store/api.js'
+import type { ReadTimes, RegionStore, RegionView } from '../store/api.js'
 import type { RawScanRequest, RpcResult } from '../wire/messages.js'
 import { engineKeyOf, isExpired, liveLength, storedTailBytes, wireKeyLength, writeWireKey } from './codec.js'
 import type { TurnLimits } from './limits.js'
@@ -63,10 +63,11 @@ export class RawScanJob {
     this.#end = rangeEnd(request.start, request.end)
   }
 
-  run(): void {
+  /** @param times  omitted for the first page, which a quorum confirms */
+  run(times: ReadTimes = {}): void {
     if (this.#caller.isLate()) return this.#respond(err({ kind: 'DeadlineExceeded' }))
     const range = { start: this.#anchor, end: emptyBytes, single: true }
-    this.#store.read(this.#request.context, range, result => {
+    this.#store.readAt(this.#request.context, range, times, result => {
       if (result.ok) this.#page(result.value)
       else this.#respond(result)
     })
@@ -140,7 +141,7 @@ export class RawScanJob {
   #continue(skipping: number): void {
     this.#skipping = skipping
     this.#env.defer(() => {
-      this.run()
+      this.run(furtherPage)
     })
   }
 }

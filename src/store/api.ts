@@ -145,12 +145,14 @@ export interface RegionStore {
    */
   deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void
   /**
-   * Gets a linearizable view of one region. With a valid lease, `done` runs before `read` returns; otherwise after a ReadIndex round. The
-   * view's reader is valid only during `done`. An asynchronous read that starts there sees the state at that moment.
-   * It may be stale if the machine was paused with its clock (docs/design/pauses.md).
+   * Gets a linearizable view of one region, once a quorum has confirmed the leader (docs/design/pauses.md). `done` runs before `read`
+   * returns if no confirmation is needed, as for a sole voter. The view's reader is valid only during `done`. An asynchronous read that
+   * starts there sees the state at that moment.
    */
   read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void
-  /** Like `read`, for a transaction. Its timestamps make it safe through any pause. */
+  /** Like `read`, but it reads during the confirmation, and holds back the response. */
+  readPoint<T>(context: RequestContext, range: RequestRange, read: PointRead<T>): void
+  /** Like `read`, for a transaction. A timestamp below the lease's horizon needs no confirmation. */
   readAt(
     context: RequestContext,
     range: RequestRange,
@@ -191,6 +193,15 @@ export interface RegionStore {
   useTime(time: PdTime): void
 }
 
+/** A read of a few keys at their latest version. */
+export interface PointRead<T> {
+  /** Reads from the view. It may run twice, so it must change nothing, and its result must own its bytes. */
+  readonly serve: (view: RegionView, respond: (result: Result<T, ServerError>) => void) => void
+  /** The size of a result, for the limit on those that are held back. */
+  readonly bytesOf: (value: T) => number
+  readonly respond: (result: Result<T, ServerError>) => void
+}
+
 /** The timestamps of a transactional request. */
 export interface ReadTimes {
   /** The view must have everything that commits at or below this timestamp. Absent for a read of the latest version. */
@@ -204,6 +215,8 @@ export interface ReadTimes {
 
 /** For a result that must be current, although no timestamp says so. It is above every horizon, so it takes a ReadIndex round. */
 export const confirmedRead: ReadTimes = { ts: tsMax }
+/** For a further page of a request whose first view was confirmed. The replica has only advanced since, so the lease is enough. */
+export const furtherPage: ReadTimes = { ts: tsZero }
 /** For an ingest or a range delete, which changes what is visible at any timestamp. */
 export const beforeBulkWrite: ReadTimes = { commitsAbove: tsZero }
 

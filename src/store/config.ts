@@ -37,6 +37,7 @@ export const defaultStoreConfig: StoreConfig = {
   storeHeartbeatMs: 5_000,
   peerStaleMs: 300_000,
   storeLeases: true,
+  readsByLease: false,
   stopQuietMs: 150,
   reserveDiskBytes: 256 * mebibyte,
   regionSplitBytes: 256 * mebibyte,
@@ -68,7 +69,7 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
   }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
-    if (name === 'checksInvariants' || name === 'storeLeases') continue
+    if (name === 'checksInvariants' || name === 'storeLeases' || name === 'readsByLease') continue
     const least = mayBeZero.includes(name) ? 0 : 1
     check(Number.isFinite(value) && value >= least, `${name} must be at least ${least}, not ${value}`)
   }

@@ -86,6 +86,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     raft_log_syncs_total: counters.syncs,
     store_writes_total: counters.writes,
     store_lease_reads_total: counters.leaseReads,
+    store_round_reads_total: counters.roundReads,
     store_index_reads_total: counters.indexReads,
     store_replica_reads_total: counters.replicaReads,
     raft_messages_received_total: counters.messagesIn,

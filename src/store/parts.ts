@@ -114,7 +114,7 @@ export class StoreParts {
     const source: ViewSource = { reader, shared, markDirty, failed: (id, error) => quarantine.readFailed(id, error) }
     const viewOf = (peer: Peer, request: RequestContext): RegionView =>
       new PeerView(source, peer, request, shared.ttlClock.nowMs())
-    this.leaderReads = new LeaderReads(shared, turn, loads, viewOf)
+    this.leaderReads = new LeaderReads(shared, turn, loads, leases, viewOf)
     this.replicaReads = new ReplicaReads(shared, turn, loads, viewOf)
     shared.onReadFailed = source.failed
     shared.onUnreadable = (regionId, reason) => quarantine.take(shared.peers.get(regionId), reason)

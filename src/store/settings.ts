@@ -48,6 +48,8 @@ export interface StoreConfig {
   readonly peerStaleMs: number
   /** Whether this store's leaders use leases between stores (liveness/store-leases.ts). Otherwise even idle ones send Raft heartbeats. */
   readonly storeLeases: boolean
+  /** Whether reads without a timestamp rely on the lease, which a stopped clock prolongs. Otherwise a quorum confirms them. */
+  readonly readsByLease: boolean
   /** How long another store must respond again after an outage before leaders are transferred to it. Default: 10 s. */
   readonly stableMs?: number
   /** Checks peer/invariants.ts after every turn. It is for the simulator and tests, and no user setting turns it on. */

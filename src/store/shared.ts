@@ -56,6 +56,8 @@ export interface StoreCounters {
   /** Reads and writes that got a routing error. While it grows, some clients still have stale routes. */
   redirects: number
   leaseReads: number
+  /** Reads that a round between stores has confirmed. */
+  roundReads: number
   indexReads: number
   /** Reads served by a replica other than the leader. */
   replicaReads: number
@@ -153,6 +155,7 @@ export class StoreShared {
     writes: 0,
     redirects: 0,
     leaseReads: 0,
+    roundReads: 0,
     indexReads: 0,
     replicaReads: 0,
     messagesIn: 0,
@@ -234,8 +237,8 @@ export class StoreShared {
       clock: deps.env.clock,
       activeLeaders: () => this.activeLeaders.size,
       work: () => {
-        const { writes, leaseReads, indexReads, replicaReads } = this.counters
-        return Math.max(writes, this.applier.entriesApplied) + leaseReads + indexReads + replicaReads
+        const { writes, leaseReads, roundReads, indexReads, replicaReads } = this.counters
+        return Math.max(writes, this.applier.entriesApplied) + leaseReads + roundReads + indexReads + replicaReads
       },
       isOverloaded,
     })

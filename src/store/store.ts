@@ -9,7 +9,16 @@ import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { knobValue } from '../common/knobs.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
-import type { PdTime, ReadTimes, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
+import type {
+  PdTime,
+  PointRead,
+  ReadTimes,
+  RegionObserver,
+  RegionView,
+  RowDeletes,
+  StoreApi,
+  StoreDependencies,
+} from './api.js'
 import { validateStoreConfig } from './config.js'
 import { lagSuspects, LagWatch } from './health/lag-suspects.js'
 import { leave } from './leave.js'
@@ -116,6 +125,7 @@ class Store implements StoreApi {
         end: () => {
           this.#parts.snapshots.sender.stop()
           this.#parts.snapshots.receiver.stop()
+          this.#parts.leases.abandonReads()
           for (const peer of this.#shared.peers.values())
             this.#parts.lifecycle.abandon(peer, 'the store is shutting down')
           for (const respond of this.#parts.turn.callbacks.splice(0)) respond()
@@ -154,6 +164,10 @@ class Store implements StoreApi {
 
   read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void {
     this.#parts.leaderReads.read(context, range, done)
+  }
+
+  readPoint<T>(context: RequestContext, range: RequestRange, read: PointRead<T>): void {
+    this.#parts.leaderReads.readPoint(context, range, read)
   }
 
   readAt(

@@ -104,7 +104,10 @@ export class StoreTimers {
 
   /** @param interval  in ms; or a function or the name of a setting, if it may change while the store runs */
   #every(
-    interval: number | (() => number) | Exclude<keyof StoreConfig, 'stableMs' | 'checksInvariants' | 'storeLeases'>,
+    interval:
+      | number
+      | (() => number)
+      | Exclude<keyof StoreConfig, 'stableMs' | 'checksInvariants' | 'storeLeases' | 'readsByLease'>,
     run: () => void,
   ): void {
     const { shared } = this.#ports

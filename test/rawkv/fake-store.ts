@@ -27,7 +27,7 @@ import type {
 } from '../../src/engine/api.js'
 import { rawEvaluator } from '../../src/rawkv/evaluator.js'
 import { toHex } from '../../src/common/encoding/bytes.js'
-import type { RegionStore, RegionView } from '../../src/store/api.js'
+import type { PointRead, RegionStore, RegionView } from '../../src/store/api.js'
 import type { RequestContext } from '../../src/wire/messages.js'
 
 /** A sorted map that scans as engine/api promises; enough to stand under the raw service. */
@@ -185,6 +185,10 @@ export class FakeStore implements RegionStore {
   readonly #failed = (_region: RegionId, error: StorageError): ServerError => {
     this.readFailures.push(error)
     return { kind: 'ServerIsBusy', reason: error.message, backoffMs: 1 }
+  }
+
+  readPoint<T>(context: RequestContext, range: RequestRange, { serve, respond }: PointRead<T>): void {
+    this.read(context, range, viewed => (viewed.ok ? serve(viewed.value, respond) : respond(viewed)))
   }
 
   read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void {

@@ -88,7 +88,7 @@ for (const [packets, arrivesAt] of [
   })
 }
 
-t.test('a lease lasts through freezes only for what was left of it, and one of 1 ms never', async t => {
+t.test('a lease lasts through freezes only for what was left of it', async t => {
   const { runUntil, guest } = setUp()
   const { node } = guest
   t.equal(frozenLeaseSince(node, 500), undefined)
@@ -98,7 +98,6 @@ t.test('a lease lasts through freezes only for what was left of it, and one of 1
     runUntil(atMs + 3_000)
     node.thaw()
   }
-  t.equal(frozenLeaseSince(node, 1), undefined)
   const since = [6_599, 6_600, 6_799, 6_800].map(atMs => {
     runUntil(atMs)
     return frozenLeaseSince(node, 500)
@@ -185,10 +184,15 @@ t.test("a plan shows PD's lease, which no seed with freezes has", async t => {
   t.notMatch(leased.join(), 'freezes')
 })
 
-t.test('seeds draw freezes, some with a lease of 1 ms, and seeds a billion apart share their plan', async t => {
-  const plans = Array.from({ length: 200 }, (_, seed) => describeSeed({ seed }))
-  const count = (text: string): number => plans.filter(plan => plan.includes(text)).length
-  t.ok(count('freezes') > 50 && count('freezes') < 110, `${count('freezes')} with freezes`)
-  t.ok(count('without a lease') > 5 && count('without a lease') < 40, `${count('without a lease')} without a lease`)
-  t.equal(describeSeed({ seed: 7 + 3 * planSeeds }), plans[7])
-})
+t.test(
+  'seeds draw freezes, or else sometimes raw reads by lease, and seeds a billion apart share their plan',
+  async t => {
+    const plans = Array.from({ length: 200 }, (_, seed) => describeSeed({ seed }))
+    const count = (text: string): number => plans.filter(plan => plan.includes(text)).length
+    t.ok(count('freezes') > 50 && count('freezes') < 110, `${count('freezes')} with freezes`)
+    const leased = plans.filter(plan => plan.includes('raw reads by lease'))
+    t.ok(leased.length > 15 && leased.length < 50, `${leased.length} with the lease`)
+    t.notMatch(leased.join(), 'freezes')
+    t.equal(describeSeed({ seed: 7 + 3 * planSeeds }), plans[7])
+  },
+)

@@ -49,8 +49,8 @@ for (const config of bothLeases) {
     stores.replaceLeader()
     t.strictSame(
       [before, tsMax, stores.now()].map(ts => stores.readAtOldLeader(ts)),
-      ['old', 'old', 'waits'],
-      'only an older snapshot, and a read without a timestamp, use the lease',
+      ['old', 'waits', 'waits'],
+      'only an older snapshot uses the lease',
     )
   })
 
@@ -169,7 +169,7 @@ t.test('the old leader admits no push-down, and resolves no timestamp for a watc
   stores.txnsOf(stores.on(1)).openRanges({ context, at: readOf(stores.now()).at, ranges: [] }, outcomes)
   stores.run(20)
   t.strictSame(seen, [], 'push-down and exports')
-  t.equal(stores.readAtOldLeader(tsMax), 'old', 'its clock still gives it a lease')
+  t.equal(stores.readAtOldLeader(after), 'old', 'its clock still gives it a lease')
 })
 
 const atNewLeader: Record<string, Request> = {
@@ -241,10 +241,7 @@ t.test("the horizon of a round ends with its voters, because commits renew only 
   stores.cluster.keeps = ({ message }) => message.type === MessageType.Heartbeat
   t.equal(stores.readAtOldLeader(ts), 'old')
   t.ok(stores.remove(4, 100))
-  t.strictSame(
-    [tsMax, ts].map(one => stores.readAtOldLeader(one)),
-    ['old', 'waits'],
-  )
+  t.strictSame([stores.on(1).store!.leasedRegions().length, stores.readAtOldLeader(ts)], [1, 'waits'])
 })
 
 t.test('a replica that a split replaces keeps its horizon', async t => {
@@ -415,19 +412,3 @@ t.test('a distant PD adds no round to the reads of a leader', async t => {
   }
   t.equal(stores.figure('store_index_reads_total') - before, 0)
 })
-
-for (const config of bothLeases) {
-  t.test(`with a lease of 1 ms, reads without a timestamp are safe too: ${JSON.stringify(config)}`, async t => {
-    const stores = new PausedStores(3, { ...config, leaseMs: 1 })
-    const { cluster } = stores
-    cluster.latencyMs = () => 0.05
-    const hasLease = (): boolean => stores.on(1).store!.leasedRegions().length > 0
-    stores.ask('KvGet', readOf(tsMax))
-    // The pause may begin after any event.
-    const untilMs = cluster.world.nowMs + 500
-    while (!hasLease() && cluster.world.step(untilMs)) continue
-    stores.replaceLeader()
-    const raw = cluster.get(stores.on(1), 'raw')
-    t.strictSame([stores.readAtOldLeader(tsMax), raw], ['waits', {}])
-  })
-}

@@ -257,6 +257,7 @@ const sentences: Readonly<Record<string, string>> = {
     'Estimated size of expired rows not yet deleted in regions led by this store, as of the last check.',
   store_expired_bytes_swept_total: 'Estimated size of the expired rows that this store deleted as leader.',
   store_expired_rows_swept_total: 'Expired rows that this store deleted as leader.',
+  store_round_reads_total: 'Reads without a timestamp that a round of heartbeats between stores confirmed.',
   store_lease_reads_total: 'Reads served under the leader lease, without contacting a quorum.',
   store_pin_oldest_seconds: 'Age of the oldest engine snapshot that a reader has pinned.',
   gc_safe_point_seconds: 'GC safe point, in Unix seconds of PD time. Requests with an older timestamp are rejected.',

@@ -46,7 +46,7 @@ function drawStoreTimings({ store, ticksMs }: ClusterPlan, random: SimRandom): S
     heartbeatTicks: random.pick([1, 2, 2, 3])!,
     electionTicksMin: random.pick([8, 10, 10, electionTicksMax])!,
     leaseTicks,
-    leaseMs: store.leaseMs === 1 ? 1 : Math.floor((leaseTicks - 1) * tickMs * random.pick([0.4, 0.9, 0.9])!),
+    leaseMs: Math.floor((leaseTicks - 1) * tickMs * random.pick([0.4, 0.9, 0.9])!),
   }
   assert(validateStoreConfig(config).length === 0, 'the drawn settings are valid')
   return config

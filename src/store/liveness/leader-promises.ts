@@ -1,5 +1,5 @@
 import { assert } from '../../common/assert.js'
-import { haveMajority, isJoint } from '../../common/cluster/region.js'
+import { haveMajority, isJoint, votes } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { logIndex } from '../../common/ids.js'
 import type { PeerId, RegionId, StoreId, Term } from '../../common/ids.js'
@@ -44,6 +44,8 @@ export class LeaderPromises {
   readonly #term: Term
   #members: readonly PeerRef[] = []
   #promises: readonly FollowerPromise[] = []
+  /** Those of the voters. */
+  #voting: readonly FollowerPromise[] = noPromises
   #isQuiet = false
   /** The last log index when the leader was last found to have no work. */
   #quietIndex = 0
@@ -100,6 +102,25 @@ export class LeaderPromises {
     for (const { follower, status, support } of this.#promises)
       if (follower === id && status === 'granted' && this.#readMs < support.horizonMs) return support.untilMs
     return -Infinity
+  }
+
+  /** The last heartbeat of this store to which, or to a later one, the stores of a quorum of promises have responded. */
+  get confirmedSequence(): number {
+    return this.isCurrent ? this.#leader.node.quorumValue(this.#responses) : 0
+  }
+
+  readonly #responses = {
+    ackedIndex: (id: number): number => {
+      if (id === this.#leader.node.id) return Infinity
+      for (const { follower, status, support } of this.#promises)
+        if (follower === id) return status === 'granted' ? support.respondedSequence : 0
+      return 0
+    },
+  }
+
+  /** Requests a heartbeat to the store of each voter that has promised. */
+  requestRound(): void {
+    for (const { status, support } of this.#voting) if (status === 'granted') support.requestRound()
   }
 
   /** Call it before each tick. It requests the missing promises. @returns whether the leader skips the tick */
@@ -198,6 +219,7 @@ export class LeaderPromises {
           },
       )
     for (const promise of this.#promises) promise.support.add(promise)
+    this.#voting = this.#promises.filter(({ follower }) => members.some(one => one.peerId === follower && votes(one)))
   }
 
   /**
@@ -271,7 +293,7 @@ export class LeaderPromises {
   /** Ends the lease, and releases the followers. Call it when the replica has stopped leading this term. */
   release(): void {
     for (const promise of this.#promises) promise.support.release(promise)
-    this.#promises = []
+    this.#promises = this.#voting = noPromises
     this.#isReleased = true
   }
 }

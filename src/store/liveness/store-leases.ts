@@ -7,8 +7,9 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { LeaderPromises } from './leader-promises.js'
 import type { PairTiming } from './lease-timing.js'
+import { StoreRounds } from './store-rounds.js'
 import { SupportGiven } from './support-given.js'
-import { SupportReceived } from './support-received.js'
+import { roundSpacingMs, SupportReceived } from './support-received.js'
 import { TickRation } from './tick-ration.js'
 import { WakeQueue } from './wake-queue.js'
 
@@ -19,7 +20,9 @@ type Shared = Pick<
   | 'deps'
   | 'disks'
   | 'env'
+  | 'guarded'
   | 'horizons'
+  | 'later'
   | 'neighbours'
   | 'peers'
   | 'timetable'
@@ -33,6 +36,7 @@ type Shared = Pick<
  *   leader ── LeaderPromises ── SupportReceived ── heartbeat, notices ──► SupportGiven ── follower
  *                                               ◄── epoch, refusals ───
  *
+ * Reads without a timestamp cause further heartbeats, whose responses confirm them (store-rounds.ts).
  * The setting controls only this store's leaders. A store always gives support, so the stores need not agree on it.
  */
 export class StoreLeases {
@@ -41,6 +45,9 @@ export class StoreLeases {
   readonly #received = new Map<StoreId, SupportReceived>()
   readonly #given = new Map<StoreId, SupportGiven>()
   readonly #wakes: WakeQueue
+  readonly #rounds = new StoreRounds()
+  #isRoundScheduled = false
+  #hasRoundTimer = false
   /** Leaders with requests do not wait behind those that only have a lagging follower. */
   readonly #rations: Readonly<Record<'working' | 'replicating', TickRation>>
 
@@ -70,6 +77,7 @@ export class StoreLeases {
 
   /** Call it after the replicas' ticks. @returns whether it needs another tick */
   tick(): boolean {
+    if (!this.#rounds.isEmpty) this.#shared.env.defer(this.#reviewReads)
     this.#rations.working.next()
     this.#rations.replicating.next()
     if (this.#received.size === 0 && this.#given.size === 0 && this.#wakes.isEmpty) return false
@@ -89,7 +97,8 @@ export class StoreLeases {
       const recheck = (id: RegionId): void => this.#wakes.add(id)
       const checkQuorum = (id: RegionId): void => this.#checkQuorum(id)
       const { env, horizons } = this.#shared
-      support = new SupportReceived({ ...this.#timingOf(storeId), env, horizons, recheck, checkQuorum })
+      const { nextSequence } = this.#rounds
+      support = new SupportReceived({ ...this.#timingOf(storeId), env, horizons, nextSequence, recheck, checkQuorum })
       this.#received.set(storeId, support)
     }
     return support
@@ -108,6 +117,57 @@ export class StoreLeases {
     return { timing, ticks: timetable.ticks, rttMs: () => neighbours.rttMs(storeId) }
   }
 
+  // --- reads --------------------------------------------------------------------------------------------------------
+
+  /**
+   * Confirms that no later leader had been elected before this call. Call it only before `roundsUntilMs(leader)`.
+   * @param resume  runs in a later event-loop iteration, with false if the caller must use ReadIndex instead
+   */
+  confirm(leader: Peer, resume: (isConfirmed: boolean) => void): void {
+    const { region, promises } = leader
+    assert(region !== undefined && promises !== undefined, 'only a leader with promises starts a round')
+    this.#rounds.add({ peer: leader, region, promises, resume })
+    promises.requestRound()
+    this.#scheduleRound()
+  }
+
+  abandonReads(): void {
+    this.#rounds.abandon()
+  }
+
+  readonly #reviewReads = (): void => {
+    this.#shared.guarded(() => this.#rounds.settle(this.#shared.env.clock.monotonicMs()))
+  }
+
+  #scheduleRound(): void {
+    if (this.#isRoundScheduled) return
+    this.#isRoundScheduled = true
+    this.#shared.env.defer(this.#runRound)
+  }
+
+  readonly #runRound = (): void => {
+    this.#isRoundScheduled = false
+    this.#shared.guarded(this.#sendRound)
+  }
+
+  /** Sends at most one heartbeat to each store, for all reads of all regions. */
+  readonly #sendRound = (): void => {
+    if (this.#rounds.isEmpty) return
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    let isPostponed = false
+    for (const [storeId, support] of this.#received) {
+      const heartbeat = support.round(nowMs)
+      if (heartbeat !== undefined) this.#send(storeId, heartbeat)
+      isPostponed ||= support.isRoundDue
+    }
+    if (!isPostponed || this.#hasRoundTimer) return
+    this.#hasRoundTimer = true
+    this.#shared.later(roundSpacingMs, () => {
+      this.#hasRoundTimer = false
+      this.#sendRound()
+    })
+  }
+
   // --- messages -----------------------------------------------------------------------------------------------------
 
   /** @returns false if the envelope is malformed, and has no effect */
@@ -123,9 +183,13 @@ export class StoreLeases {
   #onResponse({ from: { storeId }, message }: RaftEnvelope, response: LeaseResponse): void {
     const { disks } = this.#shared
     const support = this.#received.get(storeId)
+    const before = support?.respondedSequence
     if (support?.onResponse(response) !== true) return
     disks.onMessage(storeId, message)
     support.onDiskState(disks.reportOf(storeId))
+    if (this.#rounds.isEmpty) return
+    if (support.isRoundDue) this.#scheduleRound()
+    this.#rounds.settle(support.respondedAtMs, before, response.sequence)
   }
 
   #onHeartbeat(storeId: StoreId, heartbeat: LeaseHeartbeat): void {

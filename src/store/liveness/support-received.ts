@@ -13,6 +13,9 @@ const batchesMax = 4
 /** Raft's quorum check also takes up to two election timeouts. With one, a sudden long round trip would depose every leader at once. */
 const contactTimeouts = 2
 
+/** While a heartbeat awaits its response, the next round waits this long. Nearby stores respond sooner, so more reads share a round. */
+export const roundSpacingMs = 1
+
 /** A leader's record of one follower's promise. Once released it is never used again, so a late response cannot revive it. */
 export interface FollowerPromise {
   readonly leader: {
@@ -42,6 +45,8 @@ interface Batch {
 interface Ports extends PairTiming {
   readonly env: Pick<Env, 'clock' | 'random'>
   readonly horizons: Pick<HorizonSource, 'offerMs'>
+  /** Numbers the heartbeats of this store to all others. */
+  readonly nextSequence: () => number
   /** The leader of this region must check whether it may stay quiet. */
   readonly recheck: (id: RegionId) => void
   /** The leader of this region has no quorum of promises any more. */
@@ -67,6 +72,9 @@ export class SupportReceived {
   #epoch = 0
   #leaseMs: number
   #sentClockTick = -Infinity
+  #sentAtMs = -Infinity
+  /** Whether a read that needs this store has arrived since the last heartbeat. */
+  #isRoundDue = false
   #respondedTick = 0
   #respondedAtMs = -Infinity
   /** `ticks.missed` at the last response. */
@@ -84,6 +92,13 @@ export class SupportReceived {
   /** Whether the store has responded within two election timeouts. */
   get isInContact(): boolean {
     return this.#epoch !== 0
+  }
+  /** The last heartbeat to which the store has responded. While a promise is granted, that response was of its epoch. */
+  get respondedSequence(): number {
+    return this.#respondedSequence
+  }
+  get isRoundDue(): boolean {
+    return this.#isRoundDue
   }
   get respondedAtMs(): number {
     return this.#respondedAtMs
@@ -130,7 +145,7 @@ export class SupportReceived {
 
   /** @returns the heartbeat to send in this tick, if one is due or there are notices */
   tick(): LeaseHeartbeat | undefined {
-    const { ticks, timing, env, horizons } = this.#ports
+    const { ticks, env } = this.#ports
     if (
       this.isInContact &&
       silentTicks(this.#ports, this.#respondedTick) >= contactTimeouts * timeoutTicks(this.#ports)
@@ -141,11 +156,30 @@ export class SupportReceived {
     const isDue = clockTick + ticks.lag >= this.#sentClockTick + intervalTicks(this.#ports, this.#leaseMs)
     if (!hasNotices && !isDue) return undefined
     this.#sentClockTick = clockTick
-    this.#sequence++
+    return this.#heartbeat(env.clock.monotonicMs(), hasNotices)
+  }
+
+  requestRound(): void {
+    this.#isRoundDue = true
+  }
+
+  /** @returns the heartbeat for the reads that have arrived since the last one, unless it must wait */
+  round(nowMs: number): LeaseHeartbeat | undefined {
+    // A store that has let its support expire gets only the regular heartbeats.
+    if (nowMs >= this.#untilMs) this.#isRoundDue = false
+    const mustWait = this.#respondedSequence < this.#sequence && nowMs < this.#sentAtMs + roundSpacingMs
+    return this.#isRoundDue && !mustWait ? this.#heartbeat(nowMs, false) : undefined
+  }
+
+  #heartbeat(nowMs: number, hasNotices: boolean): LeaseHeartbeat {
+    const { timing, horizons, nextSequence } = this.#ports
+    this.#sequence = nextSequence()
+    this.#sentAtMs = nowMs
+    this.#isRoundDue = false
     return {
       session: this.#session,
       sequence: this.#sequence,
-      sentMs: Math.floor(env.clock.monotonicMs() - this.#sessionStartMs),
+      sentMs: Math.floor(nowMs - this.#sessionStartMs),
       epoch: this.#epoch,
       horizonMs: Math.max(1, horizons.offerMs()),
       electionMs: Math.floor(timing.electionTicks * timing.tickMs),
@@ -181,6 +215,7 @@ export class SupportReceived {
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
     assert(this.#untilMs <= this.#respondedAtMs + timing.leaseMs, 'no response gives support for longer than the lease')
     this.#horizonMs = horizonMs
+    if (refused.length === 0 && this.#inFlight.length === 0) return true
     const refusals = new Set(refused)
     for (const batch of this.#inFlight) {
       if (batch.sequence < sequence) this.#resend(batch)

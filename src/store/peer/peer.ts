@@ -611,14 +611,20 @@ export class Peer extends PeerStatus implements Locality {
     return this.isLeader ? this.node.horizonMs : 0
   }
 
-  /**
-   * Whether this leader may serve a linearizable read from its engine without a ReadIndex round.
-   * @param readMs  the time of the read's timestamp, if it has one
-   */
-  canReadLocally(readMs?: number): boolean {
+  /** Whether this peer leads, and its engine has every acknowledged write of the region unless a later leader exists. */
+  get hasCurrentRows(): boolean {
     if (!this.isLeader || this.#state === undefined || this.isMerging) return false
     if (this.#state.visibleTerm !== this.node.term) return false
     if (this.#state.visibleIndex < Math.max(this.#shapeIndex, this.#grownIndex)) return false
+    return true
+  }
+
+  /**
+   * Whether this leader has a lease, by its own clock, under which it may read from its engine.
+   * @param readMs  the time of the read's timestamp, if it has one
+   */
+  canReadLocally(readMs?: number): boolean {
+    if (!this.hasCurrentRows) return false
     return this.driver.leadsAlone(this.#hasStoreLease(readMs) || this.isSoleVoter, readMs)
   }
 

@@ -87,23 +87,34 @@ export class TxnReads {
   get({ context, at, keys: requested }: Requests['KvGet'], respond: Respond<'KvGet'>): void {
     const refusal = checkKeys(requested)
     if (refusal !== undefined) return respond(err(refusal))
+    if (at.ts === tsMax) {
+      return this.#store.readPoint(context, engineRangeOf(requested), {
+        serve: (view, done) => this.#getFrom(view, at, requested, done),
+        bytesOf: ({ rows }) => rows.bytes.length,
+        respond,
+      })
+    }
     this.#store.readAt(context, engineRangeOf(requested), timesOf(at), viewed => {
       if (!viewed.ok) return respond(viewed)
-      const tooOld = this.tooOld(at)
-      if (tooOld !== undefined) return respond(tooOld)
-      let keys = requested
-      const blocked = this.#arrive(at, reader => {
-        const engineKeys = requested.map(encodeBytes)
-        // Return only the keys before the first memory lock, because a key without a row or an error counts as absent.
-        const free = engineKeys.findIndex(key => this.#concurrency.blocking(reader, key) !== undefined)
-        if (free > 0) keys = requested.slice(0, free)
-        return free === 0 ? this.#concurrency.blocking(reader, engineKeys[0]!)! : []
-      })
-      if (blocked.length > 0) {
-        return respond(ok(extend(nothingRead, { errors: blocked, keysRead: 1 })))
-      }
-      this.serveGet(viewed.value, at, keys, respond)
+      this.#getFrom(viewed.value, at, requested, respond)
     })
+  }
+
+  #getFrom(view: RegionView, at: ReadAt, requested: readonly Uint8Array[], respond: Respond<'KvGet'>): void {
+    const tooOld = this.tooOld(at)
+    if (tooOld !== undefined) return respond(tooOld)
+    let keys = requested
+    const blocked = this.#arrive(at, reader => {
+      const engineKeys = requested.map(encodeBytes)
+      // Return only the keys before the first memory lock, because a key without a row or an error counts as absent.
+      const free = engineKeys.findIndex(key => this.#concurrency.blocking(reader, key) !== undefined)
+      if (free > 0) keys = requested.slice(0, free)
+      return free === 0 ? this.#concurrency.blocking(reader, engineKeys[0]!)! : []
+    })
+    if (blocked.length > 0) {
+      return respond(ok(extend(nothingRead, { errors: blocked, keysRead: 1 })))
+    }
+    this.serveGet(view, at, keys, respond)
   }
 
   /** Reads the keys of an admitted get. It measures the time, which TiDB charges to a resource group, without the wait for a thread. */
@@ -170,8 +181,7 @@ export class TxnReads {
 
   /** Serves KvReadIndex: returns the index that a follower must apply before it serves these reads. */
   readIndex({ context, reads }: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
-    const ts = reads.reduce((latest, { at }) => laterTs(latest, timesOf(at).ts ?? tsZero), tsZero)
-    this.#store.readAt(context, wholeRegion, ts === tsZero ? {} : { ts }, viewed => {
+    this.#store.readAt(context, wholeRegion, timesOfAll(reads), viewed => {
       if (!viewed.ok) return respond(viewed)
       const blocked = reads
         .map((read, at) => ({ at, errors: this.#blockedFor(read, viewed.value.region) }))
@@ -316,9 +326,16 @@ export class TxnReads {
   }
 }
 
-/** A read of the latest version relies on the lease's clock. RcCheckTs reports the versions above its timestamp, so it needs them all. */
+/** A read of the latest version has no timestamp. RcCheckTs reports the versions above its timestamp, so it needs them all. */
 const timesOf = ({ ts, isolation }: ReadAt): ReadTimes =>
   ts === tsMax ? {} : isolation === 'RcCheckTs' ? confirmedRead : { ts }
+
+/** The times that suit all reads of a query. No timestamp covers a read of the latest version, so it is confirmed with the others. */
+function timesOfAll(reads: readonly ReplicaRead[]): ReadTimes {
+  const ts = reads.reduce((latest, { at }) => laterTs(latest, timesOf(at).ts ?? tsZero), tsZero)
+  if (ts === tsZero) return {}
+  return reads.some(({ at }) => at.ts === tsMax) ? confirmedRead : { ts }
+}
 
 /** The engine key range that covers the keys. Encoding preserves order, so only the smallest and the largest key are encoded. */
 function engineRangeOf(keys: readonly Uint8Array[]): RequestRange {

@@ -73,11 +73,11 @@ const claimOf = ({ host, info }: { readonly host: StoreMachine; readonly info: P
 })
 
 /**
- * A store cannot know that its clock stood still, so it keeps what was left of its leases. A lease of 1 ms is none.
+ * A store cannot know that its clock stood still, so it keeps what was left of its leases.
  * @returns when the freeze began that a lease may have lasted through
  */
 export const frozenLeaseSince = ({ clock }: SimNode, leaseMs: number): number | undefined =>
-  leaseMs > 1 ? clock.firstStopWithin(leaseMs) : undefined
+  clock.firstStopWithin(leaseMs)
 
 /** Derives the configuration from the peer roles independently of the store's own conversion. */
 function confOf(info: PeerInfo): ConfState {

@@ -19,9 +19,9 @@ import type { Scene } from '../scene.js'
 import type { StoreHost } from '../store-host.js'
 import type { Transactions } from '../transactions.js'
 
-/** The share of the seeds that have freezes, and the share of those whose stores have a lease of 1 ms. */
+/** The share of the seeds that have freezes, and the share of the others whose stores serve raw reads from the lease. */
 const freezesShare = 0.4
-const noLeaseShare = 0.25
+const leaseReadsShare = 0.25
 /** The time in which the counter's clients fill their caches before a freeze. */
 const warmUpMs = 300
 const recoveryMs = 1_500
@@ -30,10 +30,10 @@ const recoveryMs = 1_500
 const kinds = ['store', 'host', 'pd', 'pd+host', 'clients', 'servers'] as const
 type Kind = (typeof kinds)[number]
 
+/** `raftstore.confirm-reads-by = lease` is safe only without freezes. */
 export function withFreezes(plan: ClusterPlan, random: SimRandom): ClusterPlan {
-  if (!random.chance(freezesShare)) return plan
-  const freezeMs = random.pick([2_000, 8_000])!
-  return { ...plan, freezeMs, ...(random.chance(noLeaseShare) && { store: { ...plan.store, leaseMs: 1 } }) }
+  if (random.chance(freezesShare)) return { ...plan, freezeMs: random.pick([2_000, 8_000])! }
+  return random.chance(leaseReadsShare) ? { ...plan, store: { ...plan.store, readsByLease: true } } : plan
 }
 
 /** `leadership.confirm-by = lease` is safe while no clock stands still. */
@@ -44,7 +44,7 @@ export const describePdLease = ({ pd }: ClusterPlan): string =>
   pd.confirmBy === 'lease' ? '; PD confirms timestamps by lease' : ''
 
 export const describeFreezes = ({ freezeMs, store }: ClusterPlan): string =>
-  freezeMs === undefined ? '' : `; freezes/${freezeMs}ms${store.leaseMs === 1 ? ' without a lease' : ''}`
+  freezeMs !== undefined ? `; freezes/${freezeMs}ms` : store.readsByLease ? '; raw reads by lease' : ''
 
 interface FreezeScene extends Scene {
   readonly storeHosts: readonly StoreHost[]
