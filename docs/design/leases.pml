@@ -7,6 +7,8 @@
  * Any enabled step may come next, so a store may pause for any time. Receiving does not consume a message, so each
  * may arrive late, out of order, repeatedly or never. Support and guards last for one tick.
  *
+ * A read without a timestamp (pauses.md) ignores A's clock, so its claim also holds if that clock stands still.
+ *
  * Each BUG_ macro breaks one rule, and must make an assertion fail.
  */
 #define HEARTBEATS 4 /* enough to learn the epoch, request a promise, release it, and request it again */
@@ -50,12 +52,26 @@ bool isPromised;
 bool hasLaterTerm;
 
 bool isRivalElected;
+#define NO_READ 255
+byte readAfter = NO_READ; /* A's last heartbeat before a read that arrived after the rival's election */
 hidden byte at;
 
 #ifdef BUG_LEASE_KEPT_IN_TRANSFER
 #define hasLease (isGranted && isSupported)
 #else
 #define hasLease (isGranted && isSupported && !timeoutNowSent)
+#endif
+#ifdef BUG_READ_IN_TRANSFER
+#define startsRound true
+#else
+#define startsRound (!timeoutNowSent)
+#endif
+#if defined(BUG_EARLIER_HEARTBEAT_CONFIRMS)
+#define isConfirmed (isGranted && respondedSequence >= readAfter)
+#elif defined(BUG_RESPONSE_CONFIRMS_WITHOUT_PROMISE)
+#define isConfirmed (respondedSequence > readAfter)
+#else
+#define isConfirmed (isGranted && respondedSequence > readAfter)
 #endif
 #define owesNotice (isDue || sent[1].isInFlight || sent[2].isInFlight || sent[3].isInFlight || sent[4].isInFlight)
 
@@ -209,8 +225,15 @@ active proctype region() {
   :: d_step { isRivalElected -> isPromised = false }
 
   /* Safety. */
+#ifndef ONLY_READS
   :: d_step { hasLease -> assert(!isRivalElected) }
+#endif
 #ifndef ONLY_SAFETY
+  /* No round confirms a read that arrives after the election. */
+  :: d_step { readAfter == NO_READ && isRivalElected && isGranted && startsRound -> readAfter = sequence }
+  :: d_step { readAfter != NO_READ -> assert(!isConfirmed) }
+#endif
+#if !defined(ONLY_SAFETY) && !defined(ONLY_READS)
   /* Liveness: A's heartbeats extend an unwanted promise only while A is still trying to release it. */
   :: d_step { !wantsPromise && !owesNotice && knownSession == session -> assert(!isPromised) }
 #endif

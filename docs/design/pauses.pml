@@ -1,5 +1,5 @@
 /*
- * A spin model of the horizons of leases. pauses.md describes the protocol and numbers its rules.
+ * A spin model of the horizons of leases, and of reads without a timestamp. pauses.md describes the protocol and numbers its rules.
  *
  * Node A leads term 2, and is the worst case: its clock has stopped, so its lease never expires, and it receives every
  * response that extends the lease, however late, but no message that would end it. No other clock matters either, so
@@ -340,6 +340,28 @@ inline applyOnA() {
 #define serves(ts) (hasLease && ts <= pdTime && ts < leaseHorizon) /* rule 2 */
 #endif
 
+/*
+ * Reads without a timestamp. A node can confirm one while it may still follow A, or while its store is in the epoch of a promise that A
+ * counts. Neither returns once it has ended, so a quorum that confirms a read could have done so when the read arrived.
+ */
+#if defined(BUG_READ_FROM_LEASE)
+#define mayConfirm(n) (acknowledged[n] != 0)
+#else
+#define mayConfirm(n) (term[n] <= A_TERM || epochHorizon[n] != 0)
+#endif
+#define confirmer(n) ((n < NODES && mayConfirm(n % NODES)) << n)
+#ifdef BUG_ONE_RESPONSE_CONFIRMS
+#define confirms(set) ((set) != 0)
+#else
+#define confirms(set) isQuorum((set) | 1 << A, applied[A])
+#endif
+#define isReplaced (floor[3] != NONE || floor[4] != NONE)
+
+inline checkRead() {
+  members = confirmer(1) | confirmer(2) | confirmer(3) | confirmer(4);
+  assert(!confirms(members))
+}
+
 #define round(n, offer) \
   :: d_step { mayOffer(offer) && term[n] <= A_TERM -> receiveReadIndexRound(n, offer) }
 #define heartbeat(n, offer) \
@@ -413,6 +435,11 @@ end: /* a scenario may run out of terms */
   :: d_step { timeoutNowSent = true }
 #endif
   /* The claim. A may pause at any point, so a read that precedes a successor's commit could also follow it. */
+#ifndef ONLY_READS
   :: d_step { lowestCommit != NONE -> assert(!serves(lowestCommit)) }
+#endif
+#ifndef ONLY_HORIZONS
+  :: d_step { isReplaced && hasLease -> checkRead() }
+#endif
   od
 }

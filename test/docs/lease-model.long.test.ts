@@ -50,6 +50,16 @@ const pauseBugs = {
   ],
 }
 
+/** The bugs in the confirmation of reads without a timestamp, each with its model and scenario. */
+const readBugs = [
+  ['leases.pml', 'BUG_EARLIER_HEARTBEAT_CONFIRMS'],
+  ['leases.pml', 'BUG_RESPONSE_CONFIRMS_WITHOUT_PROMISE'],
+  ['leases.pml', 'BUG_READ_IN_TRANSFER'],
+  ['leases.pml', 'BUG_EPOCH_REUSED'],
+  ['pauses.pml', 'BUG_READ_FROM_LEASE', 'THREE_VOTERS'],
+  ['pauses.pml', 'BUG_ONE_RESPONSE_CONFIRMS', 'FIVE_VOTERS'],
+] as const
+
 /** Generates, compiles and runs spin's verifier. @returns its report */
 function verify(model: string, macros: readonly string[]): string {
   // The searches of pauses.pml are so short that optimizing would cost more than it saves.
@@ -84,12 +94,18 @@ for (const [bug, violation] of Object.entries(leaseBugs)) {
 }
 
 for (const [scenario, bugs] of Object.entries(pauseBugs)) {
-  testHolds(`no state of pauses.pml with ${scenario} violates the assertion`, 'pauses.pml', [scenario])
+  testHolds(`no state of pauses.pml with ${scenario} violates an assertion`, 'pauses.pml', [scenario])
   for (const bug of bugs) {
     t.test(`pauses.pml with ${scenario} detects ${bug}`, { skip }, async t => {
-      t.match(verify('pauses.pml', [scenario, bug]), /assertion violated/)
+      t.match(verify('pauses.pml', [scenario, bug, 'ONLY_HORIZONS']), /assertion violated/)
     })
   }
+}
+
+for (const [model, ...macros] of readBugs) {
+  t.test(`${model} detects a stale read with ${macros[0]}`, { skip }, async t => {
+    t.match(verify(model, [...macros, 'ONLY_READS']), /assertion violated/)
+  })
 }
 
 testHolds('comparing clocks fails only because PD can pause too', 'pauses.pml', [
