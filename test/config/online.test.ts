@@ -128,11 +128,12 @@ t.test('saved settings never keep a store from starting', async t => {
 
 t.test('every online key reaches the settings of a running store', async t => {
   // The log and the encryption take their keys from the reload itself. test/e2e/encryption.test.ts covers the latter.
-  for (const { key, kind, min = 0, default: usual } of storeSchema.fields.filter(
+  for (const { key, kind, min = 0, choices, default: usual } of storeSchema.fields.filter(
     field => field.isLive && !/^(log|security\.encryption)\./.test(field.key),
   )) {
     const settings = storeSettings(load({}))
-    const values = load({}).withAll({ [key]: kind === 'boolean' ? !(usual as boolean) : min + 1 })
+    const other = kind === 'boolean' ? !(usual as boolean) : (choices?.find(one => one !== usual) ?? min + 1)
+    const values = load({}).withAll({ [key]: other })
     updateStoreSettings(settings, values)
     t.ok(
       JSON.stringify(settings) === JSON.stringify(storeSettings(values)) &&

@@ -110,7 +110,7 @@ t.test('a transaction waits for a lock, or for the latch of one that writes', t 
   }),
 )
 
-t.test('a read waits until the leader is confirmed, once the support of the other stores has expired', t =>
+t.test('a raw read waits until the leader is confirmed', t =>
   play(t, shape, async cluster => {
     const { raw } = cluster.client()
     await raw.put('k', 'v')
@@ -119,9 +119,8 @@ t.test('a read waits until the leader is confirmed, once the support of the othe
     void cluster.sleep(750).then(() => {
       cluster.links.heal()
     })
-    t.same(await slowDuring(cluster, () => raw.get('k')), [])
-    await cluster.sleep(350)
     t.same(await slowDuring(cluster, () => raw.get('k')), ['RawGet k: confirm'])
+    t.same(await slowDuring(cluster, () => raw.get('k')), [])
   }),
 )
 

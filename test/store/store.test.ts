@@ -283,7 +283,7 @@ t.test('stores that stop together do not pass a region back and forth', t => {
 })
 
 t.test('an isolated leader stops reading from its lease before another can write', t => {
-  const cluster = new StoreCluster(3)
+  const cluster = new StoreCluster(3, 1, { readsByLease: true })
   cluster.bootstrap(3)
   cluster.mustPut('a', 'old')
   const old = cluster.elect()

@@ -77,20 +77,17 @@ export class LeaderReads {
     const peer = found.value
     const proof = this.#arrive(peer, context, range, undefined)
     if (proof !== 'round') return this.#serve(proof, peer, context, range, this.#doneOf(read))
-    const ahead = new ReadAhead(read.respond, read.bytesOf, this.#held)
+    const ahead = new ReadAhead(read.respond, read.bytesOf, this.#held, context.trace)
     this.#leases.confirm(peer, isConfirmed => {
       if (!isConfirmed) ahead.discard()
       else if (this.#release(ahead, read)) return
       this.#afterRound(isConfirmed, peer, context, range, this.#doneOf(read))
     })
-    const { trace } = context
-    trace?.continueAs(Stage.read)
     try {
       read.serve(this.#viewOf(peer, context), ahead.onResult)
     } catch (thrown) {
       ahead.onResult(err(failed(reportException(this.#shared.env, thrown))))
     }
-    if (!ahead.isReading) trace?.enter(Stage.confirm)
   }
 
   /** Lets a confirmed read respond, and contains an exception like `contain`. @returns false if it must run again */

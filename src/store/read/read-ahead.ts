@@ -1,5 +1,7 @@
 import { assert } from '../../common/assert.js'
 import type { ServerError } from '../../common/errors.js'
+import { Stage } from '../../common/metrics/request-trace.js'
+import type { RequestTrace } from '../../common/metrics/request-trace.js'
 import type { Result } from '../../common/result.js'
 
 /** The most bytes of a store's results that wait for their confirmation. A read beyond that runs after its confirmation. */
@@ -24,18 +26,17 @@ export class ReadAhead<T> {
   readonly #respond: Respond<T>
   readonly #bytesOf: (value: T) => number
   readonly #held: HeldBytes
+  readonly #trace: RequestTrace | undefined
   #state: 'reading' | 'held' | 'confirmed' | 'discarded' = 'reading'
   #result: Result<T, ServerError> | undefined
   #bytes = 0
 
-  constructor(respond: Respond<T>, bytesOf: (value: T) => number, held: HeldBytes) {
+  constructor(respond: Respond<T>, bytesOf: (value: T) => number, held: HeldBytes, trace: RequestTrace | undefined) {
     this.#respond = respond
     this.#bytesOf = bytesOf
     this.#held = held
-  }
-
-  get isReading(): boolean {
-    return this.#state === 'reading'
+    this.#trace = trace
+    trace?.continueAs(Stage.read)
   }
 
   readonly onResult: Respond<T> = result => {
@@ -44,6 +45,7 @@ export class ReadAhead<T> {
     const bytes = result.ok ? this.#bytesOf(result.value) : 0
     if (this.#held.bytes + bytes > heldBytesMax) return this.discard()
     this.#state = 'held'
+    this.#trace?.enter(Stage.confirm)
     this.#result = result
     this.#held.bytes += this.#bytes = bytes
   }
@@ -61,6 +63,7 @@ export class ReadAhead<T> {
   discard(): void {
     this.#take()
     this.#state = 'discarded'
+    this.#trace?.enter(Stage.confirm)
   }
 
   #take(): Result<T, ServerError> | undefined {

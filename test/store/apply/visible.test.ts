@@ -28,7 +28,7 @@ const isSwapped = ({ result }: { result?: Result<unknown, ServerError> }): boole
 
 t.test('a write is answered, and read, when the engine has it, not when the engine was given it', t => {
   // The lease must lapse, so that the late read needs a ReadIndex round.
-  const cluster = new StoreCluster(3, 1, { storeLeases: false })
+  const cluster = new StoreCluster(3, 1, { storeLeases: false, readsByLease: true })
   const leader = leaderOf(cluster)
   const before = applied(leader)
   leader.isStalled = true

@@ -64,7 +64,7 @@ t.test('a leader sends heartbeats every five ticks while a stream commits, and e
 })
 
 t.test('on a busy store, the lease renewals of a region that is only read replace its heartbeats', async t => {
-  const stores = new Streaming(3, withHeartbeats)
+  const stores = new Streaming(3, { ...withHeartbeats, readsByLease: true })
   stores.mustPut('k', 'v')
   const leader = stores.leader()!
   const [term, region] = [stores.term(leader), stores.region()]
