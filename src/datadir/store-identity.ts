@@ -43,6 +43,10 @@ interface IdentityFile {
   readonly pdAddresses?: readonly string[]
   /** Only in the record: the key view that the cluster has recorded for its standard ports. */
   readonly standardView?: KeyView | undefined
+  /** Only in the record: how the store found out, while it ran, that it is an earlier copy of itself. */
+  readonly revertEvidence?: string | undefined
+  /** Only in the record: the last incarnation that was started with `--accept-data-loss`. */
+  readonly lossAcceptedBy?: number | undefined
 }
 
 const storeRecord = regionId(0)
@@ -138,8 +142,9 @@ export class IdentityKeeper {
       ...(bootstrap && { bootstrap }),
     }
     await this.#writeMark(file)
-    const { lives, pdGeneration, standardView } = this.#readRecord() ?? {}
-    await this.#writeRecord({ ...file, ...(lives && { lives }), ...(pdGeneration && { pdGeneration }), standardView })
+    const { lives, pdGeneration, standardView, revertEvidence, lossAcceptedBy } = this.#readRecord() ?? {}
+    const kept = { ...(lives && { lives }), ...(pdGeneration && { pdGeneration }), standardView }
+    await this.#writeRecord({ ...file, ...kept, revertEvidence, lossAcceptedBy })
     this.#write(file)
   }
 
@@ -147,20 +152,42 @@ export class IdentityKeeper {
    * Starts a new incarnation, and persists it with the earlier ones that PD may know before PD hears of it. Two copies of a
    * folder get different incarnations. PD accepts one, and then refuses the other copy, which does not know that one. So each
    * incarnation that PD accepts is higher than the last, and other nodes can tell which of two is newer without PD.
+   * @param abandoned  set if the operator gives up all that this folder lacks: the newest incarnation that other nodes have seen, or 0
    */
-  async beginIncarnation(random: Random): Promise<StoreIncarnation> {
-    const previous = this.#readRecord()?.lives ?? []
+  async beginIncarnation(random: Random, abandoned?: number): Promise<StoreIncarnation> {
+    const record = this.#readRecord()!
+    const own = record.lives ?? []
+    const previous = abandoned === undefined || abandoned === 0 || own.includes(abandoned) ? own : [...own, abandoned]
     const incarnation = nextIncarnation(previous, random)
     const [known, ...tried] = previous
-    await this.#writeIncarnations(
-      known === undefined ? [incarnation] : [known, ...tried.slice(1 - incarnationsMax), incarnation],
-    )
+    await this.#writeRecord({
+      ...record,
+      lives: known === undefined ? [incarnation] : [known, ...tried.slice(1 - incarnationsMax), incarnation],
+      ...(abandoned !== undefined && { lossAcceptedBy: incarnation, revertEvidence: undefined }),
+    })
     return { incarnation, previous }
+  }
+
+  /** The highest incarnation that this folder has begun; 0 for none. */
+  get lastIncarnation(): number {
+    return Math.max(0, ...(this.#readRecord()?.lives ?? []))
+  }
+  /** What other nodes remember of incarnations below this one no longer counts. */
+  get lossAcceptedBy(): number {
+    return this.#readRecord()?.lossAcceptedBy ?? 0
+  }
+  get revertEvidence(): string | undefined {
+    return this.#readRecord()?.revertEvidence
+  }
+
+  /** Keeps the store from starting again until the loss is accepted. */
+  async recordRevert(revertEvidence: string): Promise<void> {
+    await this.#writeRecord({ ...this.#readRecord()!, revertEvidence })
   }
 
   /** Records that PD has accepted this incarnation. */
   async confirmIncarnation(incarnation: number): Promise<void> {
-    await this.#writeIncarnations([incarnation])
+    await this.#writeRecord({ ...this.#readRecord()!, lives: [incarnation] })
   }
 
   /** The last incarnation that PD certainly accepted. */
@@ -197,10 +224,6 @@ export class IdentityKeeper {
     const record = this.#readRecord()
     if (record !== undefined && standardView !== record.standardView)
       await this.#writeRecord({ ...record, standardView })
-  }
-
-  async #writeIncarnations(lives: readonly number[]): Promise<void> {
-    await this.#writeRecord({ ...this.#readRecord()!, lives })
   }
 
   async #writeRecord(record: IdentityFile): Promise<void> {

@@ -477,6 +477,8 @@ export const LogStateKind = {
   VoteGuard: 9,
   Registry: 10,
   RegistryTail: 11,
+  SyncCount: 12,
+  Witnessed: 13,
 } as const
 export type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind]
 

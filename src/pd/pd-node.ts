@@ -31,6 +31,7 @@ import { memberFindingsOf } from './member-node.js'
 import type { LeaderProof, MemberNode } from './member-node.js'
 import { recordChanges } from './member-settings.js'
 import { PdServer } from './pd-server.js'
+import { StoreWitness } from './store-witness.js'
 import type { PdOrigin } from './pd-server.js'
 import { memberRef, RaftGroup } from './group/raft-group.js'
 import type { Machine } from './group/group-ports.js'
@@ -127,6 +128,7 @@ export class PdNode implements MemberNode, RegistrySource {
   #isStopped = false
   /** Serves all PD requests. Pass `server.handlers` to a listener. */
   readonly server: PdServer
+  readonly #witness: StoreWitness
 
   constructor(deps: PdDependencies) {
     this.#deps = deps
@@ -192,7 +194,9 @@ export class PdNode implements MemberNode, RegistrySource {
     this.regions = new RegionFollower(deps.env.clock)
     this.heat = new HeatFollower(deps.env)
     this.#memberFeatures.set(deps.memberId, this.#features)
-    this.server = new PdServer(this, deps.origin ?? { name: deps.name, token: 0, tokens: new Map() }, this.#greetings)
+    this.#witness = new StoreWitness(deps.env, deps.raftLog)
+    const origin = deps.origin ?? { name: deps.name, token: 0, tokens: new Map() }
+    this.server = new PdServer(this, origin, this.#greetings, this.#witness)
   }
 
   get group(): MemberNode['group'] {
@@ -319,6 +323,7 @@ export class PdNode implements MemberNode, RegistrySource {
   }
 
   #close(): void {
+    this.#witness.close()
     this.#isStopped = true
     this.#group.stop()
     this.#greetings.close()

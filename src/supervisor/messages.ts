@@ -24,6 +24,8 @@ export interface StartMessage extends StoreSettings {
   readonly failpoints: readonly string[]
   /** The node has reported the end of the store's previous process to PD. */
   readonly isCrashReported?: boolean
+  /** The store may start even if its folder is an earlier copy. */
+  readonly acceptsDataLoss?: boolean
 }
 
 export interface Pages {

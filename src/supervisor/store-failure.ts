@@ -3,6 +3,7 @@ import { StorageError } from '../common/errors.js'
 import { startupErrorOf } from '../runtime/files/folder-errors.js'
 import { reasonOf } from '../server/process/run-node.js'
 import { DataDirError, StartupError } from '../runtime/process/startup-error.js'
+import { RevertedStoreError } from '../server/store/revert-guard.js'
 import { OutdatedCopyError } from '../server/store/store-join.js'
 import type { StoreFailure } from './messages.js'
 
@@ -13,7 +14,8 @@ export function storeFailureOf(thrown: unknown, folder: string, storeId: number)
   if (!(error instanceof StartupError)) return { code: 'crashed', message: reasonOf(error) }
   // A folder that the system refuses, such as a read-only one, is a failure of the disk and not a mistake of the operator's.
   const isUnusable = error.code === 'dataDirForeign' && error.cause !== undefined
-  const code = isUnusable || error instanceof OutdatedCopyError ? 'dataDirDamaged' : error.code
+  const isOldCopy = error instanceof OutdatedCopyError || error instanceof RevertedStoreError
+  const code = isUnusable || isOldCopy ? 'dataDirDamaged' : error.code
   if (!(error instanceof DataDirError)) return { code, message: error.message }
   const advice: Partial<Record<string, string>> = {
     dataDirDamaged:

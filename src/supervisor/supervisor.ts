@@ -41,6 +41,8 @@ export interface SupervisorOptions {
   readonly secret: ClusterSecret
   /** Failpoints that apply to the node and to its stores. */
   readonly failpoints: readonly string[]
+  /** Applies to each store until it has served for the first time. */
+  readonly acceptsDataLoss?: boolean | undefined
   /** Called on a fatal error, after which the process must exit. */
   readonly onFatal: (error: Error) => void
 }
@@ -347,6 +349,7 @@ export class Supervisor implements NodeFace {
       one => !this.#processes.has(one.number) && !layout.lost.includes(one) && !this.#abort.signal.aborted,
     )) {
       const { number } = store
+      let acceptsDataLoss = this.#options.acceptsDataLoss === true
       this.#processes.set(
         number,
         new StoreProcess({
@@ -363,9 +366,11 @@ export class Supervisor implements NodeFace {
               cores: shareOf(this.#resources, this.#sharers).cores,
               failpoints: this.#options.failpoints,
               isCrashReported: this.#exited.has(number),
+              acceptsDataLoss,
             }
           },
           onServing: ({ storeId, clusterId }) => {
+            acceptsDataLoss = false
             void layout.note({ ...withStore(layout.record, number, { storeId }), clusterId })
             this.#onChange()
           },

@@ -153,6 +153,8 @@ const table = {
     writes: true, response: small, keys: { start: 'engineStart', end: 'engineEnd' } },
   SurveyStore: { kind: 48, server: ['storeProcess'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',
     writes: true, response: unreserved, keys: {} },
+  ReportSynced: { kind: 331, server: ['storeProcess', 'pd'], role: 'admin', from: 'stores', work: 'control', priority: 'exempt',
+    writes: true, response: small, keys: {} },
   StoreVitals: { kind: 49, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
     writes: false, response: unreserved, keys: {} },
   ListSubscriptions: { kind: 124, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',

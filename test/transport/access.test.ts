@@ -29,6 +29,7 @@ const peersOnly: readonly RpcName[] = [
   'ForwardHttp',
   'WarmLog',
   'GetLogNeeds',
+  'ReportSynced',
   'DelegateSnapshot',
   'PrepareIngest',
   'ReadStagedFile',

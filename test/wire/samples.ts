@@ -314,6 +314,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SnapshotChunk: [{ snapshotId: '7-90-1', sequence: 3, rows: bytes(5_000, 5), crc32c: 0xffff_ffff }],
   SnapshotEnd: [{ snapshotId: '7-90-1', chunks: 4, crc32c: 1 }],
   WarmLog: [{ regionId: regionId(7), fromIndex: 90 }],
+  ReportSynced: [{ incarnation: 2 ** 40, count: 90 }],
   GetLogNeeds: [{ regionIds: [regionId(7), regionId(9)] }],
   GetMembers: [{}],
   IsBootstrapped: [{}],
@@ -515,6 +516,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SnapshotChunk: [{}],
   SnapshotEnd: [{}],
   WarmLog: [{}],
+  ReportSynced: [{ incarnation: 2 ** 40, count: 89 }],
   GetLogNeeds: [{ firstIndexes: [90, 0] }],
   GetMembers: [
     {

@@ -1,5 +1,6 @@
 import type { Connection, ConnectionHandler, Env, Network } from '../../common/env.js'
 import type { RaftLog } from '../../engine/api.js'
+import { withAppend } from '../../engine/wrapped-log.js'
 
 export type InnerFault = 'slow' | 'cut' | 'none'
 
@@ -59,29 +60,10 @@ export class StoreFaults {
         late.shift()!()
       })
     }
-    return {
-      append: (batch, sync, onDurable) => {
-        real.append(batch, sync, () => {
-          report(onDurable)
-        })
-      },
-      batch: real.batch.bind(real),
-      regions: real.regions.bind(real),
-      region: real.region.bind(real),
-      state: real.state.bind(real),
-      term: real.term.bind(real),
-      entries: real.entries.bind(real),
-      oldestRegions: real.oldestRegions.bind(real),
-      entryBytes: real.entryBytes.bind(real),
-      rewrite: real.rewrite.bind(real),
-      rewriteOnlyOnce: real.rewriteOnlyOnce.bind(real),
-      firstCached: real.firstCached.bind(real),
-      cache: real.cache.bind(real),
-      uncache: real.uncache.bind(real),
-      close: real.close.bind(real),
-      get space() {
-        return real.space
-      },
-    }
+    return withAppend(real, (batch, sync, onDurable) => {
+      real.append(batch, sync, () => {
+        report(onDurable)
+      })
+    })
   }
 }

@@ -31,7 +31,7 @@ export interface ProcessServices {
   readonly exports: Exporter
   readonly external: ReturnType<typeof storeStorages>
   readonly consumers: FeedConsumers
-  readonly handlers: HandlersOf<ServedBy<'storeProcess'>>
+  readonly handlers: HandlersOf<Exclude<ServedBy<'storeProcess'>, 'ReportSynced'>>
 }
 
 interface Options {

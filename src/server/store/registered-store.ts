@@ -9,6 +9,7 @@ import type { Closers } from '../../runtime/process/closers.js'
 import type { ClusterView } from './cluster-view.js'
 import type { RegistryCopy } from '../../tenancy/store/registry-copy.js'
 import type { RequestAdmission } from '../requests/request-admission.js'
+import type { RevertGuard } from './revert-guard.js'
 import type { StorePlace } from './store-place.js'
 import type { V1Transactions } from '../requests/v1-transactions.js'
 import type { LatencyRecorder } from '../../metrics/latency-recorder.js'
@@ -27,6 +28,7 @@ export interface RegisteredStore {
   readonly admission: RequestAdmission
   readonly latencies: LatencyRecorder
   readonly incarnations: Incarnations
+  readonly guard: RevertGuard
   /** Each step adds what it has opened. */
   readonly closers: Closers
   /** For the callbacks of earlier steps. It returns undefined until the store serves. */

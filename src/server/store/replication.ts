@@ -39,6 +39,9 @@ export function openReplication(registered: RegisteredStore): Replication {
   const clock = openClock(registered, directory)
   const adapter = openHeartbeats(registered, others, clock)
   const links = openRaftLinks(registered, others)
+  registered.guard.start(registered.storeId, registered.incarnation, () => {
+    links.close()
+  })
   registered.closers.add(() => {
     adapter.close()
     registered.v1.close()
@@ -95,7 +98,7 @@ function openHeartbeats(
   { paths, directory, topology }: OtherStores,
   clock: ClusterClock,
 ): StorePdAdapter {
-  const { storeId, incarnation, pd, cluster, registry, v1, latencies, running } = registered
+  const { storeId, incarnation, pd, cluster, registry, v1, latencies, guard, running } = registered
   const { env, raftLog, onRefused } = registered.place
   return new StorePdAdapter({
     env,
@@ -111,6 +114,7 @@ function openHeartbeats(
     onStores: stores => {
       cluster.pdContactAtMs = env.clock.monotonicMs()
       directory.learn(stores)
+      guard.witnesses.learnStores(storeId, stores)
       if (stores.length !== cluster.stores.length) clock.refresh()
       cluster.stores = stores
     },
@@ -139,7 +143,7 @@ function openHeartbeats(
 }
 
 function openRaftLinks(
-  { place, storeId, hello, incarnations, running }: RegisteredStore,
+  { place, storeId, hello, incarnations, guard, running }: RegisteredStore,
   { paths, directory }: OtherStores,
 ): Replication['links'] {
   const { env, secret, onSuperseded } = place
@@ -150,6 +154,9 @@ function openRaftLinks(
     incarnations,
     paths,
     queueBytesMax: place.raftQueueBytes,
+    hold: release => {
+      guard.confirm(release)
+    },
     addressOf: to => directory.addressOf(to),
     compression: place.compression,
     onSuperseded: () => {
@@ -165,16 +172,16 @@ function openRaftLinks(
 }
 
 function openStore(
-  { place, storeId, v1, admission, latencies }: RegisteredStore,
+  { place, storeId, v1, admission, latencies, guard }: RegisteredStore,
   { adapter, links, directory, clock }: Omit<Replication, 'store'>,
   topology: StoreTopology,
 ): StoreApi {
-  const { env, config, engine, raftLog, checksum, diskSpace, onFatal, worsen } = place
+  const { env, config, engine, checksum, diskSpace, onFatal, worsen } = place
   return createStore({
     env,
     storeId,
     engine,
-    raftLog,
+    raftLog: guard.log,
     links: worsen?.(links) ?? links,
     pd: adapter,
     topology,

@@ -1,3 +1,4 @@
+import { ignore } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
@@ -7,6 +8,7 @@ import type { RaftLog } from '../../engine/api.js'
 import type { LogBackup } from '../../logbackup/store/log-backup.js'
 import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import type { PdClient } from '../../pd/api.js'
+import { StoreWitness } from '../../pd/store-witness.js'
 import type { SurveyedStore } from '../../recovery/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
 import { flushFirstRegion } from '../../store/recovery/recovery.js'
@@ -32,6 +34,7 @@ import { defaultSlowLogSettings } from '../../metrics/slow-log.js'
 import type { RegisteredStore } from './registered-store.js'
 import type { Replication } from './replication.js'
 import { openReplication } from './replication.js'
+import { RevertGuard } from './revert-guard.js'
 import { joinCluster } from './store-join.js'
 import type { StorePlace } from './store-place.js'
 import type { StoreServices } from './store-services.js'
@@ -56,6 +59,8 @@ export class StoreAssembly {
   readonly #incarnations = new Incarnations()
   readonly #closers = new Closers()
   readonly #v1: V1Transactions
+  readonly witness: StoreWitness
+  readonly #guard: RevertGuard
   identity: StoreIdentity | undefined
   /** This process's incarnation, set once PD has accepted it. */
   #incarnation: number | undefined
@@ -67,6 +72,8 @@ export class StoreAssembly {
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
+    this.witness = new StoreWitness(place.env, place.raftLog)
+    this.#guard = this.#openGuard()
     this.registry = new RegistryCopy(place.raftLog)
     this.gate = new KeyspaceGate(this.registry)
     this.#v1 = new V1Transactions(place.engine, () => {
@@ -91,6 +98,25 @@ export class StoreAssembly {
       gate: this.gate,
       store: () => this.store,
     })
+  }
+
+  #openGuard(): RevertGuard {
+    const { env, secret } = this.#place
+    const guard = new RevertGuard({
+      ...this.#place,
+      openChannel: address => openChannel({ env, address, hello: this.hello, secret }),
+      refreshMembers: () => {
+        this.pd?.getMembers().then(
+          members => guard.witnesses.learnMembers(members),
+          (error: unknown) => ignore(error, 'the guard asks again'),
+        )
+      },
+    })
+    this.#closers.add(() => {
+      guard.close()
+      this.witness.close()
+    })
+    return guard
   }
 
   readonly hello = (): Hello => ({
@@ -121,7 +147,7 @@ export class StoreAssembly {
       },
       forwardsTo: to => this.cluster.stores.some(one => one.address === to && one.storeId !== this.identity?.storeId),
       ...more,
-      handlers: { ...this.#endpoint.handlers, ...more.handlers },
+      handlers: { ...this.#endpoint.handlers, ReportSynced: this.witness.handler, ...more.handlers },
     })
   }
 
@@ -170,7 +196,8 @@ export class StoreAssembly {
 
   #register(): ReturnType<typeof joinCluster> {
     // The Hello has no cluster id, so that a mismatch can be detected afterwards and explained to the operator.
-    return joinCluster({ ...this.#place, pd: this.#openPd(() => ({ ...this.hello(), clusterId: 0n })) })
+    const pd = this.#openPd(() => ({ ...this.hello(), clusterId: 0n }))
+    return joinCluster({ ...this.#place, pd, guard: this.#guard })
   }
 
   /** PD accepts heartbeats only on a connection whose Hello names the store and its cluster. */
@@ -192,6 +219,7 @@ export class StoreAssembly {
       admission: this.admission,
       latencies: this.latencies,
       incarnations: this.#incarnations,
+      guard: this.#guard,
       closers: this.#closers,
       running: () => this.#running,
     }
@@ -243,6 +271,7 @@ export class StoreAssembly {
       },
       remembered: this.identity && { clusterId: this.identity.clusterId, addresses: keeper.pdAddresses },
       onMembers: addresses => {
+        this.#guard.witnesses.learnMemberAddresses(addresses)
         if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one)))
       },
       channelFor: address => openChannel({ env, address, hello, secret }),
@@ -277,6 +306,7 @@ export class StoreAssembly {
   /** Aborts a wait for PD. */
   giveUp(): void {
     this.pd?.close()
+    this.#guard.close()
   }
   /** Closes what was opened here. The store itself must be stopped first, unless the process is ending. */
   close(): Promise<void> {

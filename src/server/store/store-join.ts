@@ -13,6 +13,8 @@ import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from '../../datad
 import { howToReplace } from '../../datadir/store-identity.js'
 import { loadPdPosition } from '../../datadir/pd-position.js'
 import { DataDirError, StartupError } from '../../runtime/process/startup-error.js'
+import type { LossConsent } from '../../datadir/loss-consent.js'
+import type { RevertGuard, StartFindings } from './revert-guard.js'
 
 export interface JoinOptions {
   readonly env: Env
@@ -20,6 +22,9 @@ export interface JoinOptions {
   readonly pdAddresses: readonly string[]
   readonly keeper: IdentityKeeper
   readonly raftLog: RaftLog
+  readonly guard: RevertGuard
+  /** Set if the store may start even if its folder is an earlier copy. */
+  readonly lossConsent?: LossConsent | undefined
   readonly metaOf: (storeId: StoreId) => StoreMeta
   /** Aborts the wait for PD. */
   readonly signal: AbortSignal
@@ -74,9 +79,9 @@ class Join {
   }
 
   async run(): Promise<Joined> {
-    const { env, pd, keeper, serveAfter = 0 } = this.#options
+    const { env, pd, keeper, guard, serveAfter = 0 } = this.#options
     const known = keeper.load()
-    await this.#request(() => pd.getMembers())
+    const members = await this.#request(() => pd.getMembers())
     if (known !== undefined && known.clusterId !== pd.clusterId) {
       throw new StartupError(
         'clusterMismatch',
@@ -87,13 +92,15 @@ class Join {
           'its directory away, start the stores, and run `karst ctl recover-pd` to rebuild PD from them.',
       )
     }
+    guard.witnesses.learnMembers(members)
     if (known !== undefined) await this.#checkForDuplicate(known)
+    const findings = known && (await this.#checkForRevert(known))
     await this.#options.prepare?.(await this.#request(() => pd.getStores()))
     const identity = known ?? (await this.#takeIdentity())
     const { intent } = keeper
     const firstRegion = intent && (await this.#offer(identity, intent))
     if (intent !== undefined && firstRegion === undefined) await keeper.save(identity, undefined)
-    const incarnation = await this.#register(identity)
+    const incarnation = await this.#register(identity, findings)
     if (firstRegion === undefined)
       env.log('info', 'store.registered', { store: identity.storeId, cluster: identity.clusterId })
     if (known === undefined) await this.#waitForOthers(serveAfter)
@@ -122,6 +129,19 @@ class Join {
         'here, stop it there and copy the folder again.',
       'To add a store, use an empty --data-dir.',
     )
+  }
+
+  /** Refuses a copy from the store's last run, before it registers. PD itself refuses a copy from an earlier run, and a tombstone. */
+  async #checkForRevert({ storeId: id }: StoreIdentity): Promise<StartFindings> {
+    const { pd, keeper, guard, lossConsent } = this.#options
+    const stores = await this.#request(() => pd.getStores())
+    guard.witnesses.learnStores(id, stores)
+    const findings = await guard.checkStart(id)
+    const isLeftToPd =
+      findings.incarnation > keeper.lastIncarnation ||
+      !stores.some(store => store.storeId === id && store.state !== 'tombstone')
+    if (findings.refusal !== undefined && lossConsent === undefined && !isLeftToPd) throw findings.refusal
+    return findings
   }
 
   async #takeIdentity(): Promise<StoreIdentity> {
@@ -174,14 +194,26 @@ class Join {
   }
 
   /** Registers the store's current address and a new incarnation. Nothing is served before that. */
-  async #register(identity: StoreIdentity): Promise<number> {
-    const { env, pd, metaOf, keeper, raftLog } = this.#options
+  async #register(identity: StoreIdentity, findings: StartFindings | undefined): Promise<number> {
+    const { env, pd, metaOf, keeper, raftLog, guard, lossConsent } = this.#options
     const stores = await this.#request(() => pd.getStores())
     checkApi(metaOf(identity.storeId), stores)
     await this.#options.prepare?.(stores)
-    const instance = { ...(await keeper.beginIncarnation(env.random)), position: loadPdPosition(raftLog) }
+    guard.witnesses.learnStores(identity.storeId, stores)
+    const abandoned = lossConsent && (findings?.incarnation ?? 0)
+    const instance = { ...(await keeper.beginIncarnation(env.random, abandoned)), position: loadPdPosition(raftLog) }
     await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, instance))
     await keeper.confirmIncarnation(instance.incarnation)
+    // A PD that was rebuilt or put back may accept a copy from an earlier run.
+    if (findings?.refusal !== undefined && lossConsent === undefined) throw findings.refusal
+    if (lossConsent !== undefined) {
+      lossConsent.use()
+      env.log('warn', 'store.data-loss-accepted', {
+        store: identity.storeId,
+        isEarlierCopy: findings?.refusal !== undefined,
+        advice: 'start the store without --accept-data-loss from now on',
+      })
+    }
     return instance.incarnation
   }
 

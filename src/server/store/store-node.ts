@@ -26,6 +26,7 @@ import { warnIfExposed } from '../../security/node-tls.js'
 import type { NodeTls } from '../../security/node-tls.js'
 import { StoreGrpc } from '../network/store-grpc.js'
 import { zstd } from '../../runtime/network/zstd.js'
+import { lossConsentOf } from '../../datadir/loss-consent.js'
 import { IdentityKeeper } from '../../datadir/store-identity.js'
 import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from '../../runtime/process/logging.js'
@@ -70,6 +71,8 @@ export interface StoreNodeOptions {
   readonly snapshotRate?: RateBorrower | undefined
   /** `karst node` has reported the end of the store's previous process to PD. */
   readonly isCrashReported?: boolean
+  /** The store may start even if its folder is an earlier copy. */
+  readonly acceptsDataLoss?: boolean | undefined
   /** The fault injector, which only a playground sets. */
   readonly faults?: StoreFaults | undefined
   /** For tests only. */
@@ -326,6 +329,7 @@ export class StoreNode implements StorePageSource {
       advanceMs: () => settings.advanceMs,
       hasTls: this.#tls !== undefined,
       keeper,
+      lossConsent: lossConsentOf(storage.folder, this.#options.acceptsDataLoss === true),
       engine,
       raftLog,
       checksum,
@@ -396,7 +400,10 @@ export class StoreNode implements StorePageSource {
         )
       })
     this.#server = server
-    this.#closers.add(() => server.close())
+    this.#closers.add(() => {
+      assembly.witness.close()
+      return server.close()
+    })
     return server
   }
 

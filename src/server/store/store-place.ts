@@ -15,7 +15,10 @@ import type { JoinOptions } from './store-join.js'
 
 /** What a store needs from its host, which is a real process, a test or the simulator. */
 export interface StorePlace
-  extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity'> {
+  extends Pick<
+    JoinOptions,
+    'metaOf' | 'prepare' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity' | 'lossConsent'
+  > {
   readonly env: Env
   readonly secret: ClusterSecret
   readonly pdAddresses: readonly string[]

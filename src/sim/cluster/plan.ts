@@ -65,6 +65,8 @@ export interface ClusterPlan {
   readonly ticksMs?: readonly number[]
   /** Mean ms between pauses during which clocks stand still. If undefined, there are none. */
   readonly freezeMs?: number
+  /** A store is put back to a copy of its disk, before the other faults begin. */
+  readonly revertsStore?: true
   /** What happens to each group of machines that stays degraded after the random faults. If undefined, all heal. */
   readonly degraded?: readonly Degradation[]
   /** If defined, all machines slow down together at the end of the run. */

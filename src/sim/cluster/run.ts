@@ -22,6 +22,7 @@ import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
 import { describeFreezes, describePdLease, withFreezes, withPdLease } from './faults/freezes.js'
+import { describeReverts, revertStore, withReverts } from './faults/reverts.js'
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
 import {
   createQuietRegions,
@@ -66,6 +67,7 @@ const describers = [
   describeStoreLeases,
   describeFreezes,
   describePdLease,
+  describeReverts,
 ]
 /** Seeds that differ by a multiple of this have the same plan, and differ in the times of faults, messages and events. */
 export const planSeeds = 1_000_000_000
@@ -117,6 +119,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     await form(world, runUntil, isCut)
     if (plan.storeLeases !== undefined)
       await runUnlessCut(runUntil, isCut, run => createQuietRegions(world, () => run(world.scheduler.now + stepMs)))
+    if (plan.revertsStore) await runUnlessCut(runUntil, isCut, run => revertStore(world, run))
     const { freezes } = world
     if (freezes !== undefined) {
       world.startReaders()
@@ -190,6 +193,7 @@ export function drawPlan(
   plan = withDegradation(plan, random.fork('degradation-plan'))
   plan = withSlowdown(plan, random.fork('slowdown-plan'))
   plan = withFreezes(plan, random.fork('freeze-plan'))
+  plan = withReverts(plan, random.fork('revert-plan'))
   return withOverload(plan, random.fork('overload-plan'))
 }
 

@@ -8,6 +8,8 @@ import type { RaftLog } from '../../engine/api.js'
 import type { LogBackupHost } from '../../logbackup/store/api.js'
 import { IdentityKeeper } from '../../datadir/store-identity.js'
 import type { StoreIdentity } from '../../datadir/store-identity.js'
+import { RevertedStoreError } from '../../server/store/revert-guard.js'
+import { OutdatedCopyError } from '../../server/store/store-join.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
 import { surveyHandler } from '../../recovery/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
@@ -16,6 +18,7 @@ import type { RangeReads } from '../../txn/api.js'
 import type { RaftEnvelope, Requests, RpcName, StoreMeta } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
 import { describeMessage } from '../describe-message.js'
+import { OracleFailure } from '../failure.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { NoisyLinks } from './faults/noisy-links.js'
@@ -39,6 +42,12 @@ export class StoreHost {
   #generation = 0
   /** The lease in the settings of the current process. */
   leaseMs = 0
+  /** Set while the disk holds an earlier copy. The process then exits if it is refused, and nothing restarts it. */
+  isReverted = false
+  /** For the next boot only: `--accept-data-loss`. */
+  acceptsDataLoss = false
+  /** The error with which the last earlier copy was refused. */
+  refusal: Error | undefined
   /** Set before the first boot in runs that have a log backup. */
   logBackup: ((env: SimEnv) => LogBackupHost) | undefined
   /** Set before the first boot in runs that query tables: `simulatedQueries`. */
@@ -84,8 +93,18 @@ export class StoreHost {
     this.node.clock.competesForCores = () => this.world.plan.groupsWrites === true
     const env = this.node.boot()
     this.node.enter(env, () => {
-      this.world.watch(this.node, env, this.#start(env))
+      this.#start(env).catch((error: unknown) => {
+        if (!env.isDead || error instanceof OracleFailure) this.#onFatal(env, error)
+      })
     })
+  }
+
+  #onFatal(env: SimEnv, error: unknown): void {
+    const isRefused = error instanceof RevertedStoreError || error instanceof OutdatedCopyError
+    if (!isRefused || !this.isReverted || env.isDead) return this.world.fatal(this.node, env, error)
+    this.refusal = error
+    this.node.kill('refused as an earlier copy')
+    this.ended()
   }
 
   /** Wipes the disk, and with it the store's identity. */
@@ -121,8 +140,9 @@ export class StoreHost {
       metered: (name, handler) =>
         this.#charging(name, this.#reporting(name, handler), () => this.costs?.runMs ?? world.plan.requestMs),
       metaOf: id => this.#meta(env, id),
+      lossConsent: this.acceptsDataLoss ? { use: () => void (this.acceptsDataLoss = false) } : undefined,
       onFatal: error => {
-        world.fatal(node, env, error)
+        this.#onFatal(env, error)
       },
       onRefused: (_id, error) => {
         world.fatal(node, env, error)

@@ -76,7 +76,9 @@ const openStreamsMax = 2_000
 
 /** Fail-points that are hit in every turn do not count as steps for `Nemesis.onStep`. */
 const everyTurn = /^store\.(before|after)-(append|apply)$|^store\.durable$/
-const isStep = ({ kind }: LogOp): boolean => kind === 'state' || kind === 'reset' || kind === 'remove'
+const everySync: readonly LogStateKind[] = [LogStateKind.SyncCount, LogStateKind.Witnessed]
+const isStep = (op: LogOp): boolean =>
+  op.kind === 'state' ? !everySync.includes(op.stateKind) : op.kind === 'reset' || op.kind === 'remove'
 const stepOf = (op: LogOp, isPd: boolean): string => {
   const state =
     op.kind === 'state' && op.stateKind === LogStateKind.Region && !isPd ? decodeLogRecord(op.bytes)?.state : undefined
@@ -171,7 +173,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       infosOf: id => this.infos(id),
       safePoint: () => this.latestSafePoint(),
       silentMs: id => this.#silentMs(id),
-      hostOf: id => this.storeHosts.find(host => host.identity?.storeId === id),
+      hostOf: id => this.storeHosts.find(host => host.identity?.storeId === id && !host.isReverted),
       onLeader: host => {
         this.nemesis.onLeader(host.node)
       },

@@ -35,6 +35,7 @@ export interface RaftTargetParts {
   readonly secret: ClusterSecret
   readonly incarnations: Incarnations | undefined
   readonly addressOf: (to: StoreId) => string | undefined
+  readonly hold: ((release: () => void) => void) | undefined
   readonly counters: Counters
   readonly paths: PeerPaths
   readonly compression: Compression | undefined
@@ -90,6 +91,8 @@ export class RaftTarget implements LinkOwner {
   #appends: AppendQueues | undefined
   #log: LinkLog | undefined
   #link: Link | undefined
+  /** The link whose messages wait for the node's `hold`. */
+  #held: Link | undefined
   #leave: (() => void) | undefined
   #dialTimer: Timer | undefined
   #queue: RaftEnvelope[] = []
@@ -151,7 +154,7 @@ export class RaftTarget implements LinkOwner {
 
   flush(): void {
     const link = this.#link
-    if (link === undefined || !link.isReady || this.#queue.length === 0) return
+    if (link === undefined || !link.isReady || link === this.#held || this.#queue.length === 0) return
     if (this.#appends !== undefined) this.#divert(this.#appends)
     let from = 0
     while (from < this.#queue.length && this.isUp) {
@@ -197,7 +200,14 @@ export class RaftTarget implements LinkOwner {
     this.#appends = segments && this.#queuesOn(segments)
     this.#parts.counters.add(linkUps)
     this.#parts.onUp(this.to, theirs)
-    this.flush()
+    const link = (this.#held = this.#link)
+    const release = (): void => {
+      if (this.#held !== link) return
+      this.#held = undefined
+      this.flush()
+    }
+    if (this.#parts.hold === undefined) release()
+    else this.#parts.hold(release)
   }
 
   /** Raft frames have no responses, so any incoming frame is an error. */

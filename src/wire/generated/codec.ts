@@ -4611,6 +4611,37 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
   }
 }
 
+export function writeReportSyncedRequest(w: FrameWriter, v: Requests['ReportSynced']): number {
+  const t = w.table(layouts.reportSyncedRequestLayout)
+  w.setU64(t + 4, v.incarnation)
+  w.setU64(t + 12, v.count)
+  return t
+}
+
+export function readReportSyncedRequest(r: BodyReader, t: number): Requests['ReportSynced'] {
+  const vt = r.vtable(t)
+  return {
+    incarnation: r.fieldU64(t, vt, 4) as never,
+    count: r.fieldU64(t, vt, 6) as never,
+  }
+}
+
+export function writeReportSyncedResponse(w: FrameWriter, v: Responses['ReportSynced']): number {
+  const t = w.table(layouts.reportSyncedResponseLayout)
+  w.absent(t, 4)
+  w.setU64(t + 4, v.incarnation)
+  w.setU64(t + 12, v.count)
+  return t
+}
+
+export function readReportSyncedResponse(r: BodyReader, t: number): Responses['ReportSynced'] {
+  const vt = r.vtable(t)
+  return {
+    incarnation: r.fieldU64(t, vt, 6) as never,
+    count: r.fieldU64(t, vt, 8) as never,
+  }
+}
+
 export function writeLockInfo(w: FrameWriter, v: LockInfo): number {
   const t = w.table(layouts.lockInfoLayout)
   w.bytes(t + 44, v.primaryLock)
@@ -7080,6 +7111,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.getLogNeedsRequestLayout, responseLayout: layouts.getLogNeedsResponseLayout,
     writeRequest: writeGetLogNeedsRequest, readRequest: readGetLogNeedsRequest,
     writeResponse: writeGetLogNeedsResponse, readResponse: readGetLogNeedsResponse,
+  },
+  ReportSynced: {
+    name: 'ReportSynced', kind: 331,
+    requestLayout: layouts.reportSyncedRequestLayout, responseLayout: layouts.reportSyncedResponseLayout,
+    writeRequest: writeReportSyncedRequest, readRequest: readReportSyncedRequest,
+    writeResponse: writeReportSyncedResponse, readResponse: readReportSyncedResponse,
   },
 }
 

@@ -2441,6 +2441,23 @@ export const surveyStoreResponseLayout: Layout = {
   ],
 }
 
+export const reportSyncedRequestLayout: Layout = {
+  name: 'ReportSyncedRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  fields: [
+    { path: 'incarnation', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'count', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const reportSyncedResponseLayout: Layout = {
+  name: 'ReportSyncedResponse', isResponse: true, tableBytes: 24, vtable: [10, 24, 20, 4, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'incarnation', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'count', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const lockInfoLayout: Layout = {
   name: 'LockInfo', isResponse: false, tableBytes: 60, vtable: [26, 60, 44, 4, 48, 12, 20, 56, 28, 57, 36, 52, 58],
   fields: [

@@ -111,6 +111,7 @@ export interface SchemaKinds {
   GetLogNeeds: 315
   DelegateSnapshot: 47
   SurveyStore: 48
+  ReportSynced: 331
   KvGet: 100
   KvScan: 101
   KvPrewrite: 102
@@ -242,6 +243,7 @@ export interface SchemaRequests {
   GetLogNeeds: GetLogNeedsRequest
   DelegateSnapshot: DelegateSnapshotRequest
   SurveyStore: SurveyStoreRequest
+  ReportSynced: ReportSyncedRequest
   KvGet: KvGetRequest
   KvScan: KvScanRequest
   KvPrewrite: KvPrewriteRequest
@@ -373,6 +375,7 @@ export interface SchemaResponses {
   GetLogNeeds: GetLogNeedsResponse
   DelegateSnapshot: DelegateSnapshotResponse
   SurveyStore: SurveyStoreResponse
+  ReportSynced: ReportSyncedResponse
   KvGet: KvGetResponse
   KvScan: KvScanResponse
   KvPrewrite: KvPrewriteResponse
@@ -1209,6 +1212,14 @@ export interface SurveyStoreResponse {
   readonly rewoundMs?: number | undefined
   readonly registry?: Uint8Array | undefined
   readonly recoveredMs?: number | undefined
+}
+export interface ReportSyncedRequest {
+  readonly incarnation: number
+  readonly count: number
+}
+export interface ReportSyncedResponse {
+  readonly incarnation: number
+  readonly count: number
 }
 export interface KvGetRequest {
   readonly context: RequestContext

@@ -1,6 +1,6 @@
 /** `ctl compact`, `raftstore.capacity`, and `ctl status` after a store was restored from a disk snapshot. */
 import { randomBytes } from 'node:crypto'
-import { cpSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { beginMaintenance, mustNode } from '../../../src/cli/ctl/ctl-node.js'
@@ -111,7 +111,10 @@ t.test('ctl status fails while a follower that was restored from a disk snapshot
   await cluster.stopStore(index)
   rmSync(data, { recursive: true })
   renameSync(copy, data)
+  await t.rejects(cluster.startStore(index), { code: 'storeRefused', message: /is an earlier copy of itself/ })
+  writeFileSync(join(data, 'ACCEPT_DATA_LOSS'), '')
   await cluster.startStore(index)
+  t.notOk(existsSync(join(data, 'ACCEPT_DATA_LOSS')), 'the consent is for one start')
   const status = await karst(['ctl', 'status', ...pd])
   t.match(status, { code: 1, out: new RegExp(`store ${cluster.stores[index]!.storeId} is behind and not catching up`) })
   const advice = /run: karst (ctl region remove-peer .*)/.exec(status.out)![1]!

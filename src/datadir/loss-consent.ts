@@ -1,0 +1,16 @@
+import { existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { lossConsentFile } from '../runtime/files/loss-consent-file.js'
+
+/** The operator's consent to one start of a store that may be an earlier copy of itself. */
+export interface LossConsent {
+  /** Call it when the store has recorded the consent. */
+  use(): void
+}
+
+/** @param hasFlag  whether the store was started with `--accept-data-loss` */
+export function lossConsentOf(folder: string | undefined, hasFlag: boolean): LossConsent | undefined {
+  const path = folder === undefined ? undefined : join(folder, lossConsentFile)
+  if (path !== undefined && existsSync(path)) return { use: () => rmSync(path, { force: true }) }
+  return hasFlag ? { use: () => {} } : undefined
+}

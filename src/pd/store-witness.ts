@@ -1,0 +1,76 @@
+import { ByteReader, ByteWriter } from '../common/encoding/byte-codec.js'
+import type { Env } from '../common/env.js'
+import { Pacer } from '../common/flow/pacer.js'
+import { regionId } from '../common/ids.js'
+import { ok } from '../common/result.js'
+import { LogStateKind } from '../engine/api.js'
+import type { RaftLog } from '../engine/api.js'
+import type { RpcHandler } from '../transport/api.js'
+import type { Requests } from '../wire/messages.js'
+
+export type SyncReport = Requests['ReportSynced']
+
+const ownRecord = regionId(0)
+const version = 1
+const saveMs = 500
+const saveBurst = 4
+/** Beyond this, the store whose count has not changed for the longest time is forgotten. */
+export const witnessedStoresMax = 4_096
+
+/**
+ * Remembers how far the logs of stores have synced, so that a store can find out that it is an earlier copy of itself
+ * (docs/design/trust.md). Every PD member and every store is such a witness. The record is local to the node, and not replicated.
+ */
+export class StoreWitness {
+  readonly #log: RaftLog
+  readonly #pacer: Pacer
+  readonly #reports = new Map<number, SyncReport>()
+  /** A disk that hangs gets one write, and not one for each interval. */
+  #state: 'saved' | 'saving' | 'savingOutdated' | 'closed' = 'saved'
+
+  /** @throws StorageError('corruption') */
+  constructor(env: Env, log: RaftLog) {
+    this.#log = log
+    this.#pacer = new Pacer(env, saveBurst, () => {
+      this.#save()
+    })
+    const bytes = log.state(ownRecord, LogStateKind.Witnessed)
+    if (bytes === undefined || bytes.length === 0) return
+    const reader = new ByteReader(bytes, 'sync counts of stores', 'varint')
+    reader.version(version)
+    while (!reader.isAtEnd) this.#reports.set(reader.uint(), { incarnation: reader.uint(), count: reader.uint() })
+  }
+
+  /** Responds with the sender's latest earlier report. The sender draws the conclusion. */
+  readonly handler: RpcHandler<'ReportSynced'> = ({ incarnation, count }, respond, { nodeId }) => {
+    const known = this.#reports.get(nodeId) ?? { incarnation: 0, count: 0 }
+    respond(ok(known))
+    const isLater = incarnation === known.incarnation ? count > known.count : incarnation > known.incarnation
+    if (incarnation === 0 || !isLater) return
+    this.#reports.delete(nodeId)
+    this.#reports.set(nodeId, { incarnation, count })
+    if (this.#reports.size > witnessedStoresMax) this.#reports.delete(this.#reports.keys().next().value!)
+    if (this.#state === 'saved') this.#pacer.request(saveMs)
+    else if (this.#state === 'saving') this.#state = 'savingOutdated'
+  }
+
+  #save(): void {
+    const writer = new ByteWriter('varint').u8(version)
+    for (const [id, { incarnation, count }] of this.#reports) writer.uint(id).uint(incarnation).uint(count)
+    const batch = this.#log.batch()
+    batch.state(ownRecord, LogStateKind.Witnessed, writer.finish())
+    this.#state = 'saving'
+    this.#log.append(batch, true, () => {
+      if (this.#state === 'closed') return
+      const isOutdated = this.#state === 'savingOutdated'
+      this.#state = 'saved'
+      if (isOutdated) this.#pacer.request(saveMs)
+    })
+  }
+
+  /** Call it before the log is closed. */
+  close(): void {
+    this.#state = 'closed'
+    this.#pacer.cancel()
+  }
+}

@@ -1,0 +1,194 @@
+import { addressOf } from '../../client/pd-leader.js'
+import type { Env } from '../../common/env.js'
+import { Pacer } from '../../common/flow/pacer.js'
+import type { StoreId } from '../../common/ids.js'
+import { nodeLabel } from '../../meta/nodes.js'
+import type { SyncReport } from '../../pd/store-witness.js'
+import { anyMember, expecting, storeRef } from '../../transport/api.js'
+import type { NodeRef, RpcChannel } from '../../transport/api.js'
+import type { Member, StoreMeta } from '../../wire/messages.js'
+
+export interface WitnessPorts {
+  readonly env: Env
+  readonly openChannel: (address: string) => RpcChannel
+  /** The report to send now. */
+  readonly report: () => SyncReport
+  /** Called with the last report that a witness had from this store. */
+  readonly onResponse: (seen: SyncReport, witness: string) => void
+}
+
+/** A busy store reports this often. After a pause, its first few syncs are reported at once. */
+export const reportMs = 100
+const reportBurst = 4
+/** In a cluster of more stores the interval for PD's members grows, so that their load is bounded. */
+const pdStoresMax = 16
+/** The stores that a store reports to. */
+export const peerWitnessesMax = 3
+const responseMsMax = 5_000
+/** A connection that outlasted a snapshot of the machine may swallow requests without failing. */
+const silentMsMax = 400
+
+/** One node that this store reports to. */
+class Witness {
+  intervalMs = reportMs
+  /** Whether the last report has failed. */
+  isAway = false
+  readonly #ports: WitnessPorts
+  readonly #channel: RpcChannel
+  readonly #pacer: Pacer
+  #state: 'idle' | 'sending' | 'sendingOutdated' | 'closed' = 'idle'
+
+  constructor(
+    ports: WitnessPorts,
+    readonly name: string,
+    address: string,
+    node: NodeRef,
+  ) {
+    this.#ports = ports
+    this.#channel = expecting(node, ports.openChannel(address))
+    this.#pacer = new Pacer(ports.env, reportBurst, () => {
+      this.#state = 'sending'
+      this.#send(responseMsMax, () => {
+        if (this.#state === 'closed') return
+        const isOutdated = this.#state === 'sendingOutdated'
+        this.#state = 'idle'
+        if (isOutdated) this.notify()
+      })
+    })
+  }
+
+  /** Reports soon. */
+  notify(): void {
+    if (this.#state === 'idle') this.#pacer.request(this.intervalMs)
+    else if (this.#state === 'sending') this.#state = 'sendingOutdated'
+  }
+
+  /** Reports now, if need be on a new connection. */
+  request(done: (hasResponded: boolean) => void): void {
+    if (!this.#channel.isConnected) return this.#send(responseMsMax, done)
+    this.#send(silentMsMax, hasResponded => {
+      if (hasResponded || this.#state === 'closed') return done(hasResponded)
+      this.#channel.breakOff?.('no response to a report of the sync count')
+      this.#send(responseMsMax, done)
+    })
+  }
+
+  #send(timeoutMs: number, done: (hasResponded: boolean) => void): void {
+    this.#channel.send('ReportSynced', this.#ports.report(), { timeoutMs, limitMs: responseMsMax }, call => {
+      this.isAway = !call.answered
+      // A node of the previous release responds with an error, and remembers nothing.
+      if (call.answered && call.result.ok && this.#state !== 'closed')
+        this.#ports.onResponse(call.result.value, this.name)
+      done(call.answered)
+    })
+  }
+
+  close(): void {
+    this.#state = 'closed'
+    this.#pacer.cancel()
+    this.#channel.close()
+  }
+}
+
+/**
+ * The stores that follow this one by id, one of each node. Those of its own node are left out, because a snapshot of the machine
+ * reverts them too.
+ */
+export function peerWitnessesOf(ownId: StoreId, stores: readonly StoreMeta[]): readonly StoreMeta[] {
+  const nodeOf = ({ labels, storeId }: StoreMeta): string | StoreId => labels[nodeLabel] ?? storeId
+  const taken = new Set(stores.filter(store => store.storeId === ownId).map(nodeOf))
+  const up = stores.filter(store => store.state === 'up').sort((left, right) => left.storeId - right.storeId)
+  return [...up.filter(store => store.storeId > ownId), ...up.filter(store => store.storeId < ownId)]
+    .filter(store => !taken.has(nodeOf(store)) && taken.add(nodeOf(store)))
+    .slice(0, peerWitnessesMax)
+}
+
+/** The nodes that remember a store's sync count: all of PD's members, and a few stores. */
+export class Witnesses {
+  readonly #ports: WitnessPorts
+  #members = new Map<string, Witness>()
+  #peers = new Map<string, Witness>()
+  #all: readonly Witness[] = []
+  #storeCount = 1
+  #isClosed = false
+
+  constructor(ports: WitnessPorts) {
+    this.#ports = ports
+  }
+
+  get isMemberAway(): boolean {
+    return [...this.#members.values()].some(member => member.isAway)
+  }
+
+  learnMembers(members: readonly Member[]): void {
+    this.learnMemberAddresses(members.flatMap(member => member.clientUrls.map(addressOf)))
+  }
+
+  learnMemberAddresses(addresses: readonly string[]): void {
+    const wanted = addresses.map(address => ({ name: `the PD member at ${address}`, address, node: anyMember }))
+    this.#members = this.#replace(this.#members, wanted)
+    this.#update()
+  }
+
+  learnStores(ownId: StoreId, stores: readonly StoreMeta[]): void {
+    const wanted = peerWitnessesOf(ownId, stores).map(({ storeId, address }) => ({
+      name: `store ${storeId} at ${address}`,
+      address,
+      node: storeRef(storeId),
+    }))
+    this.#peers = this.#replace(this.#peers, wanted)
+    this.#storeCount = Math.max(1, stores.length)
+    this.#update()
+  }
+
+  #replace(
+    before: ReadonlyMap<string, Witness>,
+    wanted: readonly { readonly name: string; readonly address: string; readonly node: NodeRef }[],
+  ): Map<string, Witness> {
+    const after = new Map<string, Witness>()
+    for (const { name, address, node } of this.#isClosed ? [] : wanted)
+      if (!after.has(name)) after.set(name, before.get(name) ?? new Witness(this.#ports, name, address, node))
+    for (const [name, witness] of before) if (!after.has(name)) witness.close()
+    return after
+  }
+
+  #update(): void {
+    for (const member of this.#members.values())
+      member.intervalMs = reportMs * Math.ceil(this.#storeCount / pdStoresMax)
+    this.#all = [...this.#members.values(), ...this.#peers.values()]
+  }
+
+  notify(): void {
+    for (const witness of this.#all) witness.notify()
+  }
+
+  /**
+   * Reports to all witnesses now. The round ends when each has responded or failed, `graceMs` after most have responded, or after
+   * `limitMs`. So absent witnesses only delay it.
+   */
+  round({ graceMs, limitMs }: { readonly graceMs: number; readonly limitMs: number }, done: () => void): void {
+    const { env } = this.#ports
+    const all = this.#all
+    let [settled, responded, isOver] = [0, 0, false]
+    const end = (): void => {
+      if (isOver) return
+      isOver = true
+      timer.cancel()
+      done()
+    }
+    const timer = env.setTimer(all.length === 0 ? 0 : limitMs, end)
+    for (const witness of all)
+      witness.request(hasResponded => {
+        const completesMajority = hasResponded && ++responded === Math.floor(all.length / 2) + 1
+        if (++settled === all.length || (completesMajority && graceMs === 0)) end()
+        else if (completesMajority) env.setTimer(graceMs, end)
+      })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.learnMembers([])
+    this.#peers = this.#replace(this.#peers, [])
+    this.#update()
+  }
+}
