@@ -15,7 +15,7 @@ import { surveyHandler } from '../../recovery/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RangeReads } from '../../txn/api.js'
-import type { RaftEnvelope, Requests, RpcName, StoreMeta } from '../../wire/messages.js'
+import type { RaftEnvelope, RpcName, StoreMeta } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
 import { describeMessage } from '../describe-message.js'
 import { OracleFailure } from '../failure.js'
@@ -24,10 +24,8 @@ import type { SimEnv, SimNode } from '../sim-env.js'
 import { NoisyLinks } from './faults/noisy-links.js'
 import type { Scene } from './scene.js'
 import { describeSettings, drawStoreSettings } from './timings.js'
-import type { RawExchange } from './checks/served-values.js'
 
 const firstPort = 20_160
-const rawReads = new Set<RpcName>(['RawGet', 'RawBatchGet', 'RawScan'])
 
 /** A signal that never aborts. It is created once, outside any run, because AbortController is Node's own class. */
 const never = new AbortController().signal
@@ -138,7 +136,7 @@ export class StoreHost {
       logBackup: this.logBackup?.(env),
       signal: never,
       metered: (name, handler) =>
-        this.#charging(name, this.#reporting(name, handler), () => this.costs?.runMs ?? world.plan.requestMs),
+        this.#charging(name, handler, () => this.costs?.runMs ?? world.plan.requestMs),
       metaOf: id => this.#meta(env, id),
       lossConsent: this.acceptsDataLoss ? { use: () => void (this.acceptsDataLoss = false) } : undefined,
       onFatal: error => {
@@ -186,20 +184,6 @@ export class StoreHost {
     }
     await world.gateway?.serveStore(env, this.address, store)
     if (world.feeds !== undefined) await world.feeds.serveStore(env, this.address, clusterId, assembly.changes!)
-  }
-
-  /** Reports the reads that have no timestamp. */
-  #reporting(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
-    const { freezes } = this.world
-    if (freezes === undefined || !rawReads.has(name)) return handler
-    return (request, respond, rpc) => {
-      const onServed = freezes.onRawRead(this, (request as Requests['RawGet']).context.regionId)
-      const report: typeof respond = result => {
-        if (result.ok) onServed?.({ name, request, response: result.value } as RawExchange)
-        respond(result)
-      }
-      handler(request, report, rpc)
-    }
   }
 
   #charging(name: RpcName, handler: RpcHandler<RpcName>, costMs: () => number | undefined): RpcHandler<RpcName> {
