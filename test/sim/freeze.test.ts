@@ -1,14 +1,8 @@
 /** A frozen machine: its clocks, its timers and its packets. */
 import t from 'tap'
 import type { Connection } from '../../src/common/env.js'
-import { utf8 } from '../../src/common/encoding/bytes.js'
-import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
-import { PackedRows } from '../../src/common/encoding/rows.js'
 import { frozenLeaseSince } from '../../src/sim/cluster/checks/oracles.js'
-import { servedValues } from '../../src/sim/cluster/checks/served-values.js'
-import type { RawExchange, RawRead } from '../../src/sim/cluster/checks/served-values.js'
 import { describeSeed, planSeeds } from '../../src/sim/cluster/run.js'
-import { SimHistory } from '../../src/sim/history.js'
 import { Links } from '../../src/sim/links.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { ZoneNetwork } from './network-kit.js'
@@ -103,68 +97,6 @@ t.test('a lease lasts through freezes only for what was left of it', async t => 
     return frozenLeaseSince(node, 500)
   })
   t.strictSame(since, [100, 3_300, 3_300, undefined])
-})
-
-/** A history in which the keys `k` and `l` are written before, at and after a freeze. */
-function frozenHistory() {
-  const history = new SimHistory()
-  const write = (name: string): void => history.invoke('batch_write', ['k', 'l'], [name, name])('ok')
-  write('old')
-  write('frozen')
-  const lines = history.lines.length
-  write('new')
-  return { history, beginStaleRead: () => history.beginStaleRead(lines) }
-}
-const violation = { message: /linearizability/ }
-
-t.test('only a read that a frozen lease has served can be stale, and only back to the freeze', async t => {
-  const check = (value: string, served: Record<string, string> | undefined, isOpen = true) => {
-    const { history, beginStaleRead } = frozenHistory()
-    const earlier = isOpen ? undefined : beginStaleRead()
-    const end = history.invoke('read', 'k')
-    const onServed = earlier ?? beginStaleRead()
-    if (served !== undefined) onServed(new Map(Object.entries(served)))
-    end('ok', value)
-    return () => history.check([])
-  }
-  t.doesNotThrow(check('frozen', { k: 'frozen' }))
-  t.doesNotThrow(check('new', { k: 'frozen' }))
-  t.throws(check('old', { k: 'old' }), violation)
-  t.throws(check('frozen', { l: 'frozen' }), violation, 'the store served another key')
-  t.throws(check('frozen', { k: 'new' }), violation, 'the store served another value')
-  t.throws(check('frozen', undefined), violation, 'the store refused the read')
-  t.throws(check('frozen', { k: 'frozen' }, false), violation, 'the read began later')
-})
-
-t.test('a batch may be stale only for the keys that the frozen store has served', async t => {
-  const check = (values: readonly string[]) => {
-    const { history, beginStaleRead } = frozenHistory()
-    const end = history.invoke('batch_read', ['k', 'l'])
-    beginStaleRead()(new Map([['k', 'frozen']]))
-    end('ok', values)
-    return () => history.check([])
-  }
-  t.doesNotThrow(check(['frozen', 'new']))
-  t.throws(check(['frozen', 'frozen']), violation)
-})
-
-t.test('a response serves the keys that it covers, absent ones too', async t => {
-  const keys = new Map(['a', 'b', 'c', 'd'].map(key => [key, utf8(key)]))
-  const served = (name: RawRead, request: object, response: object) =>
-    Object.fromEntries(servedValues({ name, request, response } as RawExchange, keys))
-  const value = utf8('v1;padding')
-  t.strictSame(served('RawGet', { key: utf8('b') }, { value }), { b: 'v1' })
-  const batch = { keys: PackedKeys.of(['c', 'a', 'b'].map(utf8)) }
-  t.strictSame(served('RawBatchGet', batch, { values: [value, undefined], more: true }), { a: null, c: 'v1' })
-  const scan = (reverse: boolean, more: boolean) =>
-    served(
-      'RawScan',
-      { start: utf8('a'), end: utf8('d'), reverse },
-      { rows: PackedRows.of([{ key: utf8('b'), value }]), more },
-    )
-  t.strictSame(scan(false, false), { a: null, b: 'v1', c: null })
-  t.strictSame(scan(false, true), { a: null, b: 'v1' })
-  t.strictSame(scan(true, true), { b: 'v1', c: null })
 })
 
 t.test("the end of a freeze's partition leaves a later partition in place", async t => {

@@ -16,7 +16,6 @@ import type { Scheduler } from '../scheduler.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import type { Trace } from '../trace.js'
 import type { ClusterOracles, StoreMachine } from './checks/oracles.js'
-import type { RawExchange } from './checks/served-values.js'
 import type { ClusterPlan } from './plan.js'
 import type { Times } from './times.js'
 
@@ -71,14 +70,6 @@ export interface Scene {
   readonly secret: ClusterSecret
   readonly gateway: Gateway | undefined
   readonly feeds: Feeds | undefined
-  readonly freezes:
-    | {
-        onRawRead(
-          host: StoreMachine & { readonly leaseMs: number },
-          regionId: RegionId,
-        ): ((exchange: RawExchange) => void) | undefined
-      }
-    | undefined
   /** The member of each PD machine: the initial members, then the spares. */
   readonly members: readonly PdMember[]
   readonly pdAddresses: readonly string[]

@@ -1,6 +1,5 @@
 /** Pauses during which the clocks stand still, as when a hypervisor pauses a guest. */
 import { regionContains } from '../../../common/cluster/region.js'
-import type { RegionId } from '../../../common/ids.js'
 import { engineKeyOf } from '../../../rawkv/codec.js'
 import type { RunUntil } from '../../cut.js'
 import { rawKeyOf, txnEngineKeyOf } from '../../gateway/stored-keys.js'
@@ -8,12 +7,8 @@ import type { Links } from '../../links.js'
 import type { SimRandom } from '../../random.js'
 import type { SimNode } from '../../sim-env.js'
 import { counterKey, CounterProber } from '../checks/counter-prober.js'
-import { frozenLeaseSince } from '../checks/oracles.js'
-import type { StoreMachine } from '../checks/oracles.js'
 import type { PdProber } from '../checks/pd-prober.js'
 import type { Prober } from '../checks/prober.js'
-import { servedValues } from '../checks/served-values.js'
-import type { RawExchange } from '../checks/served-values.js'
 import type { ClusterPlan } from '../plan.js'
 import type { Scene } from '../scene.js'
 import type { StoreHost } from '../store-host.js'
@@ -64,8 +59,6 @@ export class Freezes {
   readonly #meanMs: number
   readonly #random: SimRandom
   readonly #counter: CounterProber | undefined
-  /** When each freeze began, and how many lines the history had then. */
-  readonly #begun: { readonly atMs: number; readonly lines: number }[] = []
   #thaw: (() => void) | undefined
 
   constructor(scene: FreezeScene, meanMs: number, machine: (name: string) => SimNode) {
@@ -119,34 +112,12 @@ export class Freezes {
     this.#thaw?.()
   }
 
-  /**
-   * Called when a store begins a raw read. Under a lease from before a freeze, the read may return what was current when the freeze
-   * began. No other read may be stale.
-   * @returns what to call if such a read succeeds
-   */
-  onRawRead(
-    host: StoreMachine & { readonly leaseMs: number },
-    regionId: RegionId,
-  ): ((exchange: RawExchange) => void) | undefined {
-    const sinceMs = frozenLeaseSince(host.node, host.leaseMs)
-    const info = sinceMs === undefined ? undefined : host.store?.peers(regionId)[0]
-    if (info?.role !== 'leader') return undefined
-    const { history, plan } = this.#scene
-    const { lines } = this.#begun.findLast(({ atMs }) => atMs <= sinceMs!)!
-    const keys = history.keysBeingRead
-      .map(key => [key, rawKeyOf(plan, key)] as const)
-      .filter(([, wire]) => regionContains(info.region, engineKeyOf(wire)))
-    const onServed = history.beginStaleRead(lines)
-    return exchange => onServed(servedValues(exchange, new Map(keys)))
-  }
-
   #freeze(kind: Kind, ms: number): void {
-    const { scheduler, nemesis, history, prober, pdProber } = this.#scene
+    const { scheduler, nemesis, prober, pdProber } = this.#scene
     const random = this.#random
     const nodes = this.#nodesOf(kind).filter(node => node.isAlive)
     if (nodes.length === 0) return
     const packets = random.pick(['wait', 'lost'] as const)!
-    this.#begun.push({ atMs: scheduler.now, lines: history.lines.length })
     for (const node of nodes) node.freeze(packets)
     nemesis.count('freeze')
     nemesis.note('freeze', `${nodes.map(({ name }) => name).join(' ')} for ${ms.toFixed(0)} ms, packets: ${packets}`)
