@@ -1,4 +1,5 @@
 import { assert } from '../../common/assert.js'
+import type { Timer } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { decodeLease, encodeLease } from '../../wire/lease-heartbeat.js'
 import type { LeaseHeartbeat, LeaseResponse } from '../../wire/lease-heartbeat.js'
@@ -22,7 +23,6 @@ type Shared = Pick<
   | 'env'
   | 'guarded'
   | 'horizons'
-  | 'later'
   | 'neighbours'
   | 'peers'
   | 'timetable'
@@ -47,7 +47,7 @@ export class StoreLeases {
   readonly #wakes: WakeQueue
   readonly #rounds = new StoreRounds()
   #isRoundScheduled = false
-  #hasRoundTimer = false
+  #roundTimer: Timer | undefined
   /** Leaders with requests do not wait behind those that only have a lagging follower. */
   readonly #rations: Readonly<Record<'working' | 'replicating', TickRation>>
 
@@ -87,6 +87,7 @@ export class StoreLeases {
       if (support.isUnused) this.#received.delete(storeId)
       else if (heartbeat !== undefined) this.#send(storeId, heartbeat)
     }
+    this.#shared.deps.links.flush()
     this.#wakes.tick()
     return true
   }
@@ -147,25 +148,43 @@ export class StoreLeases {
 
   readonly #runRound = (): void => {
     this.#isRoundScheduled = false
-    this.#shared.guarded(this.#sendRound)
+    this.#shared.guarded(this.#startRound)
+  }
+
+  /** While the store competes for cores, reads wait for each other as writes do (write/group-commit.ts): a round's cost is its messages. */
+  readonly #startRound = (): void => {
+    const { config, deps, env } = this.#shared
+    if (this.#rounds.expectsMore && config.groupCommitMs > 0 && env.clock.competesForCores?.() === true)
+      this.#roundTimer ??= env.setTimer(roundSpacingMs, this.#onRoundTimer)
+    else this.#sendRound()
+    deps.links.flush()
+  }
+
+  readonly #onRoundTimer = (): void => {
+    this.#shared.guarded(() => {
+      this.#roundTimer = undefined
+      this.#sendRound()
+      this.#shared.deps.links.flush()
+    })
   }
 
   /** Sends at most one heartbeat to each store, for all reads of all regions. */
-  readonly #sendRound = (): void => {
-    if (this.#rounds.isEmpty) return
-    const nowMs = this.#shared.env.clock.monotonicMs()
+  #sendRound(): void {
+    const { env } = this.#shared
     let isPostponed = false
-    for (const [storeId, support] of this.#received) {
-      const heartbeat = support.round(nowMs)
-      if (heartbeat !== undefined) this.#send(storeId, heartbeat)
-      isPostponed ||= support.isRoundDue
+    if (!this.#rounds.isEmpty) {
+      const nowMs = env.clock.monotonicMs()
+      for (const [storeId, support] of this.#received) {
+        const heartbeat = support.round(nowMs)
+        if (heartbeat !== undefined) this.#send(storeId, heartbeat)
+        isPostponed ||= support.isRoundDue
+      }
     }
-    if (!isPostponed || this.#hasRoundTimer) return
-    this.#hasRoundTimer = true
-    this.#shared.later(roundSpacingMs, () => {
-      this.#hasRoundTimer = false
-      this.#sendRound()
-    })
+    if (isPostponed) this.#roundTimer ??= env.setTimer(roundSpacingMs, this.#onRoundTimer)
+    else {
+      this.#roundTimer?.cancel()
+      this.#roundTimer = undefined
+    }
   }
 
   // --- messages -----------------------------------------------------------------------------------------------------
@@ -204,7 +223,10 @@ export class StoreLeases {
       shared.timetable.onNeeded()
     }
     const response = support.onHeartbeat(heartbeat)
-    if (response !== undefined) this.#send(storeId, response)
+    if (response === undefined) return
+    this.#send(storeId, response)
+    // The response shares a frame with this store's own round, if one is due.
+    this.#scheduleRound()
   }
 
   #send(to: StoreId, body: LeaseHeartbeat | LeaseResponse): void {
@@ -212,7 +234,6 @@ export class StoreLeases {
     const envelope = encodeLease({ from: deps.storeId, to }, body)
     counters.leaseMessagesOut++
     deps.links.send(to, { ...envelope, message: disks.marked(envelope.message) })
-    deps.links.flush()
   }
 
   #withdraw(storeId: StoreId, reason: 'no heartbeats' | 'new session' | 'unsafe recovery'): void {

@@ -12,6 +12,15 @@ export interface RoundRead {
   readonly resume: (isConfirmed: boolean) => void
 }
 
+const groupLimits = {
+  /** A group is complete with this share of the reads that clients keep in flight. The rest are still on their way. */
+  share: 0.75,
+  /** With fewer reads in flight, a wait would cost more time than it saves. */
+  inFlightMin: 8,
+  /** The estimate of the reads in flight shrinks by this factor with each read that does not reach it. */
+  decay: 0.995,
+} as const
+
 /** The reads that arrived between two heartbeats. */
 interface Batch {
   /** The sequence number of the store's last heartbeat before them. Only later ones confirm them. */
@@ -36,14 +45,25 @@ export const roundsUntilMs = (peer: Peer): number =>
 export class StoreRounds {
   #sequence = 0
   #batches: Batch[] = []
+  #waiting = 0
+  /** The recent maximum of `#waiting`. */
+  #inFlight = 0
 
   get isEmpty(): boolean {
     return this.#batches.length === 0
   }
 
+  /** Whether clients are probably about to send many more reads, which could share the next round. */
+  get expectsMore(): boolean {
+    const last = this.#batches[this.#batches.length - 1]
+    if (last?.after !== this.#sequence || this.#inFlight < groupLimits.inFlightMin) return false
+    return last.reads.length < groupLimits.share * this.#inFlight
+  }
+
   readonly nextSequence = (): number => ++this.#sequence
 
   add(read: RoundRead): void {
+    this.#inFlight = Math.max(++this.#waiting, this.#inFlight * groupLimits.decay)
     const last = this.#batches[this.#batches.length - 1]
     if (last?.after === this.#sequence) last.reads.push(read)
     else this.#batches.push({ after: this.#sequence, reads: [read] })
@@ -69,6 +89,7 @@ export class StoreRounds {
       batch.reads = waiting
     }
     if (confirmed.length === 0 && failed.length === 0) return
+    this.#waiting -= confirmed.length + failed.length
     // A read that resumes may add another.
     this.#batches = this.#batches.filter(({ reads }) => reads.length > 0)
     for (const read of confirmed) read.resume(true)
@@ -77,6 +98,7 @@ export class StoreRounds {
 
   /** Gives up all reads. */
   abandon(): void {
+    this.#waiting = 0
     for (const { reads } of this.#batches.splice(0)) for (const read of reads) read.resume(false)
   }
 }

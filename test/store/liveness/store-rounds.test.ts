@@ -209,3 +209,22 @@ t.test('an exception in a point read fails only that read', async t => {
   stores.world.runFor(5)
   t.strictSame([read.responses, stores.fatal], [['OtherFailure'], []])
 })
+
+t.test('under load, reads wait up to 1 ms for each other only while their store competes for cores', async t => {
+  const readMsAfter = (inFlight: number, competes: boolean, config = {}): number => {
+    const stores = new LeasedStores([], 3, config)
+    stores.latencyMs = () => 0.05
+    stores.on(1).env.competesForCores = competes
+    const burst = Array.from({ length: inFlight }, () => stores.get(stores.on(1), 'k'))
+    stores.world.runFor(0.5)
+    t.ok(
+      burst.every(read => read.done),
+      'a complete group does not wait',
+    )
+    return readMs(stores)
+  }
+  t.strictSame(
+    [readMsAfter(20, true), readMsAfter(20, false), readMsAfter(4, true), readMsAfter(20, true, { groupCommitMs: 0 })],
+    [1, 0, 0, 0],
+  )
+})
