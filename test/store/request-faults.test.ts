@@ -176,7 +176,7 @@ t.test('an exception fails one request of a client, cached or cold, and releases
 )
 
 t.test('callbacks that run inside the turn of a store cannot stop it', async t => {
-  // The lease must lapse, so that the first read needs a ReadIndex round.
+  // Without leases between stores, the reads need a ReadIndex round.
   const cluster = new StoreCluster(3, 1, { storeLeases: false })
   cluster.bootstrap(3)
   const store = cluster.elect().store!
@@ -196,7 +196,7 @@ t.test('callbacks that run inside the turn of a store cannot stop it', async t =
     if (viewed.ok) viewed.value.reader.getLater(Cf.Default, utf8('k'), wholeValue, bug)
   })
   cluster.world.runFor(100)
-  t.equal(store.metrics()['store_index_reads_total'], 1, 'the first read waited for a quorum')
+  t.equal(store.metrics()['store_index_reads_total'], 2, 'both reads waited for a quorum')
   t.same(
     errors.sort(),
     ['OtherFailure', 'OtherFailure', 'Undetermined'],

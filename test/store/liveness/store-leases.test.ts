@@ -4,6 +4,7 @@ import { isJoint } from '../../../src/common/cluster/region.js'
 import { StorageError } from '../../../src/common/errors.js'
 import { logIndex, peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { wholeRegion } from '../../../src/common/keys/request-range.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { MessageType } from '../../../src/raft/types.js'
 import type { RpcHandlerContext } from '../../../src/transport/api.js'
 import { encodeLease, isLeaseEnvelope, noticesMax, releaseOf } from '../../../src/wire/lease-heartbeat.js'
@@ -28,11 +29,12 @@ t.test('a get takes no Raft message and no tick, and a put takes four messages',
   )
   t.ok(keys.every(key => stores.machines.every(machine => stores.row(machine, key) === 'v')))
   const ticks = stores.figure('store_region_ticks_total')
-  const heartbeats = stores.figure('store_lease_messages_sent_total')
   t.equal(
-    stores.messagesIn(10_000, () => void t.ok(keys.every(key => stores.mustGet(key) === 'v'))),
+    stores.messagesIn(1_000, () => void t.ok(keys.every(key => stores.mustGet(key) === 'v'))),
     0,
   )
+  const heartbeats = stores.figure('store_lease_messages_sent_total')
+  t.equal(stores.messagesIn(10_000), 0)
   t.equal(stores.figure('store_region_ticks_total'), ticks)
   t.equal(stores.figure('store_lease_messages_sent_total') - heartbeats, 2 * 2 * 50)
 })
@@ -83,7 +85,12 @@ t.test('a follower read does not wait for the notice of a commit', async t => {
   stores.mustPut('a', 'v')
   stores
     .on(1)
-    .store!.read(stores.context(stores.region()), wholeRegion, view => void (view.ok && view.value.indexForReplica()))
+    .store!.readAt(
+      stores.context(stores.region()),
+      wholeRegion,
+      { ts: tsZero },
+      view => void (view.ok && view.value.indexForReplica()),
+    )
   stores.watch(15)
   t.equal(stores.row(stores.on(2), 'a'), 'v')
   const read: boolean[] = []
