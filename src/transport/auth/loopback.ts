@@ -10,6 +10,11 @@ export const isProxied = (hasHeader: HasHeader): boolean => proxyHeaders.some(ha
 export const isFromLoopback = (remoteAddress: string, hasHeader: HasHeader): boolean =>
   loopbackAddress.test(remoteAddress) && !isProxied(hasHeader)
 
-/** Any web page can open a WebSocket to loopback, but its browser then names an origin. */
-export const isLocalUpgrade = (remoteAddress: string, hasHeader: HasHeader): boolean =>
-  isFromLoopback(remoteAddress, hasHeader) && !hasHeader('origin')
+/**
+ * The response to a WebSocket upgrade that has an Origin header. Any web page can open a WebSocket to loopback or to a private network, and
+ * under TLS its browser presents the user's certificate. But a browser always names the page's origin.
+ */
+export const originRefusal = {
+  status: '403 Forbidden',
+  text: "web pages cannot use this port. If this client is not a browser, turn off its library's Origin header",
+} as const

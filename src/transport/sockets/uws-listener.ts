@@ -7,7 +7,7 @@ import type { HostAndPort } from '../address.js'
 import { Admission } from '../incoming/admission.js'
 import type { ListenerLimits } from '../incoming/admission.js'
 import { transportLimits } from '../limits.js'
-import { isLocalUpgrade } from '../auth/loopback.js'
+import { isFromLoopback, originRefusal } from '../auth/loopback.js'
 import { openFiles } from './open-files.js'
 import type { Uws } from './server-library.js'
 import { realTime } from '../../common/real-time.js'
@@ -147,6 +147,14 @@ export class UwsListener implements Listener {
       idleTimeout: transportLimits.silentMsMax / 1_000,
       sendPingsAutomatically: true,
       upgrade: (response, request, context) => {
+        const headers = new Set<string>()
+        request.forEach(name => {
+          headers.add(name)
+        })
+        if (headers.has('origin')) {
+          response.writeStatus(originRefusal.status).end(originRefusal.text, true)
+          return
+        }
         const address = Buffer.from(response.getRemoteAddressAsText()).toString()
         if (!this.#admission.onOpen(address)) {
           response
@@ -155,7 +163,7 @@ export class UwsListener implements Listener {
             .end('too many connections', true)
           return
         }
-        const isLocal = isLocalUpgrade(address, name => request.getHeader(name) !== '')
+        const isLocal = isFromLoopback(address, name => headers.has(name))
         response.upgrade(
           { accepted: undefined, address, isLocal },
           request.getHeader('sec-websocket-key'),

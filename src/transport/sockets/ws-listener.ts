@@ -14,7 +14,7 @@ import type { HostAndPort } from '../address.js'
 import { Admission, provingMax } from '../incoming/admission.js'
 import type { ListenerLimits } from '../incoming/admission.js'
 import { transportLimits } from '../limits.js'
-import { isLocalUpgrade } from '../auth/loopback.js'
+import { isFromLoopback, originRefusal } from '../auth/loopback.js'
 import { refusalCodeHeader, refusalHeader } from '../tls/tls-errors.js'
 import type { TlsAcceptor } from '../tls/acceptor.js'
 import { receiveMessages } from './ws-fast-path.js'
@@ -126,6 +126,10 @@ export class WsListener implements Listener {
     // Certificates on one host do not use up each other's connections.
     const origin = isLimited(client) ? `${address} ${client.identity!.commonName}` : address
     tcp.on('error', () => tcp.destroy())
+    if ('origin' in request.headers) {
+      tcp.end(`HTTP/1.1 ${originRefusal.status}\r\nConnection: close\r\n\r\n${originRefusal.text}`, () => tcp.destroy())
+      return
+    }
     const turnAway = (reason: string): void => {
       const header = `${refusalHeader}: ${reason.replace(/[^ -~]/g, '?')}\r\n${refusalCodeHeader}: Other`
       tcp.end(
@@ -141,12 +145,6 @@ export class WsListener implements Listener {
       })
     }
     if (!this.#admission.onOpen(origin)) return turnAway('too many connections')
-    // Refuse browsers under TLS, because a browser would present its user's certificate for any site's page.
-    if (identityOf(tcp) !== undefined && 'origin' in request.headers) {
-      this.#admission.onClose(origin, 'handshaking')
-      tcp.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\nweb pages cannot use this port', () => tcp.destroy())
-      return
-    }
     let isOpen = false
     // `ws` itself responds to a malformed upgrade request, and closes the socket.
     tcp.once('close', () => {
@@ -154,7 +152,7 @@ export class WsListener implements Listener {
     })
     this.#upgrader.handleUpgrade(request, tcp, head, ws => {
       isOpen = true
-      this.#onOpen(ws, tcp, { address, origin, isLocal: isLocalUpgrade(address, name => name in request.headers) })
+      this.#onOpen(ws, tcp, { address, origin, isLocal: isFromLoopback(address, name => name in request.headers) })
     })
   }
 
