@@ -8,10 +8,13 @@ import type { ExternalStorage, ExternalStorages } from '../../kvproto/backup/sto
 
 type Client = Pick<CallContext, 'remote' | 'identity' | 'metadata'>
 
+export const hostOfClient = ({ remote }: Client): string =>
+  remote.substring(0, remote.lastIndexOf(':')).replace(/^\[|\]$/g, '')
+
 /** Checks that the client may name a location. @throws ExternalStorageError */
 export async function admit(external: Pick<ExternalStorages, 'isTidbHost'>, client: Client): Promise<void> {
-  const { identity, remote } = client
-  const host = remote.substring(0, remote.lastIndexOf(':')).replace(/^\[|\]$/g, '')
+  const { identity } = client
+  const host = hostOfClient(client)
   const hasHeader = (name: string): boolean => client.metadata(name) !== undefined
   if (identity !== undefined) {
     const denial = identity.denial('a call that names a storage location')

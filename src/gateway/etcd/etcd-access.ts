@@ -9,6 +9,7 @@ import { checkTaskPuts } from './log-tasks.js'
 import type { TaskRules } from './log-tasks.js'
 import { importKeys } from './migrations/import-keys.js'
 import type { CopyPorts } from './store-copies.js'
+import { TaskView } from './task-view.js'
 
 export interface EtcdOptions extends TaskRules, CopyPorts {
   readonly pd: PdClient
@@ -45,7 +46,13 @@ export class EtcdAccess {
 
   /** Checks the operations of a client before they run. @throws CallError */
   checkWrites(call: CallContext | undefined, ops: readonly RequestOp[]): Promise<void> {
+    this.viewOf(call).checkReads(ops)
     return checkTaskPuts(this.#options, call, ops)
+  }
+
+  /** Every value that a client gets must pass through its view. */
+  viewOf(call: CallContext | undefined): TaskView {
+    return new TaskView(this.#options, call)
   }
 
   /** @throws CallError if the keys cannot be imported, or the error of PD or a store */

@@ -3,7 +3,7 @@ import type { EtcdMember, KeyValue, Span } from '../../pd/api.js'
 import { EventType } from '../../kvproto/generated/etcdserverpb.js'
 import type { CallContext } from '../grpc/call.js'
 import type { EtcdAccess } from './etcd-access.js'
-import { withoutCredentials } from './log-tasks.js'
+import type { TaskView } from './task-view.js'
 
 export interface WatchEvent {
   readonly type: number
@@ -20,20 +20,14 @@ export class EventCursor {
   readonly #etcd: EtcdMember
   readonly #span: Span
   readonly #withPrevious: boolean
-  readonly #client: Pick<CallContext, 'identity'>
+  readonly #view: TaskView
   /** The revision at the watcher's creation. Later ones can also be read from the member's recent events. */
   readonly #createdAt: bigint
   #next: bigint
 
   /** @param startRevision  0: the next revision */
-  constructor(
-    etcd: EtcdMember,
-    span: Span,
-    startRevision: bigint,
-    withPrevious: boolean,
-    client: Pick<CallContext, 'identity'>,
-  ) {
-    this.#client = client
+  constructor(etcd: EtcdMember, span: Span, startRevision: bigint, withPrevious: boolean, view: TaskView) {
+    this.#view = view
     this.#etcd = etcd
     this.#span = span
     this.#withPrevious = withPrevious
@@ -67,8 +61,8 @@ export class EventCursor {
       const before = this.#withPrevious ? liveOf(previous) : undefined
       const event = {
         type,
-        kv: withoutCredentials(this.#client, kv),
-        prevKv: before && withoutCredentials(this.#client, before),
+        kv: this.#view.pair(kv),
+        prevKv: before && this.#view.pair(before),
       }
       events.push(event)
       bytes += eventBytes(event)

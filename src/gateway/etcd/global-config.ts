@@ -11,7 +11,6 @@ import { refusedHeader } from '../pd/pd-calls.js'
 import type { EtcdAccess } from './etcd-access.js'
 import { EventCursor, streamEvents } from './event-cursor.js'
 import type { WatchEvent } from './event-cursor.js'
-import { rangeFor } from './log-tasks.js'
 
 const defaultPath = '/global/config/'
 const namesMax = 1_024
@@ -45,7 +44,7 @@ export const globalConfigCalls = (
       const {
         kvs,
         header: { revision },
-      } = rangeFor(call, await readKeys(access.etcd, prefixOf(configPath)))
+      } = access.viewOf(call).response(await readKeys(access.etcd, prefixOf(configPath)))
       return { revision, items: kvs.map(({ key, value }) => ({ name: nameOf(key), payload: value })) }
     }
     const tooMuch = new CallError(
@@ -55,7 +54,8 @@ export const globalConfigCalls = (
     if (names.length > namesMax) throw tooMuch
     const found = await Promise.all(
       names.map(
-        async name => rangeFor(call, await readKeys(access.etcd, { key: keyOf(configPath, name) })).kvs[0]?.value,
+        async name =>
+          access.viewOf(call).response(await readKeys(access.etcd, { key: keyOf(configPath, name) })).kvs[0]?.value,
       ),
     )
     if (found.reduce((sum, value) => sum + (value?.length ?? 0), 0) > loadedBytesMax) throw tooMuch
@@ -79,7 +79,7 @@ export const globalConfigStreams = (access: EtcdAccess): Pick<StreamCalls<PDServ
   WatchGlobalConfig: access.serve(async ({ configPath, revision }, stream) => {
     const { etcd } = access
     await etcd.sync()
-    const cursor = new EventCursor(etcd, spanOf(prefixOf(configPath)), revision, true, stream.call)
+    const cursor = new EventCursor(etcd, spanOf(prefixOf(configPath)), revision, true, access.viewOf(stream.call))
     const isCompacted = await streamEvents(access, stream.call, cursor, events =>
       stream.send({ changes: events.map(changeOf), revision: events.at(-1)!.kv.modRevision }),
     )

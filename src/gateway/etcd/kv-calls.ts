@@ -6,41 +6,41 @@ import { CallError, Status } from '../grpc/call.js'
 import type { Caller, UnaryCalls } from '../grpc/call.js'
 import { safePointIn, savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'
 import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
-import { rangeFor } from './log-tasks.js'
 import { isPlainPut, saveCopy } from './store-copies.js'
+import type { WithValues } from './task-view.js'
 
 const safePointKey = utf8(savedSafePointKey)
 const txnResponseBytesMax = 64 << 20
 
 export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KVService> {
   const { etcd } = access
-  const headed = <Response extends Pick<TxnResponse, 'header'>>(response: Response) => ({
-    ...response,
+  const headed = <Response extends Pick<TxnResponse, 'header'> & WithValues>(response: Response, { call }: Caller) => ({
+    ...access.viewOf(call).response(response),
     header: access.header(response.header.revision),
   })
 
   return {
     Range: access.serve(async (request, caller) => {
+      access.viewOf(caller.call).checkReads([{ requestRange: request }])
       const response = await readKeys(etcd, request, request.serializable)
-      if (!isPlainGet(request)) return headed(claimed(response, caller))
+      if (!isPlainGet(request)) return headed(claimed(response, caller), caller)
       return headed(
-        equalBytes(request.key, safePointKey)
-          ? await withSafePoint(options, request, response)
-          : rangeFor(caller.call, response),
+        equalBytes(request.key, safePointKey) ? await withSafePoint(options, request, response) : response,
+        caller,
       )
     }),
     Put: access.serve(async (request, caller) => {
       await access.checkWrites(caller.call, [putOp(request)])
       const response = await putKey(etcd, request)
       if (options.savesCopies && isPlainPut(request)) await saveCopy(options, request.key, response.header.revision)
-      return headed(response)
+      return headed(response, caller)
     }),
-    DeleteRange: access.serve(async request => headed(await deleteKeys(etcd, request))),
+    DeleteRange: access.serve(async (request, caller) => headed(await deleteKeys(etcd, request), caller)),
     Txn: access.serve(async (request, caller) => {
       await access.checkWrites(caller.call, [{ requestTxn: request }])
       const response = await etcd.txn(request, isSerializable(request))
       const bytes = responseBytes(response.responses)
-      if (bytes <= txnResponseBytesMax) return headed(response)
+      if (bytes <= txnResponseBytesMax) return headed(response, caller)
       throw new CallError(
         Status.RESOURCE_EXHAUSTED,
         `the transaction was applied, but its response has ${bytes} bytes, and the limit is ` +
@@ -67,11 +67,11 @@ export const readSavedSafePoint = (access: EtcdAccess): Promise<bigint> =>
 
 /**
  * Reserves response memory for a range result. Otherwise many concurrent reads of a large range would all be encoded.
- * @returns the result as the caller may see it @throws CallError
+ * @throws CallError
  */
-export function claimed(response: RangeResponse, { claim, call }: Caller): RangeResponse {
+export function claimed(response: RangeResponse, { claim }: Caller): RangeResponse {
   const bytes = bytesOf(response.kvs)
-  if (claim?.reach(bytes) !== false) return rangeFor(call, response)
+  if (claim?.reach(bytes) !== false) return response
   throw new CallError(
     Status.RESOURCE_EXHAUSTED,
     `there is no memory for a response of ${bytes} bytes now: retry, or set a limit`,

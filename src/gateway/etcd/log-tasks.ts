@@ -1,9 +1,9 @@
 /** The definition of a log backup task names a location, and has its credentials. Every etcd call passes through these checks. */
-import { emptyBytes, startsWith, textKey } from '../../common/encoding/bytes.js'
+import { startsWith, textKey } from '../../common/encoding/bytes.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import { taskPrefix, taskPrefixBytes } from '../../logbackup/etcd-keys.js'
 import { decodeTask } from '../../logbackup/task-info.js'
-import type { KeyValue, PutRequest, RangeResponse, RequestOp } from '../../pd/api.js'
+import type { PutRequest, RequestOp } from '../../pd/api.js'
 import { admit } from '../backup/locations.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { CallContext } from '../grpc/call.js'
@@ -14,19 +14,6 @@ export interface TaskRules {
   /** Set for `--grpc-addr`. */
   readonly savesCopies: boolean
 }
-
-type Client = Pick<CallContext, 'identity'> | undefined
-
-/** Under TLS, a client below admin sees a task's key with an empty value. Calls that write need admin, so only reads pass here. */
-export const withoutCredentials = (client: Client, kv: KeyValue): KeyValue =>
-  (client?.identity?.role ?? 'admin') !== 'admin' && startsWith(kv.key, taskPrefixBytes)
-    ? { ...kv, value: emptyBytes }
-    : kv
-
-export const rangeFor = (client: Client, response: RangeResponse): RangeResponse =>
-  client?.identity === undefined
-    ? response
-    : { ...response, kvs: response.kvs.map(kv => withoutCredentials(client, kv)) }
 
 const putsOf = (ops: readonly RequestOp[]): PutRequest[] =>
   ops.flatMap(({ requestPut, requestTxn }) => [

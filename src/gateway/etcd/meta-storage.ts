@@ -22,18 +22,18 @@ export const metaStorageCalls = (access: EtcdAccess): UnaryCalls<MetaStorageServ
   Get: access.serve(async (request, caller) => {
     const [header, { key, rangeEnd, limit, revision }] = [headerFor(access, request), request]
     const response = claimed(await readKeys(access.etcd, { key, rangeEnd, limit, revision }), caller)
-    return { ...response, header: header(response.header.revision) }
+    return { ...access.viewOf(caller.call).response(response), header: header(response.header.revision) }
   }),
   Put: access.serve(async (request, caller) => {
     const [header, { key, value, lease, prevKv }] = [headerFor(access, request), request]
     await access.checkWrites(caller.call, [putOp({ key, value })])
     const response = await putKey(access.etcd, { key, value, lease, prevKv })
-    return { ...response, header: header(response.header.revision) }
+    return { ...access.viewOf(caller.call).response(response), header: header(response.header.revision) }
   }),
-  Delete: access.serve(async request => {
+  Delete: access.serve(async (request, caller) => {
     const header = headerFor(access, request)
     const response = await deleteKeys(access.etcd, request)
-    return { ...response, header: header(response.header.revision) }
+    return { ...access.viewOf(caller.call).response(response), header: header(response.header.revision) }
   }),
 })
 
@@ -41,7 +41,13 @@ export const metaStorageStreams = (access: EtcdAccess): StreamCalls<MetaStorageS
   Watch: access.serve(async (request, stream) => {
     const header = headerFor(access, request)
     await access.etcd.sync()
-    const cursor = new EventCursor(access.etcd, spanOf(request), request.startRevision, request.prevKv, stream.call)
+    const cursor = new EventCursor(
+      access.etcd,
+      spanOf(request),
+      request.startRevision,
+      request.prevKv,
+      access.viewOf(stream.call),
+    )
     if (!(await streamEvents(access, stream.call, cursor, events => stream.send({ header: header(), events })))) return
     const error = { type: ErrorType.DATA_COMPACTED, message: etcdFailures.compacted.message }
     await stream.send({ header: { ...header(), error }, compactRevision: access.etcd.state.history.compactRevision })

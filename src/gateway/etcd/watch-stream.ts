@@ -94,7 +94,13 @@ class WatchStream {
     while (this.#watchers.has(this.#nextId)) this.#nextId++
     const watchId = request.watchId === 0n ? this.#nextId++ : request.watchId
     this.#watchers.set(watchId, {
-      cursor: new EventCursor(etcd, spanOfWatch(request), request.startRevision, request.prevKv, this.#stream.call),
+      cursor: new EventCursor(
+        etcd,
+        spanOfWatch(request),
+        request.startRevision,
+        request.prevKv,
+        this.#access.viewOf(this.#stream.call),
+      ),
       hiddenTypes: [
         [FilterType.NOPUT, EventType.PUT],
         [FilterType.NODELETE, EventType.DELETE],
