@@ -9,11 +9,13 @@ const key = 'security.allow-plaintext'
 /** Gives the consent where a configuration file must also suit a release that does not know the key. */
 export const plaintextVariable = 'KARST_ALLOW_PLAINTEXT'
 
+export const isPlaintextAllowed = (): boolean => ['1', 'true'].includes(process.env[plaintextVariable] ?? '')
+
 export const plaintextField: Field = {
   key,
   kind: 'boolean',
   default: false,
-  defaultOf: () => ['1', 'true'].includes(process.env[plaintextVariable] ?? ''),
+  defaultOf: isPlaintextAllowed,
   flag: 'allow-plaintext',
   doc:
     'Listen on addresses other than loopback without TLS. Anyone who can reach them can read and change all data. ' +

@@ -88,7 +88,7 @@ export class RocksIngestFiles implements IngestFiles {
   }
 
   list(): readonly StagedFile[] {
-    mkdirSync(this.#folder, { recursive: true })
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 })
     const names = readdirSync(this.#folder).filter(name => ownName.test(name))
     const files = new Map<number, DiskFile>()
     for (const name of names) {
@@ -370,7 +370,7 @@ function fileOf(
 /** Writes a file durably. It also syncs the folder, which holds the names of the parts, and the folder's own name. */
 async function writeDurably(path: string, bytes: Uint8Array): Promise<void> {
   for (const target of [path, dirname(path), dirname(dirname(path))]) {
-    const file = await open(target, target === path ? 'wx' : 'r')
+    const file = await open(target, target === path ? 'wx' : 'r', 0o600)
     try {
       if (target === path) await file.writeFile(bytes)
       await file.sync()

@@ -3,6 +3,7 @@ import { constants } from 'node:fs'
 import { join } from 'node:path'
 import { ignore } from '../common/assert.js'
 import { unusableFolder } from '../runtime/files/data-folder.js'
+import { fileMode, tighten } from '../runtime/files/private-files.js'
 import { isCode } from '../runtime/files/files.js'
 import { LockFile } from '../runtime/files/lock-file.js'
 import { StartupError } from '../runtime/process/startup-error.js'
@@ -82,7 +83,7 @@ export class DataDir {
 
   /** A write that needs no space. */
   async #touchLock(): Promise<void> {
-    const fd = await this.#io.call('open', join(this.path, lockName), O_RDWR | O_CREAT | O_NOFOLLOW, 0o644)
+    const fd = await this.#io.call('open', join(this.path, lockName), O_RDWR | O_CREAT | O_NOFOLLOW, fileMode)
     try {
       await this.#io.call('futimes', fd, new Date(), new Date()).catch((error: unknown) => {
         if (!isCode(error, 'EPERM')) throw error
@@ -95,7 +96,7 @@ export class DataDir {
   }
 
   async #writeAndSync(path: string, flags: string, text?: string): Promise<void> {
-    const fd = await this.#io.call('open', path, flags, 0o644)
+    const fd = await this.#io.call('open', path, flags, fileMode)
     try {
       if (text !== undefined) await this.#io.call('writeFile', fd, text)
       await this.#io.call('fsync', fd)
@@ -111,6 +112,8 @@ export class DataDir {
     } catch (error) {
       throw unusableFolder(this.path, error)
     }
+    // Each store tightens its own folder.
+    for (const name of ['', lockName, recordFile]) tighten(join(this.path, name))
     this.disk = disk
     this.isUnwritten = this.copy === undefined
   }

@@ -1,9 +1,10 @@
 /** The data directories of a node: which disk each one is, and which copy of the record is the newest. */
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
 import { ignore } from '../common/assert.js'
 import { foreignNames, unusableFolder } from '../runtime/files/data-folder.js'
+import { makePrivateFolder } from '../runtime/files/private-files.js'
 import { syncFolder } from '../runtime/files/files.js'
 import { LockFile } from '../runtime/files/lock-file.js'
 import { StartupError } from '../runtime/process/startup-error.js'
@@ -155,7 +156,7 @@ export class DataDirs {
       this.#trying(dir, isStart, () => {
         if (hasRecord(dirname(path)))
           throw refusal(`${path} is inside the folder of a node: pass --data-dir ${dirname(path)}`)
-        mkdirSync(path, { recursive: true })
+        makePrivateFolder(path)
         const folders = storesIn(path)
         if (!isStart && folders.length > 0) throw refusal(`${path} holds other stores: restart the node to adopt them`)
         const disk = randomId()
@@ -184,7 +185,7 @@ export class DataDirs {
         `${dirname(path)} has no ${recordFile}: is its disk full, or not mounted?`,
       )
     try {
-      mkdirSync(path, { recursive: true })
+      makePrivateFolder(path)
       syncFolder(dirname(path))
     } catch (error) {
       throw unusableFolder(dirname(path), error)

@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { accessSync, closeSync, constants, mkdirSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { accessSync, closeSync, constants, openSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { join, resolve } from 'node:path'
+import { makePrivateFolder, tighten } from '../runtime/files/private-files.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TlsCredentials } from '../transport/tls/credentials.js'
 import { httpGet } from '../runtime/network/http-get.js'
@@ -66,7 +67,8 @@ export class TidbProcess {
     readonly statusPort: number,
   ) {
     const folder = resolve(options.folder)
-    mkdirSync(folder, { recursive: true })
+    makePrivateFolder(folder)
+    tighten(folder)
     this.logFile = join(folder, 'tidb.log')
     const store =
       options.pd === undefined ? ['--store=unistore', '--path='] : ['--store=tikv', `--path=${options.pd.join(',')}`]

@@ -8,6 +8,7 @@ import { describeSchema, flagText, loadConfig, mistakeText, written } from '../.
 import type { ConfigInput, ConfigMistake, ConfigValues } from '../../config/load.js'
 import { plaintextMistakes } from '../../config/plaintext.js'
 import { tlsSettings } from '../../config/security-fields.js'
+import { createFilesPrivately } from '../../runtime/files/private-files.js'
 import { exposureAt } from '../../runtime/files/secret-mode.js'
 import { readLines, TextFileError } from '../../runtime/files/text-file.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
@@ -121,7 +122,8 @@ function shown(value: Value): string {
 }
 
 /**
- * Loads the configuration. Returns undefined if no node should start (--config-check, --start-check, --config-info).
+ * Loads the configuration, and makes the files that this process creates private. Returns undefined if no node should start
+ * (--config-check, --start-check, --config-info).
  * @param listens  false for a command that only works on a server's folder
  * @throws CommandError that lists all errors
  */
@@ -147,7 +149,10 @@ export async function readNodeOptions(
   if (!loaded.ok) mistakes.push(...loaded.mistakes)
   else if (listens) mistakes.push(...plaintextMistakes(loaded.values))
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
-  if (options.configCheck === undefined && options.startCheck === undefined) return loaded.values
+  if (options.configCheck === undefined && options.startCheck === undefined) {
+    createFilesPrivately()
+    return loaded.values
+  }
   if (options.startCheck) mistakes.push(...(await (await import('./start-check.js')).startMistakes(loaded.values)))
   else mistakes.push(...exposedMasterKeys(loaded.values))
   if (mistakes.length > 0) throw mistakesError(mistakes)

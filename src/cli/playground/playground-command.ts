@@ -1,6 +1,7 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { faults } from '../../dashboard/api.js'
+import { createFilesPrivately } from '../../runtime/files/private-files.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { commandTls } from '../../security/command-tls.js'
 import { StoreFaults } from '../../server/process/store-faults.js'
@@ -26,7 +27,7 @@ Examples:
   karst playground --geo                    three zones, one of them 70 ms away; the data is in ${geoDataDir}
   karst playground --tidb                   add a TiDB server for SQL; the first run builds it with Go
   karst playground --tls                    mutual TLS, with a test CA and a certificate for each role
-  karst playground --expose                 in a container: let the host use the ports that it has published
+  karst playground --expose --tls           in a container: let the host use the ports that it has published
   karst playground --stores 5 --pd 3
   karst playground --in-memory              one process, nothing on disk
   karst playground --pd-port 0 --json       use free ports, print endpoints and pids as one JSON line, and keep running
@@ -79,6 +80,10 @@ export function register(program: Command): void {
       ).conflicts('geo'),
     )
     .option(
+      '--allow-plaintext',
+      'allow --expose without --tls, or with --tidb: anyone who reaches the address is an admin',
+    )
+    .option(
       '--tidb [path]',
       'start tidb-server on loopback: the given program, or the pinned version, which is built once with Go',
     )
@@ -92,8 +97,9 @@ export function register(program: Command): void {
     .action(async (typed: PlaygroundOptions, command: Command) => {
       const given = typed.geo ? geoOptions(typed, option => command.getOptionValueSource(option) !== 'default') : typed
       const options = given.demo ? { ...given, set: [...demoSettings, ...(given.set ?? [])] } : given
-      const hosts = exposedHosts(options.expose)
+      const hosts = exposedHosts(options)
       const tidb = await PlaygroundTidb.prepare(options)
+      createFilesPrivately()
       const tls = options.tls && openPlaygroundTls(options)
       process.exitCode = await (options.inMemory ? runInMemory : runProcesses)(options, tidb, tls, hosts)
     })

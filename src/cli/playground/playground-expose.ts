@@ -8,17 +8,27 @@
 import { isIPv4 } from 'node:net'
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { portOf } from '../../runtime/network/advertise.js'
+import { isPlaintextAllowed } from '../../config/plaintext.js'
+import { isLoopback, portOf } from '../../runtime/network/advertise.js'
 import { CommandError, usageError } from '../../runtime/process/command-error.js'
 import { RelayPorts } from '../../verify/relay-ports.js'
+import type { PlaygroundOptions } from './playground-output.js'
 
-/**
- * @param given  the flag's value: an address, or true for all of this machine's
- * @returns the addresses on which to relay; none without the flag
- * @throws CommandError
- */
-export function exposedHosts(given: string | true | undefined): readonly string[] {
+/** @returns the addresses on which to relay; none without the flag @throws CommandError */
+export function exposedHosts({ expose: given, tls, tidb, allowPlaintext }: PlaygroundOptions): readonly string[] {
   if (given === undefined) return []
+  const hosts = hostsOf(given)
+  if ((tls && !tidb) || allowPlaintext || isPlaintextAllowed() || hosts.every(host => isLoopback(`${host}:0`)))
+    return hosts
+  const [gap, remedy] = tls ? ["TiDB's root needs no password", 'Leave out --tidb'] : ['TLS is off', 'Add --tls']
+  throw usageError(
+    `${gap}, so anyone who can reach ${hosts.join(', ')} could read and change all data. ` +
+      `${remedy}, or add --allow-plaintext on a network that you trust`,
+  )
+}
+
+/** @param given  the flag's value: an address, or true for all of this machine's */
+function hostsOf(given: string | true): readonly string[] {
   if (given !== true && given !== '0.0.0.0') {
     if (!isIPv4(given)) throw usageError(`--expose takes an IPv4 address of this machine, and "${given}" is none`)
     return [given]

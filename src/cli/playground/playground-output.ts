@@ -16,6 +16,7 @@ export interface PlaygroundOptions extends PlaygroundTidbOptions {
   readonly geo?: true
   readonly tls?: true
   readonly expose?: string | true
+  readonly allowPlaintext?: true
   readonly set?: readonly string[]
 }
 

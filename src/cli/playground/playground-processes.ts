@@ -1,11 +1,11 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
 import { join, resolve as resolvePath } from 'node:path'
 import { createInterface } from 'node:readline'
 import { addonPath } from '#first-use'
 import { programPath } from '#package'
 import type { Playground } from '../../dashboard/api.js'
+import { makePrivateFolder, tightenAll } from '../../runtime/files/private-files.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import { createClusterSecretFile } from '../../security/cluster-secret.js'
 import { loopbackPorts } from '../../runtime/network/loopback-ports.js'
@@ -236,7 +236,8 @@ export async function spawnPlayground(
   const extraGrpc = (port: number | undefined): readonly string[] =>
     plan.network === undefined ? ['--grpc-addr', local(port)] : []
   const logDir = join(plan.dataDir, 'logs')
-  mkdirSync(logDir, { recursive: true })
+  makePrivateFolder(logDir)
+  tightenAll(logDir)
   const secret = secretFileOf(plan.dataDir)
   createClusterSecretFile(secret)
   const cluster = peers.map((port, at) => `pd-${at + 1}=http://${local(port)}`).join(',')

@@ -49,7 +49,7 @@ export class RunMarker {
     const found = attempt(() => readFileIfThere(this.#path))
     this.crash = found === undefined ? undefined : crashOf(found)
     attempt(() => {
-      writeFileSync(this.#path, JSON.stringify({ boot: bootId() }))
+      writeFileSync(this.#path, JSON.stringify({ boot: bootId() }), { mode: 0o600 })
     })
   }
 

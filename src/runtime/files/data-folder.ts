@@ -1,9 +1,10 @@
-import { existsSync, mkdirSync, readdirSync, realpathSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs'
 import { join, relative, resolve, sep } from 'node:path'
 import { refuseNewerFolder } from './data-version.js'
 import { isNoSpace } from './files.js'
 import { startupErrorOf } from './folder-errors.js'
 import { LockFile } from './lock-file.js'
+import { makePrivateFolder, tightenAll } from './private-files.js'
 import { ownLogFiles } from '../process/log-output.js'
 import { StartupError } from '../process/startup-error.js'
 
@@ -23,16 +24,21 @@ export const runMarkerName = 'RUNNING'
 const anybodys = /^(LOCK|RUNNING|NODE\.lock|space_placeholder_file|lost\+found|.*\.(log|new))$/
 
 /**
- * Creates the folder if needed, and locks it. Refuses a folder of another program or of the other kind of node.
+ * Creates the folder if needed, locks it, and closes it to other users. Refuses a folder of another program or of the other kind of node.
  * @throws StartupError('dataDirForeign' | 'dataDirInUse' | 'dataDirTooNew')
  */
 export function claimFolder(kind: FolderKind, path: string): LockFile {
   const folder = resolve(path)
   try {
-    mkdirSync(folder, { recursive: true })
+    makePrivateFolder(folder)
     refuseForeign(kind, folder, readdirSync(folder))
     refuseNewerFolder(folder, folderNames[kind][0])
-    return LockFile.take(folder)
+    const lock = LockFile.take(folder)
+    tightenAll(folder)
+    // These may be links to other volumes.
+    for (const name of folderNames[kind].slice(1))
+      if (lstatSync(join(folder, name), { throwIfNoEntry: false })?.isSymbolicLink()) tightenAll(join(folder, name))
+    return lock
   } catch (error) {
     throw unusableFolder(folder, error)
   }

@@ -1,7 +1,6 @@
 import {
   closeSync,
   fsyncSync,
-  mkdirSync,
   openSync,
   readFileSync,
   renameSync,
@@ -12,9 +11,10 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
+import { fileMode, makePrivateFolder } from './private-files.js'
 
 /** Writes a file atomically and durably: temporary file, fsync, rename, fsync of the folder. */
-export function writeFileDurably(path: string, text: string, mode = 0o644): void {
+export function writeFileDurably(path: string, text: string, mode = fileMode): void {
   const temporary = `${path}.new`
   // Remove a leftover temporary file first. It may be a link, whose target must not be overwritten.
   removeFile(temporary)
@@ -53,7 +53,7 @@ export const isCode = (error: unknown, code: string): boolean =>
 
 export function ensureFolder(...parts: readonly string[]): string {
   const path = join(...parts)
-  mkdirSync(path, { recursive: true })
+  makePrivateFolder(path)
   return path
 }
 
@@ -115,7 +115,7 @@ export function probeSpace(folder: string, bytes: number): void {
   const path = join(folder, 'space-probe.new')
   removeFile(path)
   try {
-    writeFileSync(path, new Uint8Array(bytes), { flag: 'wx' })
+    writeFileSync(path, new Uint8Array(bytes), { flag: 'wx', mode: fileMode })
   } finally {
     removeFile(path)
   }

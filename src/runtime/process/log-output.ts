@@ -1,9 +1,10 @@
 /** Where log lines are written. A reader that hangs must never block the node, so lines that it does not take are dropped and counted. */
-import { closeSync, constants, fstatSync, mkdirSync, openSync, realpathSync, statSync, writeSync } from 'node:fs'
+import { closeSync, constants, fstatSync, openSync, realpathSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { isatty } from 'node:tty'
 import { ignore } from '../../common/assert.js'
 import { isCode, isNoSpace } from '../files/files.js'
+import { fileMode, makePrivateFolder, tighten } from '../files/private-files.js'
 import { StartupError } from './startup-error.js'
 
 /** Lines that wait for a slow reader, in addition to the kernel's buffer. */
@@ -26,11 +27,14 @@ export const ownLogFiles = (): readonly string[] => [...filePaths]
 export function openLogOutput(file: string): LogOutput {
   if (file === '') return (standardError ??= new LogOutput(nonBlockingStandardError(), false))
   try {
-    mkdirSync(dirname(file), { recursive: true })
+    makePrivateFolder(dirname(file))
     // Open a named pipe for reading too, because a write-only open fails while the pipe has no reader.
     const mode = statSync(file, { throwIfNoEntry: false })?.isFIFO() === true ? O_RDWR : O_WRONLY
-    const fd = openSync(file, mode | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY)
-    if (fstatSync(fd).isFile()) filePaths.add(realpathSync(file))
+    const fd = openSync(file, mode | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY, fileMode)
+    const found = fstatSync(fd)
+    if (found.isFile()) filePaths.add(realpathSync(file))
+    // A log that only a group can read besides its owner is the operator's choice, as for a log collector.
+    if (found.isFile() && (found.mode & constants.S_IROTH) !== 0) tighten(file)
     return new LogOutput(fd, true)
   } catch (error) {
     // A full disk is no mistake in the configuration: the exit code must let a service manager try again.

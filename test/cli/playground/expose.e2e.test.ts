@@ -52,6 +52,8 @@ for (const mode of [[], ['--in-memory']]) {
 t.test('--expose refuses what it cannot serve', async t => {
   const refusal = (...flags: string[]) => karst([...small, '--in-memory', '--expose', ...flags])
   t.match(await refusal('somewhere'), { code: 2, err: /takes an IPv4 address/ })
+  t.match(await refusal('192.0.2.1'), { code: 2, err: /Add --tls, or add --allow-plaintext/ })
+  t.match(await refusal('192.0.2.1', '--tls', '--tidb'), { code: 2, err: /root needs no password/ })
   t.match(await refusal('--geo'), { code: 2, err: /cannot be used with/ })
   t.match(await refusal('127.0.0.1'), { code: 1, err: /cannot listen on 127\.0\.0\.1:\d+ \(EADDRINUSE\)/ })
 })
