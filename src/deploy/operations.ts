@@ -9,6 +9,7 @@ import type { ClusterFolder } from './folder.js'
 import { instanceOf, slugOf } from './layout.js'
 import type { Health } from './live-cluster.js'
 import { configureStep, planDeployment, stateFor, tlsProblem } from './plan-deploy.js'
+import { withLossConsent } from './loss-consent.js'
 import { planReload, planStart, planStop } from './plan-lifecycle.js'
 import { planRenewal, planRestart } from './plan-rolling.js'
 import { needsStoppedUpgrade, planStoppedUpgrade, runningProblems } from './plan-stopped-upgrade.js'
@@ -132,6 +133,7 @@ export async function start(
   session: Session,
   addresses: readonly string[],
   skipped: readonly string[],
+  acceptsDataLoss = false,
 ): Promise<boolean> {
   const input = await rollingInput(session, othersThan(session, addresses, skipped))
   const { hosts } = input.survey
@@ -139,7 +141,8 @@ export async function start(
   const versions = hosts.flatMap(({ host, facts }) => (host.services.length > 0 ? versionsOf(facts) : []))
   const tooOld = versions.every(isBelowFloor) ? floorProblems(hosts) : []
   const onDone: Session['onDone'] = problems => session.onDone?.([...tooOld, ...problems])
-  return await carryOut({ ...session, onDone }, planStart(input), input.survey, {
+  const plan = acceptsDataLoss ? withLossConsent(planStart(input)) : planStart(input)
+  return await carryOut({ ...session, onDone }, plan, input.survey, {
     request: { command: 'start' },
     awaitsHealth: input.skipped.length === 0 && tooOld.length === 0,
     allowsOldHosts: tooOld.length > 0,

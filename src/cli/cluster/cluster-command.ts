@@ -4,6 +4,8 @@ import type { Command } from 'commander'
 import { shellWord } from '../../common/shell.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
+import { lossOption } from '../node/loss-option.js'
+import type { LossOptions } from '../node/loss-option.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 import { readPackage } from '../../deploy/debian-package.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../deploy/folder.js'
@@ -93,10 +95,11 @@ export function register(program: Command): void {
   changing('start', 'start the services that do not run')
     .argument('[addresses...]', 'only these hosts', hostArgument)
     .option(...skip)
-    .action((addresses: readonly string[], options: ChangeOptions) =>
+    .addOption(lossOption())
+    .action((addresses: readonly string[], options: ChangeOptions & LossOptions) =>
       change(
         options,
-        session => start(session, addresses, options.skip ?? []),
+        session => start(session, addresses, options.skip ?? [], options.acceptDataLoss),
         addresses.length === 0 && !options.skip,
       ),
     )

@@ -3,6 +3,8 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../../config/live.js'
 import { nodeSchema } from '../../config/node-schema.js'
 import type { Supervisor } from '../../supervisor/supervisor.js'
+import { lossOption } from './loss-option.js'
+import type { LossOptions } from './loss-option.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { reportFailure } from '../failures.js'
@@ -29,15 +31,16 @@ export function register(program: Command): void {
     program.command('node').description('run the stores of one host, as many as its cores and memory suit'),
     nodeSchema,
   )
+    .addOption(lossOption())
     .addHelpText('after', help)
-    .action(async (options: NodeOptions, command: Command) => {
+    .action(async (options: NodeOptions & LossOptions, command: Command) => {
       const values = await readNodeOptions(command, nodeSchema)
       // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
       if (values !== undefined) process.exit(await run(liveConfig(values, command, nodeSchema), options))
     })
 }
 
-async function run(config: LiveConfig, options: NodeOptions): Promise<number> {
+async function run(config: LiveConfig, options: NodeOptions & LossOptions): Promise<number> {
   const [{ runNode }, { Supervisor }, { createLog }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'),
     import('../../supervisor/supervisor.js'),
@@ -47,6 +50,7 @@ async function run(config: LiveConfig, options: NodeOptions): Promise<number> {
   const secret = openClusterSecret(config.values.text('security.cluster-secret-file'))
   const log = createLog(config.log)
   for (const text of config.values.warnings) log('node', 'warn', 'config.warning', { text })
+  const own = { failpoints: options.failpoint ?? [], acceptsDataLoss: options.acceptDataLoss }
   let supervisor: Supervisor | undefined
   // A normal exit would wait for the thread that waits for the disk.
   const endIfHung = (): void => {
@@ -57,8 +61,7 @@ async function run(config: LiveConfig, options: NodeOptions): Promise<number> {
     log,
     config,
     stopWithStdin: options.stopWithStdin === true,
-    create: onFatal =>
-      (supervisor = new Supervisor({ config, log, secret, failpoints: options.failpoint ?? [], onFatal })),
+    create: onFatal => (supervisor = new Supervisor({ config, log, secret, ...own, onFatal })),
     onLogReopened: node => {
       node.reopenLogs()
     },

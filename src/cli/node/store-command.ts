@@ -7,6 +7,8 @@ import { memoryOptionsOf, tuningOf } from '../../config/tuning-fields.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
 import { missingNodeFlags } from '../../server/process/nodejs-flags.js'
 import type { NodeLink } from '../../supervisor/node-link.js'
+import { lossOption } from './loss-option.js'
+import type { LossOptions } from './loss-option.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -39,9 +41,10 @@ export function register(program: Command): void {
     program.command('store').description('run a single store; karst node runs all those of a host'),
     storeSchema,
   )
+    .addOption(lossOption())
     .addOption(new Option('--in-node <folder>', 'take the settings from the parent process').hideHelp())
     .addHelpText('after', help)
-    .action(async (options: NodeOptions & { readonly inNode?: string }, command: Command) => {
+    .action(async (options: NodeOptions & LossOptions & { readonly inNode?: string }, command: Command) => {
       if (options.inNode !== undefined) process.exit(await runInNode())
       const values = await readNodeOptions(command, storeSchema)
       if (values === undefined) return
@@ -72,7 +75,7 @@ async function runInNode(): Promise<number> {
 
 async function run(
   config: LiveConfig,
-  options: NodeOptions,
+  options: NodeOptions & LossOptions,
   warnings: readonly string[],
   link?: NodeLink,
 ): Promise<number> {
@@ -118,6 +121,7 @@ async function run(
         cores: link?.start.cores,
         snapshotRate: link?.snapshotRate,
         isCrashReported: link?.start.isCrashReported === true,
+        acceptsDataLoss: link?.start.acceptsDataLoss ?? options.acceptDataLoss,
         onFatal,
         faults: options.inPlayground && faultsOfParent(),
         openStorage: (_env, onDiskError) =>
