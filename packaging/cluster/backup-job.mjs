@@ -14,7 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 const [folder = '', command = ''] = process.argv.slice(2)
 const read = (/** @type {string} */ name) => JSON.parse(readFileSync(join(folder, name), 'utf8'))
-/** @type {{ member: string, connection: string[], environment: Record<string, string>, at: string, keep: string }} */
+/** @type {{ member: string, connection: string[], environment: Record<string, string>, at: string, keep: string, allowsPlaintext?: true }} */
 const job = read('job.json')
 /** @type {{ location: string, flags: string[], logFlags: string[], environment: Record<string, string> }} */
 const target = read('location.json')
@@ -80,8 +80,12 @@ const isAnotherRunning = () =>
     (/** @type {{ owner: string, leftMs: number }} */ { owner, leftMs }) => backupOwner.test(owner) && leftMs > renewedLeftMs,
   )
 
+/** The previous release neither knows the flag nor needs it. */
+const plaintextFlags = () =>
+  job.allowsPlaintext && spawnSync('karst', ['backup', 'create', '--help'], { encoding: 'utf8' }).stdout?.includes('--plaintext') ? ['--plaintext'] : []
+
 function createBase(/** @type {boolean} */ startsLog) {
-  const { name, rows } = inLocation('create', ...job.connection, ...(startsLog ? target.logFlags : []))
+  const { name, rows } = inLocation('create', ...job.connection, ...(startsLog ? target.logFlags : []), ...plaintextFlags())
   console.log(`created the base ${name} in ${target.location}: ${rows} rows`)
 }
 

@@ -10,6 +10,7 @@ export interface EncryptionSection {
   readonly entries: readonly TomlEntry[]
   /** The file on the PD hosts whose key encrypts the backups. */
   readonly backupKey: string | undefined
+  readonly allowsPlaintextBackups: boolean
 }
 
 const isKeyPath = (value: unknown): value is string =>
@@ -51,5 +52,6 @@ export function readEncryption(reader: Reader): EncryptionSection {
   return {
     entries: [...values].map(([key, entry]) => ({ ...entry, path: `${encryptionPrefix}${key}`.split('.') })),
     backupKey: typeof backupKey === 'string' ? backupKey : undefined,
+    allowsPlaintextBackups: chosen === false,
   }
 }

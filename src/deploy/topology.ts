@@ -52,6 +52,8 @@ export interface Topology {
   readonly backup: BackupSection | undefined
   /** The file on the PD hosts whose key encrypts the backups. Undefined: they are plaintext. */
   readonly backupKey: string | undefined
+  /** `encryption.backup-key` is `false`. */
+  readonly allowsPlaintextBackups: boolean
   readonly hosts: readonly Host[]
 }
 
@@ -133,7 +135,7 @@ export function parseTopology(file: string, source: string): Topology {
   const toml = readToml(source)
   const reader = new Reader(file, toml.entries)
   for (const { text: message, place } of toml.mistakes) reader.report(message, place)
-  const { entries: encryption, backupKey } = readEncryption(reader)
+  const { entries: encryption, backupKey, allowsPlaintextBackups } = readEncryption(reader)
   const tls = reader.take('tls', expected.boolean) ?? true
   const shared = {
     tls,
@@ -177,6 +179,7 @@ export function parseTopology(file: string, source: string): Topology {
     monitor: readMonitor(reader),
     backup: readBackup(reader),
     backupKey,
+    allowsPlaintextBackups,
     hosts,
   }
   reader.reportUnknown()

@@ -37,6 +37,7 @@ const usual = {
 }
 const karst = `#!/bin/sh
 cd "$(dirname "$0")"
+[ "$3" != --help ] || exec cat help
 case "$2" in create|prune) echo "$@" >> changes; esac
 [ ! -e "$1-$2.hangs" ] || exec sleep 600
 case "$*" in *--quick*) ! cat "$1-$2.quick" 2>/dev/null || exit; esac
@@ -92,6 +93,13 @@ t.test("the host of PD's leader takes a base that is due, and prunes", async t =
   )
   const ofTenant = { owner: 'shop/backup-0123456789ab', reason: 'backup to s3://b/k', leftMs: hourMs }
   t.equal(run({ 'ctl-gc': { barriers: [ofTenant] } }), `0; create; ${prune}`, "a client's barrier is not a backup")
+})
+
+t.test('it asks for plaintext only if the topology does, and the command knows the flag', async t => {
+  const plaintext = '[encryption]\nmaster-key = "/m"\nbackup-key = false'
+  t.equal(run({ help: '--plaintext' }, plaintext), `0; create --plaintext; ${prune}`)
+  t.equal(run({ help: '--hold' }, plaintext), `0; create; ${prune}`)
+  t.equal(run({ help: '--plaintext' }), `0; create; ${prune}`)
 })
 
 t.test('it does not prune without the base, or with a command that may be too old', async t => {

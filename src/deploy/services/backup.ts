@@ -70,6 +70,7 @@ export function backupFiles({ address }: Host, topology: Topology, backup: Backu
     environment: tls ? tlsEnvironment({ caPath: hostPaths.ca, certPath: hostPaths.cert, keyPath: hostPaths.key }) : {},
     at: backup.at,
     keep: backup.keep,
+    ...(topology.allowsPlaintextBackups && { allowsPlaintext: true }),
   }
   const serviceText = `${header}
 [Unit]
