@@ -50,6 +50,7 @@ export function bulkWriteConflict(
 /**
  * Makes a prewrite or a flush conflict with the bulk writes since its transaction read its keys. Only mutations with `wasRead` count,
  * which TiKV's clients never send. A repeated request that finds its locks or its commit writes nothing, and keeps its result.
+ * The conflict replaces any other refusal, which would tell the client that an earlier copy of the request has not committed.
  */
 export function withBulkWriteConflicts<Request, Value>(
   action: Action<Request, Value>,
@@ -62,7 +63,7 @@ export function withBulkWriteConflicts<Request, Value>(
     ...action,
     run(request, views, changes, concurrency) {
       const outcome = action.run(request, views, changes, concurrency)
-      if (!outcome.ok || changes.modifies.length === 0) return outcome
+      if (outcome.ok && changes.modifies.length === 0) return outcome
       for (const [at, { wasRead, expectedForUpdateTs }] of mutations(request).entries()) {
         if (wasRead !== true) continue
         const conflict = bulkWriteConflict(history, expectedForUpdateTs ?? beganAt(request), [views[at]!.engineKey])
