@@ -14,6 +14,7 @@ import { refuseInternalKeys, toDeleteRange } from './delete-bounds.js'
 import type { DeleteRangeInput } from './delete-bounds.js'
 import type { OpenTunnel } from './routing/detour.js'
 import { destroyCheckedRange, destroyKeys, destroyUnsafely } from './destroy-range.js'
+import type { Destroyer } from './destroy-range.js'
 import type { DestroyOptions } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
 import { Gate } from './flow/gate.js'
@@ -265,7 +266,7 @@ export class KarstClient {
    * its `startTs` and `primary`. A transaction that is still undecided is rolled back, so the result is final.
    *
    * Call it within `gc.life-time`. After that, GC may have deleted the commit record, and the call rejects with TooOldError if it finds
-   * none.
+   * none. It rejects with UndeterminedError if `destroyKeys` may have removed the record.
    */
   fateOf(txn: TxnTicket | TxnTicketJson, options?: ReadOptions): Promise<TxnFate> {
     return inCaller(this.#txn.fateOf(txn, options))
@@ -289,7 +290,7 @@ export class KarstClient {
         refuseInternalKeys(range, async part => (await this.snapshot().scan(part, first).toArray()).length > 0),
       )
     }
-    await inCaller(destroyKeys(this.#router, this.pd, this.#keyspace, range, { only, timeoutMs }))
+    await inCaller(destroyKeys(this.#destroyer, this.#keyspace, range, { only, timeoutMs }))
   }
 
   /**
@@ -309,7 +310,11 @@ export class KarstClient {
         'destroyRange got an empty bound, so nothing was deleted. To leave that side open in all keyspaces, add unbounded: true',
       )
     }
-    await inCaller(destroyCheckedRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs)))
+    await inCaller(destroyCheckedRange(this.#destroyer, range, toTimeoutMs(timeoutMs)))
+  }
+
+  get #destroyer(): Destroyer {
+    return { router: this.#router, pd: this.pd, txn: this.#txn.resolving }
   }
 
   /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */

@@ -8,17 +8,26 @@ import { engineKeyOf, wirePrefixBytes } from '../rawkv/codec.js'
 import { checkOptions, toBytes, toWireRange } from './arguments.js'
 import type { KeyRangeInput } from './arguments.js'
 import { checkEngineBounds } from './engine-bounds.js'
-import { InvalidArgumentError, LimitExceededError, PartialWriteError, TimeoutError } from './errors.js'
+import { ClosedError, InvalidArgumentError, LimitExceededError, PartialWriteError, TimeoutError } from './errors.js'
 import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
 import type { Router } from './routing/router.js'
+import { resolveDependentLocks, survivorsOf } from './txn/dependent-locks.js'
 import { toTxnRange } from './txn/keys.js'
+import type { TxnClient } from './txn/txn-client.js'
 
 export interface DestroyOptions {
   /** Delete only this kind of keys. Default: both. */
   readonly only?: 'raw' | 'txn'
   /** The time limit for all regions together. Default: the client's timeout. */
   readonly timeoutMs?: number
+}
+
+/** The parts of a program's client. */
+export interface Destroyer {
+  readonly router: Router
+  readonly pd: PdClient
+  readonly txn: TxnClient['resolving']
 }
 
 interface Progress {
@@ -48,8 +57,8 @@ function toRange(given: KeyRange): KeyRange {
 }
 
 /**
- * Takes any bounds, so it is for karst's own code. Rejects with PartialWriteError if only some regions were emptied. Nothing is sent
- * after it has rejected.
+ * Takes any bounds, and resolves no locks, so it is for karst's own code. Rejects with PartialWriteError if only some regions were emptied.
+ * Nothing is sent after it has rejected.
  * @param timeoutMs  for the whole call
  */
 export async function destroyRange(router: Router, pd: PdClient, given: KeyRange, timeoutMs: number): Promise<void> {
@@ -63,25 +72,19 @@ export async function destroyUnsafely(router: Router, pd: PdClient, given: KeyRa
 }
 
 /** Like `destroyRange`, for a program's bounds. Rejects with InvalidArgumentError unless they are engine keys. */
-export async function destroyCheckedRange(
-  router: Router,
-  pd: PdClient,
-  given: KeyRange,
-  timeoutMs: number,
-): Promise<void> {
+export async function destroyCheckedRange(client: Destroyer, given: KeyRange, timeoutMs: number): Promise<void> {
   if ((given as { readonly prefix?: unknown } | null | undefined)?.prefix !== undefined)
     throw new InvalidArgumentError(
       "destroyRange takes no prefix. To delete keys of this client's keyspace, use destroyKeys({ prefix })",
     )
   const range = toRange(given)
   checkEngineBounds(range)
-  await destroyRange(router, pd, range, timeoutMs)
+  await resolveAndDestroy(client, [range], timeoutMs)
 }
 
 /** Like `destroyRange`, for a range of a program's keys in one keyspace, which `toDeleteRange` has checked. */
 export async function destroyKeys(
-  router: Router,
-  pd: PdClient,
+  client: Destroyer,
   keyspace: number,
   range: KeyRangeInput,
   { only, timeoutMs }: { readonly only: unknown; readonly timeoutMs: number },
@@ -92,27 +95,62 @@ export async function destroyKeys(
     ...(only === 'raw' ? [] : [toTxnRange(keyspace, range)]),
   ]
   const ranges = wire.map(({ start, end }) => ({ start: engineKeyOf(start), end: engineKeyOf(end) }))
-  await destroy(router, pd, ranges, { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
+  await resolveAndDestroy(client, ranges, timeoutMs)
 }
 
-async function destroy(router: Router, pd: PdClient, ranges: readonly KeyRange[], progress: Progress): Promise<void> {
+/** Deletes nothing unless all locks that depend on the ranges could be resolved. */
+async function resolveAndDestroy(
+  { router, pd, txn }: Destroyer,
+  ranges: readonly KeyRange[],
+  timeoutMs: number,
+): Promise<void> {
+  const deadline = txn.calls.deadline(timeoutMs)
+  for (const range of ranges) {
+    const survivors = survivorsOf(range)
+    if (survivors.length === 0) continue
+    if (txn.isClosed()) throw new ClosedError()
+    const maxTs = await txn.calls.timestamp(deadline)
+    const failures: unknown[] = []
+    await inRegions(router, pd, survivors, deadline.atMs, async part => {
+      if (failures.length > 0) return
+      await resolveDependentLocks(txn, range, part, maxTs, deadline).catch((error: unknown) => failures.push(error))
+    })
+    if (failures.length > 0) throw failures[0]
+  }
+  await destroy(router, pd, ranges, { timeoutMs, deadlineMs: deadline.atMs, regions: 0 })
+}
+
+/** Runs a task for each region's part of the ranges, several at once. */
+async function inRegions(
+  router: Router,
+  pd: PdClient,
+  ranges: readonly KeyRange[],
+  deadlineMs: number,
+  task: (part: KeyRange) => Promise<void>,
+): Promise<void> {
   const partsOf = async (range: KeyRange): Promise<KeyRange[]> => {
     const cuts =
-      (await router.orTimeout(boundariesIn(pd, range), progress.timeoutMs / 2).catch((error: unknown) => {
-        ignore(error, 'without boundaries the regions are emptied one after the other')
-      })) ?? []
+      (await router
+        .orTimeout(boundariesIn(pd, range), Math.max(0, deadlineMs - router.nowMs) / 2)
+        .catch((error: unknown) => {
+          ignore(error, 'without boundaries the regions are visited one after the other')
+        })) ?? []
     return [range.start, ...cuts].map((start, at) => ({ start, end: cuts[at] ?? range.end }))
   }
   const all = (await Promise.all(ranges.map(partsOf))).flat()
   const parts = all.values()
-  const failures: KarstError[] = []
   const next = async (): Promise<void> => {
-    for (const part of parts) {
-      const failure = await destroyPart(router, part, progress)
-      if (failure !== undefined) failures.push(failure)
-    }
+    for (const part of parts) await task(part)
   }
   await Promise.all(Array.from({ length: Math.min(regionsAtOnceMax, all.length) }, next))
+}
+
+async function destroy(router: Router, pd: PdClient, ranges: readonly KeyRange[], progress: Progress): Promise<void> {
+  const failures: KarstError[] = []
+  await inRegions(router, pd, ranges, progress.deadlineMs, async part => {
+    const failure = await destroyPart(router, part, progress)
+    if (failure !== undefined) failures.push(failure)
+  })
   const failure = failures.find(error => error.isUndetermined) ?? failures[0]
   if (failure === undefined) return
   if (failure.isUndetermined || progress.regions === 0) throw failure

@@ -4,9 +4,10 @@
  */
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { Responses } from '../../wire/messages.js'
 import { KarstError } from '../errors.js'
 import type { Deadline, TxnCalls } from './calls.js'
-import { CommitUndeterminedError, userKey } from './errors.js'
+import { CommitUndeterminedError, isBulkWriteConflict, userKey } from './errors.js'
 
 /** What some keys hold of one transaction. */
 export interface Traces {
@@ -29,6 +30,41 @@ export const mayBeDestroyed = ({ startTs, primary }: Traced): CommitUndetermined
     'a response was lost, and its keys may have been destroyed or ingested since',
   )
 
+/** What one key holds of a transaction. It changes nothing. */
+export const statusAt = (
+  calls: TxnCalls,
+  startTs: Ts,
+  key: Uint8Array,
+  deadline: Deadline,
+): Promise<Responses['KvCheckTxnStatus']> =>
+  calls.ask(
+    'KvCheckTxnStatus',
+    key,
+    context => ({
+      context,
+      primary: key,
+      lockTs: startTs,
+      callerStartTs: tsZero,
+      currentTs: startTs,
+      rollbackIfNotExist: false,
+      forceSyncCommit: false,
+      resolvingPessimisticLock: false,
+      verifyIsPrimary: false,
+    }),
+    deadline,
+  )
+
+/** Whether the ingest history has a bulk write at the primary key since the transaction began. A check of an empty interval finds only those. */
+export async function mayHaveLostRecord(
+  calls: TxnCalls,
+  { startTs, primary }: Traced,
+  deadline: Deadline,
+): Promise<boolean> {
+  const check = { readTs: startTs, commitTs: startTs, keys: [primary], bounds: [], passedLocks: [] }
+  const { errors } = await calls.ask('KvCheckReads', primary, context => ({ context, ...check }), deadline)
+  return errors.some(isBulkWriteConflict)
+}
+
 /** Sends one request for each key, and changes nothing. @throws CommitUndeterminedError */
 export async function tracesAt(
   calls: TxnCalls,
@@ -36,24 +72,7 @@ export async function tracesAt(
   keys: readonly Uint8Array[],
   deadline: Deadline,
 ): Promise<Traces> {
-  const statusAt = (key: Uint8Array) =>
-    calls.ask(
-      'KvCheckTxnStatus',
-      key,
-      context => ({
-        context,
-        primary: key,
-        lockTs: startTs,
-        callerStartTs: tsZero,
-        currentTs: startTs,
-        rollbackIfNotExist: false,
-        forceSyncCommit: false,
-        resolvingPessimisticLock: false,
-        verifyIsPrimary: false,
-      }),
-      deadline,
-    )
-  const found = await Promise.all(keys.map(statusAt)).catch((error: unknown) => {
+  const found = await Promise.all(keys.map(key => statusAt(calls, startTs, key, deadline))).catch((error: unknown) => {
     if (!(error instanceof KarstError)) throw error
     throw new CommitUndeterminedError(startTs, userKey(primary), error.message, { cause: error })
   })

@@ -1,36 +1,28 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { StoreId, Ts } from '../../common/ids.js'
-import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
+import type { LockInfo } from '../../common/keys/key-error.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { allKeys, isBeforeEnd } from '../../common/keys/key-range.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { ClientParts } from '../client.js'
-import { outcomeError } from '../raw-scan.js'
 import { openRouter } from '../routing/router.js'
-import type { Router } from '../routing/router.js'
 import type { StorePool } from '../routing/store-pool.js'
 import { Background } from './background.js'
 import { TxnCalls } from './calls.js'
 import type { Deadline } from './calls.js'
-import { lockOf, txnErrorOf } from './errors.js'
+import { lockPages } from './lock-pages.js'
+import type { Piece } from './lock-pages.js'
 import { LockResolver } from './lock-resolver.js'
 import { LockSurvey } from './lock-survey.js'
 import type { Division } from './lock-survey.js'
 
 const surveyMsMax = 10_000
-const locksPerPage = 256
 const routesPerPage = 64
 const scansAtOnce = knob('gc.scans-at-once', { usual: 32, least: 1 })
 
 const keyAfter = ({ end }: KeyRange): Uint8Array | undefined => (end.length === 0 ? undefined : end)
-
-/** Keys that one worker scans: usually one region. The start moves as the scan advances. */
-interface Piece {
-  start: Uint8Array
-  readonly end: Uint8Array
-}
 
 /** The progress towards one timestamp, over one or more calls of `clear`. */
 interface Sweep {
@@ -49,7 +41,6 @@ interface Sweep {
  */
 export class LockCleaner {
   readonly #pool: StorePool
-  readonly #router: Router
   readonly #calls: TxnCalls
   readonly #resolver: LockResolver
   readonly #parts: ClientParts
@@ -65,8 +56,7 @@ export class LockCleaner {
     const aborts = parts.aborts ?? new AbortWatch()
     const { pool, router } = openRouter({ env, pd, openChannel, aborts })
     this.#pool = pool
-    this.#router = router
-    this.#calls = new TxnCalls({ env, router: this.#router, pd, aborts })
+    this.#calls = new TxnCalls({ env, router, pd, aborts })
     this.#resolver = new LockResolver(this.#calls, new Background())
   }
 
@@ -141,19 +131,12 @@ export class LockCleaner {
   }
 
   async #scan(sweep: Sweep, piece: Piece, deadline: Deadline): Promise<void> {
-    for (const backoff = this.#calls.backoff(); ; ) {
-      const { page, next } = await this.#page(piece.start, sweep.maxTs, deadline)
-      const [inFlight] = page.errors.map(inMemory)
-      for (const lock of await this.#resolver.clearAll(page.locks, deadline, this.#mayDiscard)) {
+    for await (const page of lockPages(this.#calls, piece, sweep.maxTs, deadline)) {
+      for (const lock of await this.#resolver.clearAll(page, deadline, this.#mayDiscard)) {
         if (sweep.oldest === undefined || lock.lockVersion < sweep.oldest.lockVersion) sweep.oldest = lock
       }
-      // The page is incomplete while a commit at or below maxTs is in flight. No new one can start, so a retry soon succeeds.
-      if (inFlight !== undefined) {
-        const obstacle = `transaction ${inFlight.lockVersion} is still being written`
-        await this.#calls.pause(backoff.nextMs('lock'), deadline, obstacle)
-      } else if (next !== undefined && isBeforeEnd(next, piece.end)) piece.start = next
-      else return void sweep.open.delete(piece)
     }
+    sweep.open.delete(piece)
   }
 
   readonly #sendSurvey = async (
@@ -163,31 +146,6 @@ export class LockCleaner {
     const channel = await this.#pool.reach(storeId)
     const response = await channel?.call('SurveyLocks', request, { timeoutMs: surveyMsMax })
     return response?.answered === true && response.result.ok ? response.result.value : undefined
-  }
-
-  #page(
-    start: Uint8Array,
-    maxTs: Ts,
-    deadline: Deadline,
-  ): Promise<{
-    readonly page: Responses['KvScanLock']
-    readonly next: Uint8Array | undefined
-  }> {
-    return new Promise((resolve, reject) => {
-      const place = { key: start, isBefore: false }
-      this.#router.request(
-        'KvScanLock',
-        place,
-        context => ({ context, start, end: emptyBytes, maxTs, locksMax: locksPerPage }),
-        this.#calls.settings('read', deadline),
-        outcome => {
-          if (outcome.kind !== 'done') return reject(outcomeError(outcome))
-          const { endKey } = outcome.route.region
-          const next = outcome.value.resume ?? (endKey.length === 0 ? undefined : endKey)
-          resolve({ page: outcome.value, next })
-        },
-      )
-    })
   }
 
   close(): void {
@@ -208,11 +166,4 @@ export function takeStretchAt(stretches: KeyRange[], key: Uint8Array): KeyRange 
     if (isBeforeEnd(key, next.end)) return next
   }
   return undefined
-}
-
-/** The in-memory lock of a commit in flight. @throws any other error */
-function inMemory(error: KeyError): LockInfo {
-  const lock = lockOf(error)
-  if (lock === undefined) throw txnErrorOf(error, 0n as Ts)
-  return lock
 }

@@ -337,7 +337,7 @@ function locksOf(errors: readonly KeyError[], startTs: Ts): LockInfo[] {
  * Locks that one status check decides. Pessimistic locks of a transaction are separate from its prewritten ones: they are released
  * whatever the outcome is, and they may name an earlier primary.
  */
-function groupsOf(locks: readonly LockInfo[]): Iterable<readonly LockInfo[]> {
+export function groupsOf(locks: readonly LockInfo[]): Iterable<readonly LockInfo[]> {
   if (locks.length === 1) return [locks]
   const groups = new Map<string, LockInfo[]>()
   for (const lock of locks) {

@@ -5,7 +5,7 @@ import { tsMax } from '../../common/keys/ts-codec.js'
 import { checkOptions, toReadFrom, toTimeoutMs } from '../arguments.js'
 import type { TxnKeyInput } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
-import { InvalidArgumentError, TooOldError } from '../errors.js'
+import { InvalidArgumentError, TooOldError, UndeterminedError } from '../errors.js'
 import { withFences } from '../lock/fence.js'
 import { Locks } from '../lock/locks.js'
 import type { ReadOptions } from '../raw-client.js'
@@ -16,6 +16,7 @@ import { optionNames } from '../warnings.js'
 import { Background } from './background.js'
 import { TxnCalls } from './calls.js'
 import type { TxnParts } from './calls.js'
+import { mayHaveLostRecord } from './commit-records.js'
 import { toTicket, userKey } from './errors.js'
 import type { TxnTicket, TxnTicketJson } from './errors.js'
 import { wantsCommitTs } from './get-options.js'
@@ -89,6 +90,11 @@ export class TxnClient {
     }
     this.#feeds = new WatchFeeds(this.#services, calls.barrier)
     this.locks = new Locks(this.#services, this.#feeds)
+  }
+
+  /** What a destruction needs to resolve locks. */
+  get resolving(): Pick<TxnServices, 'calls' | 'resolver' | 'isClosed'> {
+    return this.#services
   }
 
   begin(options: TxnOptions = {}): Transaction {
@@ -180,11 +186,17 @@ export class TxnClient {
     this.#services.warnings.checkOptions(txnNames.fateOf, options)
     const { resolver, keyspace, calls } = this.#services
     const deadline = deadlineOf(this.#services, options)
-    const commitTs = await resolver.end(toTs(startTs), toTxnKey(keyspace, primary), deadline)
+    const txn = { startTs: toTs(startTs), primary: toTxnKey(keyspace, primary) }
+    const commitTs = await resolver.end(txn.startTs, txn.primary, deadline)
     if (commitTs > 0n) return { isCommitted: true, commitTs }
     // Check the GC safe point, because a commit record that GC has deleted looks like one that never existed.
     const safePoint = await calls.safePoint(deadline)
     if (startTs < safePoint) throw new TooOldError(safePoint)
+    if (await mayHaveLostRecord(calls, txn, deadline)) {
+      throw new UndeterminedError(
+        `the key that held the outcome of transaction ${startTs} may have been destroyed or ingested since. Read its other keys to find out`,
+      )
+    }
     return { isCommitted: false }
   }
 
