@@ -54,7 +54,7 @@ export const statusAt = (
     deadline,
   )
 
-/** Whether the ingest history has a bulk write at the primary key since the transaction began. A check of an empty interval finds only those. */
+/** Whether the ingest history has a bulk write at the primary key since the transaction began. */
 export async function mayHaveLostRecord(
   calls: TxnCalls,
   { startTs, primary }: Traced,

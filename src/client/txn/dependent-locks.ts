@@ -70,7 +70,7 @@ export async function resolveDependentLocks(
   }
 }
 
-/** Whether an async commit has prewritten all keys, and its primary is still locked. Resolvers leave that to its client until the TTL ends. */
+/** Whether an async commit has prewritten all keys, and its primary is still locked. Resolvers would wait for its TTL. */
 async function isDecidedByLocks({ calls }: Parts, lock: LockInfo, deadline: Deadline): Promise<boolean> {
   const statusOf = (key: Uint8Array) => statusAt(calls, lock.lockVersion, key, deadline)
   const primary = (await statusOf(lock.primaryLock)).lock

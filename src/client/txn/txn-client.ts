@@ -194,7 +194,7 @@ export class TxnClient {
     if (startTs < safePoint) throw new TooOldError(safePoint)
     if (await mayHaveLostRecord(calls, txn, deadline)) {
       throw new UndeterminedError(
-        `the key that held the outcome of transaction ${startTs} may have been destroyed or ingested since. Read its other keys to find out`,
+        `the key that held the outcome of transaction ${startTs} may have been destroyed or ingested since: read its other keys`,
       )
     }
     return { isCommitted: false }
