@@ -102,7 +102,8 @@ export const pdUpstream: Upstream = {
       'clients could still move the GC safe point. Set gc.life-time, which limits them all, and remove this key',
     ),
     'pd-server.max-gap-reset-ts': {
-      isRequested: raw => (parseDurationMs(raw) ?? Infinity) < 24 * hourMs,
+      // To PD, 0 means its default of 24h.
+      isRequested: raw => (parseDurationMs(raw) || Infinity) < 24 * hourMs,
       advice: 'a reset can always move timestamps by up to 24h. Remove this key',
     },
     'schedule.enable-remove-down-replica': keepsReplicas,

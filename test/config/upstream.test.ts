@@ -150,7 +150,7 @@ t.test('a value that asks to keep or protect data is refused, also for an existi
     [storeSchema, ['pessimistic-txn.pipelined'], ['true'], ['false']],
     [storeSchema, ['panic-when-unexpected-key-or-data'], ['false'], ['true']],
     [pdSchema, ['pd-server.block-safe-point-v1'], ['false', '"false"'], ['true']],
-    [pdSchema, ['pd-server.max-gap-reset-ts'], ['"24h0m0s"', '"48h"'], ['"1h"']],
+    [pdSchema, ['pd-server.max-gap-reset-ts'], ['"24h0m0s"', '"48h"', '"0s"'], ['"1h"']],
     [pdSchema, ['auto-compaction-retention', 'auto-compaction-retention-v2'], ['"1h"', '"1"'], ['"0"', '"72h"', '"5"']],
     [
       pdSchema,
