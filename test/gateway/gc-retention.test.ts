@@ -69,7 +69,15 @@ await t.test('the collectors of one cluster', async t => {
     t.equal(await setLifeTime('5m'), 200)
     const granted = await service('gc_worker', now)
     t.equal(minutesOf(granted), 5)
+    const key = Buffer.from(savedSafePointKey)
+    await etcd.call('Put', { key, value: Buffer.from(String(granted)) })
     t.equal(await setLifeTime('24h'), 200)
+    const polled = BigInt(Buffer.from((await etcd.call('Range', { key })).kvs[0]!.value).toString())
+    t.same(
+      [polled, (await pd.call('GetGCState', {})).gcState!.txnSafePoint],
+      [granted, granted],
+      'TiDB may have destroyed tables up to its grant, so it must go on refusing reads below it',
+    )
     t.equal(minutesOf(await service('gc_worker', now)), 10)
     t.equal(minutesOf((await pd.call('UpdateGCSafePoint', { safePoint: granted })).newSafePoint), 10)
   })

@@ -19,7 +19,7 @@ import type { UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
-import { collector, ttlMsOf, ttlSecondsOf, withinRetention } from './pd-safe-points.js'
+import { collector, polledSafePoint, ttlMsOf, ttlSecondsOf, txnSafePointOf, withinRetention } from './pd-safe-points.js'
 
 type GcStateCalls =
   | 'AdvanceTxnSafePoint'
@@ -43,8 +43,6 @@ class Refusal extends Error {}
 
 const higher = (left: bigint, right: bigint): bigint => (left > right ? left : right)
 const ownOf = ({ barriers }: GcStatus): GcBarrier | undefined => barriers.find(({ owner }) => owner === collector)
-const txnSafePointOf = (status: GcStatus): bigint =>
-  higher(status.safePoint, ownOf(status) === undefined ? 0n : status.barriers[0]!.ts)
 
 const infoOf = (barrier: GcBarrier, prefix: string): Sent<GCBarrierInfo> => ({
   barrierId: barrier.owner.substring(prefix.length),
@@ -173,7 +171,7 @@ export function gcStateCalls(
     const [status, saved] = await Promise.all([pd.getGcStatus(true), savedSafePoint()])
     const state = {
       keyspaceScope: { keyspaceId: nullKeyspace },
-      txnSafePoint: withinRetention(higher(txnSafePointOf(status), saved), status),
+      txnSafePoint: polledSafePoint(higher(txnSafePointOf(status), saved), status),
       gcSafePoint: status.safePoint,
       gcBarriers: excludeBarriers ? [] : barriersOf(status, ''),
     }

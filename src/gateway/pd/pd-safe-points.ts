@@ -24,6 +24,19 @@ export const ttlSecondsOf = ({ unmovedMs, leftMs }: GcBarrier): bigint =>
 export const withinRetention = (ts: bigint, { retainedTs }: GcStatus): bigint =>
   retainedTs !== undefined && retainedTs < ts ? retainedTs : ts
 
+/** The highest timestamp that PD has granted to a collector. */
+export const txnSafePointOf = ({ safePoint, barriers }: GcStatus): bigint =>
+  barriers.some(({ owner }) => owner === collector) && barriers[0]!.ts > safePoint ? barriers[0]!.ts : safePoint
+
+/**
+ * Limits the timestamp below which clients refuse reads. A retention that has grown since a grant does not lower it below that grant:
+ * TiDB may have destroyed dropped tables up to there, and would read them as empty.
+ */
+export function polledSafePoint(ts: bigint, status: GcStatus): bigint {
+  const [granted, allowed] = [txnSafePointOf(status), withinRetention(ts, status)]
+  return ts <= granted ? ts : allowed > granted ? allowed : granted
+}
+
 /** Service safe points are barriers of PD, under the service's name. */
 export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePoints> => ({
   GetGCSafePoint: pdCall(pd, async (_request, header) => ({ header, safePoint: (await pd.getGcStatus()).safePoint })),
@@ -84,7 +97,7 @@ export const savedSafePointKey = '/tidb/store/gcworker/saved_safe_point'
  */
 export async function savedSafePoint(pd: PdClient, saved: Uint8Array | undefined): Promise<Uint8Array | undefined> {
   const [status, savedTs] = [await pd.getGcStatus(true), safePointIn(saved)]
-  const ts = savedTs < status.safePoint ? status.safePoint : withinRetention(savedTs, status)
+  const ts = savedTs < status.safePoint ? status.safePoint : polledSafePoint(savedTs, status)
   return ts === savedTs ? saved : new TextEncoder().encode(String(ts))
 }
 
