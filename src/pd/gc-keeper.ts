@@ -43,6 +43,10 @@ const isUnlimited = (ttlMs: number): boolean => ttlMs > unlimitedMs / 2
 const unmovedMsMax = 24 * 3_600_000
 /** The least forward jump of the TSO clock that is reported as delaying GC. A smaller one is normal after a restart. */
 const jumpMsMin = 60_000
+/** The TSO clock may gain this much on the monotonic clock before that counts as a jump. */
+const driftMsMax = 100
+/** The replicated clock is saved when it is this far behind. The next leader starts from it, and lags by the difference. */
+const unsavedMsMax = 30_000
 /** The name of the requested age among PD's run-time settings. */
 const requestedAge = 'gcRequestedAgeMs'
 const ahead: ServerError = { kind: 'InvalidArgument', reason: 'the timestamp is ahead of PD' }
@@ -58,10 +62,13 @@ export class GcKeeper {
   /** What limited the last lock sweep, such as a live transaction or an unreachable store. */
   obstacle = ''
 
-  #clock: { readonly ms: number; readonly atMs: number } | undefined
-  /** The monotonic and the TSO clock at the start of this leadership. */
+  #clock: { readonly ms: number; readonly atMs: number }
+  /** The monotonic clock at the start of this leadership. */
   readonly #sinceMs: number
-  readonly #sinceTsoMs: number
+  /** `#steadyMs` minus the monotonic clock. */
+  #offsetMs: number
+  /** A forward jump of the TSO clock that `#steadyMs` leaves out yet: when this leader saw it, and the offset that includes it. */
+  #jump: { readonly atMs: number; readonly offsetMs: number } | undefined
   readonly #delay: SafePointDelay
   /** The external collector's barriers that are proposed and not applied yet. A raise that follows one in the log must not shorten it. */
   readonly #proposed = new Set<{ readonly leftMs: number }>()
@@ -69,21 +76,41 @@ export class GcKeeper {
   constructor(ports: GcPorts) {
     this.#ports = ports
     this.#sinceMs = ports.monotonicMs()
-    this.#sinceTsoMs = Math.floor(ports.tsoMs())
-    this.#delay = new SafePointDelay(ports.state().gc.safePoint, this.#sinceMs)
+    const [atMs, tsoMs, { clockMs, safePoint }] = [this.#sinceMs, Math.floor(ports.tsoMs()), ports.state().gc]
+    this.#clock = { ms: clockMs === 0 ? tsoMs : clockMs, atMs }
+    this.#offsetMs = this.#clock.ms - atMs
+    // The time since the clock was saved may have passed, or may be a jump.
+    this.#jump = { atMs, offsetMs: tsoMs - atMs }
+    this.#delay = new SafePointDelay(safePoint, atMs)
   }
 
   /**
-   * The time that life times and barriers are measured by. It follows the TSO clock at no more than twice real time: after a
-   * restart of all of PD, the TSO clock trusts a wall clock that may have jumped ahead.
+   * The TSO clock without its recent forward jumps, which come from the wall clock, a reset or a restore. A jump is included once it is
+   * a life time old, because all timestamps before it have expired then.
    */
+  get #steadyMs(): number {
+    const [atMs, tsoMs] = [this.#ports.monotonicMs(), Math.floor(this.#ports.tsoMs())]
+    if (tsoMs - atMs > this.#offsetMs + driftMsMax) this.#jump ??= { atMs, offsetMs: tsoMs - atMs }
+    if (this.#jump !== undefined && atMs - this.#jump.atMs >= Math.max(this.#lifeTimeMs, this.#retentionMs)) {
+      this.#offsetMs = this.#jump.offsetMs
+      this.#jump = undefined
+    }
+    return Math.min(tsoMs, Math.round(atMs + this.#offsetMs))
+  }
+
+  /** The replicated clock, by which barriers expire. It follows `#steadyMs` at no more than twice real time, so none expires at once. */
   get #nowMs(): number {
-    const { state, tsoMs, monotonicMs } = this.#ports
-    const [atMs, leadMs] = [monotonicMs(), Math.floor(tsoMs())]
-    const begun = this.#clock ?? { ms: state().gc.clockMs === 0 ? leadMs : state().gc.clockMs, atMs }
-    const ms = Math.max(begun.ms, Math.min(leadMs, Math.floor(begun.ms + 2 * (atMs - begun.atMs))))
-    if (ms > begun.ms || this.#clock === undefined) this.#clock = { ms, atMs }
-    return ms
+    const [atMs, begun] = [this.#ports.monotonicMs(), this.#clock]
+    const ms = Math.min(this.#steadyMs, Math.floor(begun.ms + 2 * (atMs - begun.atMs)))
+    if (ms > begun.ms) this.#clock = { ms, atMs }
+    return this.#clock.ms
+  }
+
+  /** Saves the clock, unless a recent safe point or barrier has done so. */
+  saveClock(): void {
+    const [nowMs, { gc }] = [this.#nowMs, this.#ports.state()]
+    if (!gc.isEmpty && nowMs - gc.clockMs >= unsavedMsMax)
+      this.#ports.propose({ kind: 'gcSafePoint', nowMs, safePoint: tsZero, foreignMs: 0 }, () => {})
   }
 
   #isAhead(ts: Ts): boolean {
@@ -104,15 +131,9 @@ export class GcKeeper {
     return gcLifeTimeMs === 0 ? 0 : Math.max(gcLifeTimeMs, this.#requestedAgeMs)
   }
 
-  /**
-   * Versions older than this TSO time have outlived the life time. After a forward jump of the TSO clock, `#nowMs` needs as long as the
-   * jump to catch up. GC does not wait for that: once this leadership has lasted a life time, all timestamps before it are old enough.
-   */
+  /** Versions older than this TSO time have outlived the life time. */
   #expiredMs(lifeTimeMs = this.#lifeTimeMs): number {
-    const { tsoMs, monotonicMs } = this.#ports
-    const ledMs = monotonicMs() - this.#sinceMs
-    const provenMs = ledMs < lifeTimeMs ? 0 : Math.floor(Math.min(tsoMs(), this.#sinceTsoMs + ledMs))
-    return Math.max(this.#nowMs, provenMs) - lifeTimeMs
+    return this.#steadyMs - lifeTimeMs
   }
 
   get #retentionMs(): number {
@@ -254,7 +275,8 @@ export class GcKeeper {
   setBarrier({ owner, ts: wanted, ttlMs, reason }: Requests['SetGcBarrier'], done: Done): void {
     const ts = owner === foreignCollector ? this.#collectorTs(wanted) : wanted
     const known = this.#barriers().find(barrier => barrier.owner === owner)
-    const isRenewal = known?.unmovedMs !== undefined && known.ts === laterTs(ts, this.#ports.state().gc.safePoint)
+    // A collector that requests more is alive, even if the retention keeps its barrier in place.
+    const isRenewal = known?.unmovedMs !== undefined && known.ts === laterTs(wanted, this.#ports.state().gc.safePoint)
     const proposed = {
       leftMs: !isUnlimited(ttlMs) ? Math.ceil(ttlMs) : isRenewal ? known.leftMs : this.#unlimitedLeftMs,
     }
@@ -332,10 +354,10 @@ export class GcKeeper {
     if (tidbTs !== undefined && physicalOf(tidbTs) < expiredMs)
       return `a TiDB server: its oldest transaction began at ${tidbTs}`
     const jumpMs = tsoMs() - this.#lifeTimeMs - expiredMs
-    if (this.obstacle !== '' || jumpMs <= Math.max(gcLifeTimeMs, jumpMsMin)) return this.obstacle
+    if (this.obstacle !== '' || jumpMs <= jumpMsMin) return this.obstacle
     return (
       `PD's clock is ${Math.round(jumpMs / 1_000)} s ahead of the time that GC has counted, after a downtime or a clock jump. ` +
-      'GC catches up once this PD leader has run for gc.life-time'
+      'GC catches up once this PD leader has run for gc.life-time after that, or at most twice as long'
     )
   }
 }

@@ -256,6 +256,16 @@ t.test("the life time in one member's file limits an external collector under ev
   })
 })
 
+t.test("the leader saves GC's clock while an external collector is in charge", t =>
+  play(t, { members: 1, stores: 1, pd: { gcLifeTimeMs: minute } }, async c => {
+    const node = c.members.get('pd-1')!
+    collect(c, node)
+    await c.pd.setGcBarrier({ ...unlimited, ts: await c.pd.tso(1) })
+    await c.sleep(minute)
+    t.ok(physicalOf(await c.pd.tso(1)) - node.state.gc.clockMs < 40_000)
+  }),
+)
+
 t.test("a negative gc.ratio-threshold stops PD's own GC where it is", t =>
   play(t, { members: 1, stores: 1, pd: { gcLifeTimeMs: 5_000 } }, async c => {
     collect(c, c.members.get('pd-1')!)

@@ -76,6 +76,7 @@ export class GcWorker {
     const { env, node, openCleaner } = this.#ports
     const target = node.leadership?.gc.target
     if (node.leadership === undefined) this.#rest()
+    node.leadership?.gc.saveClock()
     if (target === undefined) return
     this.#cleaner ??= openCleaner()
     const { safePoint, obstacle } = await clearLocks(node, this.#cleaner, nextSweepTs(node, this.#cleaner, target))
