@@ -5,7 +5,7 @@ import { parseField, show } from './fields.js'
 import type { Field, Schema, Value } from './fields.js'
 import type { Place, TomlEntry, TomlFile } from './toml.js'
 import { formatBytes } from './units.js'
-import { isListed, unusedKeys } from './upstream.js'
+import { isListed, safeguardRefusal, unusedKeys } from './upstream.js'
 
 export interface ConfigMistake {
   /** Where the mistake is: `karst.toml:12:3`, `--addr`, or a key if only default values are involved. */
@@ -108,11 +108,16 @@ export class ConfigReader {
 
   warnings(): string[] {
     const unused = `these ${this.#schema.upstream.name} settings have no effect in karst: ${[...this.#unused].join(', ')}`
-    const isPlaintext = this.#httpsKeys.size > 0 && !this.given.get('security.cert-path')?.value
-    const plaintext =
-      `TLS is off, so the https addresses in ${[...this.#httpsKeys].join(', ')} use plaintext. ` +
-      'Set security.ca-path, security.cert-path and security.key-path, or write http'
-    return [...(this.#unused.size > 0 ? [unused] : []), ...(isPlaintext ? [plaintext] : []), ...this.#warnings.values()]
+    return [...(this.#unused.size > 0 ? [unused] : []), ...this.#warnings.values()]
+  }
+
+  /** An `https` address does not turn TLS on, and must not be served or dialled in plaintext. Call this after the last value. */
+  httpsMistakes(): ConfigMistake[] {
+    if (this.given.get('security.cert-path')?.value || this.broken.has('security.cert-path')) return []
+    return [...this.#httpsKeys].map(key => ({
+      where: this.given.get(key)!.where,
+      text: `${key} has an https address, but TLS is off. Set security.ca-path, security.cert-path and security.key-path, or write http`,
+    }))
   }
 
   #withinMemory({ key, memoryShareMax }: Field, value: Value): Value {
@@ -132,7 +137,9 @@ export class ConfigReader {
   #takeForeign(key: string, raw: unknown, where: string): void {
     const fixed = own(this.#schema.upstream.fixed, key)
     if (fixed === undefined) {
-      if (isListed(this.#unusedNames, key)) this.#unused.add(key)
+      const refusal = safeguardRefusal(this.#schema.upstream, key, raw)
+      if (refusal !== undefined) this.mistakes.push({ where, text: refusal })
+      else if (isListed(this.#unusedNames, key)) this.#unused.add(key)
       else this.mistakes.push({ where, text: this.#unknownKey(key) })
     } else if (!fixed.accepted.some(one => String(one).toLowerCase() === String(raw).toLowerCase())) {
       this.mistakes.push({

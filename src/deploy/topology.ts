@@ -8,7 +8,7 @@ import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { readGrants, tenantsOf } from './topology-grants.js'
 import type { WantedGrant } from './topology-grants.js'
 import { readEncryption } from './encryption-section.js'
-import { addonCertificates, addons, hostPaths, services, slugOf } from './layout.js'
+import { addonCertificates, addons, hostPaths, services, slugOf, tlsPaths } from './layout.js'
 import type { Addon, Service } from './layout.js'
 import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
 import type { BackupSection, MonitorSection } from './services/sections.js'
@@ -52,6 +52,8 @@ export interface Topology {
   readonly backup: BackupSection | undefined
   /** The file on the PD hosts whose key encrypts the backups. Undefined: they are plaintext. */
   readonly backupKey: string | undefined
+  /** `encryption.backup-key` is `false`. */
+  readonly allowsPlaintextBackups: boolean
   readonly hosts: readonly Host[]
 }
 
@@ -63,7 +65,7 @@ export const pdMembersMax = 7
 
 const cacheKey = 'storage.block-cache.capacity'
 
-type Shared = Readonly<Record<Service, readonly TomlEntry[]>> & { readonly tidb: Settings }
+type Shared = Readonly<Record<Service, readonly TomlEntry[]>> & { readonly tidb: Settings; readonly tls: boolean }
 
 /**
  * A node and TiDB would each size themselves for the whole host. So the node gets half, unless the operator has sized its memory, and
@@ -102,7 +104,7 @@ function readHost(reader: Reader, index: string, shared: Shared): Host {
     const loaded = loadConfig(schemas[service], {
       files: [{ path: reader.file, toml: { entries: entries.map(withoutShare), mistakes: [] } }],
       flags: {},
-      keys: service === 'node' ? { 'server.labels': labels } : {},
+      keys: { ...(service === 'node' && { 'server.labels': labels }), ...(shared.tls && tlsPaths) },
       exists: () => false,
     })
     for (const mistake of loaded.ok ? [] : loaded.mistakes) {
@@ -133,8 +135,10 @@ export function parseTopology(file: string, source: string): Topology {
   const toml = readToml(source)
   const reader = new Reader(file, toml.entries)
   for (const { text: message, place } of toml.mistakes) reader.report(message, place)
-  const { entries: encryption, backupKey } = readEncryption(reader)
+  const { entries: encryption, backupKey, allowsPlaintextBackups } = readEncryption(reader)
+  const tls = reader.take('tls', expected.boolean) ?? true
   const shared = {
+    tls,
     pd: [...encryption, ...reader.settings('pd', 'pd')],
     node: [...encryption, ...reader.settings('node', 'node')],
     tidb: readTidbSettings(reader, 'tidb.config'),
@@ -155,7 +159,6 @@ export function parseTopology(file: string, source: string): Topology {
     reader.take('ssh.port', expected.port),
     reader.take('ssh.config', expected.file),
   ]
-  const tls = reader.take('tls', expected.boolean) ?? true
   const topology: Topology = {
     tls,
     apiV2: reader.take('api-v2', expected.boolean) ?? false,
@@ -176,6 +179,7 @@ export function parseTopology(file: string, source: string): Topology {
     monitor: readMonitor(reader),
     backup: readBackup(reader),
     backupKey,
+    allowsPlaintextBackups,
     hosts,
   }
   reader.reportUnknown()

@@ -37,7 +37,7 @@ export interface PdConfig
   readonly leaseTicks: number
   /** `lease`: how long a leader may serve requests on its own, counted from when it sent the round that a quorum confirmed. */
   readonly leaseMs: number
-  /** `leadership.confirm-by`. `auto` is `quorum` in a new or rebuilt cluster, and `lease` in an upgraded one. */
+  /** `leadership.confirm-by`. `auto` is `quorum`. */
   readonly confirmBy: ConfirmBy
   /** Leadership returns to a preferred member once it has responded without a gap for this long. */
   readonly stableMs: number
@@ -106,6 +106,7 @@ export const defaultPdConfig: PdConfig = {
   scanRegionsMax: 4_096,
   splitCountMax: 1_024,
   gcLifeTimeMs: 10 * 60_000,
+  isGcLifeTimeSet: false,
   baseAgeMsMax: 48 * 3_600_000,
   logLevel: 'info',
   resourceControl: 'auto',

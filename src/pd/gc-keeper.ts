@@ -1,22 +1,23 @@
 import { shellWord } from '../common/shell.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { gcPauseText, isGcPause } from '../meta/files/gc-pause.js'
+import { gcPauseOwners, gcPauseText, isGcPause } from '../meta/files/gc-pause.js'
 import type { ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import type { KnownProblem } from '../meta/problems.js'
 import type { GcBarrier, GcStatus, Requests } from '../wire/messages.js'
+import type { PdConfig } from './config.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { foreignCollector } from './core/gc-state.js'
-import type { GcConfig } from './core/gc-state.js'
 import { SafePointDelay } from './core/safe-point-delay.js'
 import { oldestTidbTs } from './core/tidb-sessions.js'
+import { retentionMsOf } from './member-settings.js'
 
 export interface GcPorts {
-  readonly config: GcConfig
+  readonly config: PdConfig
   readonly state: () => ClusterState
   /** The TSO clock and the monotonic clock. */
   readonly tsoMs: () => number
@@ -24,6 +25,9 @@ export interface GcPorts {
   readonly notLeader: () => ServerError
   readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
 }
+
+/** Who raises the safe point. A restore gives up history that its target never had, so no retention limits it. */
+export type Raiser = 'pd' | 'external' | 'restore'
 
 type Done = (result: Result<GcStatus, ServerError>) => void
 
@@ -39,6 +43,10 @@ const isUnlimited = (ttlMs: number): boolean => ttlMs > unlimitedMs / 2
 const unmovedMsMax = 24 * 3_600_000
 /** The least forward jump of the TSO clock that is reported as delaying GC. A smaller one is normal after a restart. */
 const jumpMsMin = 60_000
+/** The TSO clock may gain this much on the monotonic clock before that counts as a jump. */
+const driftMsMax = 100
+/** The replicated clock is saved when it is this far behind. The next leader starts from it, and lags by the difference. */
+const unsavedMsMax = 30_000
 /** The name of the requested age among PD's run-time settings. */
 const requestedAge = 'gcRequestedAgeMs'
 const ahead: ServerError = { kind: 'InvalidArgument', reason: 'the timestamp is ahead of PD' }
@@ -54,10 +62,13 @@ export class GcKeeper {
   /** What limited the last lock sweep, such as a live transaction or an unreachable store. */
   obstacle = ''
 
-  #clock: { readonly ms: number; readonly atMs: number } | undefined
-  /** The monotonic and the TSO clock at the start of this leadership. */
+  #clock: { readonly ms: number; readonly atMs: number }
+  /** The monotonic clock at the start of this leadership. */
   readonly #sinceMs: number
-  readonly #sinceTsoMs: number
+  /** `#steadyMs` minus the monotonic clock. */
+  #offsetMs: number
+  /** A forward jump of the TSO clock that `#steadyMs` leaves out yet: when this leader saw it, and the offset that includes it. */
+  #jump: { readonly atMs: number; readonly offsetMs: number } | undefined
   readonly #delay: SafePointDelay
   /** The external collector's barriers that are proposed and not applied yet. A raise that follows one in the log must not shorten it. */
   readonly #proposed = new Set<{ readonly leftMs: number }>()
@@ -65,21 +76,41 @@ export class GcKeeper {
   constructor(ports: GcPorts) {
     this.#ports = ports
     this.#sinceMs = ports.monotonicMs()
-    this.#sinceTsoMs = Math.floor(ports.tsoMs())
-    this.#delay = new SafePointDelay(ports.state().gc.safePoint, this.#sinceMs)
+    const [atMs, tsoMs, { clockMs, safePoint }] = [this.#sinceMs, Math.floor(ports.tsoMs()), ports.state().gc]
+    this.#clock = { ms: clockMs === 0 ? tsoMs : clockMs, atMs }
+    this.#offsetMs = this.#clock.ms - atMs
+    // The time since the clock was saved may have passed, or may be a jump.
+    this.#jump = { atMs, offsetMs: tsoMs - atMs }
+    this.#delay = new SafePointDelay(safePoint, atMs)
   }
 
   /**
-   * The time that life times and barriers are measured by. It follows the TSO clock at no more than twice real time: after a
-   * restart of all of PD, the TSO clock trusts a wall clock that may have jumped ahead.
+   * The TSO clock without its recent forward jumps, which come from the wall clock, a reset or a restore. A jump is included once it is
+   * a life time old, because all timestamps before it have expired then.
    */
+  get #steadyMs(): number {
+    const [atMs, tsoMs] = [this.#ports.monotonicMs(), Math.floor(this.#ports.tsoMs())]
+    if (tsoMs - atMs > this.#offsetMs + driftMsMax) this.#jump ??= { atMs, offsetMs: tsoMs - atMs }
+    if (this.#jump !== undefined && atMs - this.#jump.atMs >= Math.max(this.#lifeTimeMs, this.#retentionMs)) {
+      this.#offsetMs = this.#jump.offsetMs
+      this.#jump = undefined
+    }
+    return Math.min(tsoMs, Math.round(atMs + this.#offsetMs))
+  }
+
+  /** The replicated clock, by which barriers expire. It follows `#steadyMs` at no more than twice real time, so none expires at once. */
   get #nowMs(): number {
-    const { state, tsoMs, monotonicMs } = this.#ports
-    const [atMs, leadMs] = [monotonicMs(), Math.floor(tsoMs())]
-    const begun = this.#clock ?? { ms: state().gc.clockMs === 0 ? leadMs : state().gc.clockMs, atMs }
-    const ms = Math.max(begun.ms, Math.min(leadMs, Math.floor(begun.ms + 2 * (atMs - begun.atMs))))
-    if (ms > begun.ms || this.#clock === undefined) this.#clock = { ms, atMs }
-    return ms
+    const [atMs, begun] = [this.#ports.monotonicMs(), this.#clock]
+    const ms = Math.min(this.#steadyMs, Math.floor(begun.ms + 2 * (atMs - begun.atMs)))
+    if (ms > begun.ms) this.#clock = { ms, atMs }
+    return this.#clock.ms
+  }
+
+  /** Saves the clock, unless a recent safe point or barrier has done so. */
+  saveClock(): void {
+    const [nowMs, { gc }] = [this.#nowMs, this.#ports.state()]
+    if (!gc.isEmpty && nowMs - gc.clockMs >= unsavedMsMax)
+      this.#ports.propose({ kind: 'gcSafePoint', nowMs, safePoint: tsZero, foreignMs: 0 }, () => {})
   }
 
   #isAhead(ts: Ts): boolean {
@@ -100,15 +131,32 @@ export class GcKeeper {
     return gcLifeTimeMs === 0 ? 0 : Math.max(gcLifeTimeMs, this.#requestedAgeMs)
   }
 
-  /**
-   * Versions older than this TSO time have outlived the life time. After a forward jump of the TSO clock, `#nowMs` needs as long as the
-   * jump to catch up. GC does not wait for that: once this leadership has lasted a life time, all timestamps before it are old enough.
-   */
-  get #expiredMs(): number {
-    const { tsoMs, monotonicMs } = this.#ports
-    const [ledMs, lifeTimeMs] = [monotonicMs() - this.#sinceMs, this.#lifeTimeMs]
-    const provenMs = ledMs < lifeTimeMs ? 0 : Math.floor(Math.min(tsoMs(), this.#sinceTsoMs + ledMs))
-    return Math.max(this.#nowMs, provenMs) - lifeTimeMs
+  /** Versions older than this TSO time have outlived the life time. */
+  #expiredMs(lifeTimeMs = this.#lifeTimeMs): number {
+    return this.#steadyMs - lifeTimeMs
+  }
+
+  get #retentionMs(): number {
+    return retentionMsOf(this.#ports.config, this.#ports.state().scheduling.tuning.settings)
+  }
+
+  /** A negative `gc.ratio-threshold` turns GC off, so the versions before the pause stay too. */
+  get #isOff(): boolean {
+    return this.owners.includes(gcPauseOwners.br)
+  }
+
+  /** The operator's limit for every collector, never below the safe point; undefined if there is none. */
+  get #retainedTs(): Ts | undefined {
+    const [{ safePoint }, retentionMs] = [this.#ports.state().gc, this.#retentionMs]
+    if (this.#isOff) return safePoint
+    if (retentionMs === 0) return undefined
+    return laterTs(safePoint, composeTs(Math.max(0, this.#expiredMs(retentionMs)), 0))
+  }
+
+  /** How far the operator's settings let the safe point move towards `wanted`. */
+  allowed(wanted: Ts, raiser: Raiser): Ts {
+    const retainedTs = raiser === 'restore' ? undefined : this.#retainedTs
+    return retainedTs !== undefined && retainedTs < wanted ? retainedTs : wanted
   }
 
   /** The next safe point, once the locks below it are resolved; undefined: there is nothing to do, or an external collector does it. */
@@ -117,12 +165,12 @@ export class GcKeeper {
       config: { gcLifeTimeMs },
       state,
     } = this.#ports
-    const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs, state()]
+    const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs(), state()]
     if (gcLifeTimeMs === 0 || expiredMs <= 0 || !state().isBootstrapped || gc.isForeign(nowMs)) return undefined
     const [expired, tidbTs] = [composeTs(expiredMs, 0), oldestTidbTs(state().etcd.history)]
     const byAge = tidbTs !== undefined && tidbTs < expired ? tidbTs : expired
     const [lowest] = gc.barriers(nowMs)
-    const target = lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge
+    const target = this.allowed(lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge, 'pd')
     return target > gc.safePoint ? target : undefined
   }
 
@@ -191,11 +239,13 @@ export class GcKeeper {
     else this.#propose(tsZero, setRequestedAge(0), done)
   }
 
-  /** Proposes a higher GC safe point. The caller has resolved the locks up to `safePoint` in all keyspaces. */
-  raise(safePoint: Ts, isForeign: boolean, done: Done): void {
-    const pauseMs = isForeign
-      ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs))
-      : 0
+  /** Proposes a higher GC safe point. The caller has resolved the locks up to `wanted` in all keyspaces. */
+  raise(wanted: Ts, raiser: Raiser, done: Done): void {
+    const safePoint = this.allowed(wanted, raiser)
+    const pauseMs =
+      raiser !== 'pd'
+        ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs))
+        : 0
     this.#propose(safePoint, { kind: 'gcSafePoint', nowMs: this.#nowMs, safePoint, foreignMs: pauseMs }, done)
   }
 
@@ -212,16 +262,28 @@ export class GcKeeper {
     return Math.floor(this.#ports.tsoMs()) + unlimitedMs - this.#nowMs
   }
 
-  setBarrier({ owner, ts, ttlMs, reason }: Requests['SetGcBarrier'], done: Done): void {
+  /**
+   * Where an external collector's barrier goes. TiDB destroys the tables that were dropped before the lowest barrier, and does so
+   * before it raises the safe point, so the retention has to hold here already. The lowest barrier never goes back.
+   */
+  #collectorTs(wanted: Ts): Ts {
+    const barriers = this.#barriers()
+    const grantedTs = barriers.some(({ owner }) => owner === foreignCollector) ? barriers[0]!.ts : tsZero
+    return wanted < grantedTs ? wanted : laterTs(grantedTs, this.allowed(wanted, 'external'))
+  }
+
+  setBarrier({ owner, ts: wanted, ttlMs, reason }: Requests['SetGcBarrier'], done: Done): void {
+    const ts = owner === foreignCollector ? this.#collectorTs(wanted) : wanted
     const known = this.#barriers().find(barrier => barrier.owner === owner)
-    const isRenewal = known?.unmovedMs !== undefined && known.ts === laterTs(ts, this.#ports.state().gc.safePoint)
+    // A collector that requests more is alive, even if the retention keeps its barrier in place.
+    const isRenewal = known?.unmovedMs !== undefined && known.ts === laterTs(wanted, this.#ports.state().gc.safePoint)
     const proposed = {
       leftMs: !isUnlimited(ttlMs) ? Math.ceil(ttlMs) : isRenewal ? known.leftMs : this.#unlimitedLeftMs,
     }
     const nowMs = this.#nowMs
     const barrier = { owner, ts, reason, untilMs: ttlMs === 0 ? 0 : nowMs + proposed.leftMs }
     if (owner === foreignCollector) this.#proposed.add(proposed)
-    this.#propose(ts, { kind: 'gcBarrier', nowMs, barrier }, result => {
+    this.#propose(wanted, { kind: 'gcBarrier', nowMs, barrier }, result => {
       this.#proposed.delete(proposed)
       done(result)
     })
@@ -249,8 +311,16 @@ export class GcKeeper {
     if (isPoll) this.#delay.polled(monotonicMs())
     const [now, barriers] = [composeTs(Math.floor(tsoMs()), 0), this.#barriers()]
     const [{ safePoint }, requestedAgeMs] = [state().gc, this.#requestedAgeMs]
-    const status = { safePoint, lifeTimeMs: gcLifeTimeMs, now, barriers, heldBy: this.#heldBy(barriers) }
-    return requestedAgeMs === 0 ? status : { ...status, requestedAgeMs }
+    const retainedTs = this.#retainedTs
+    return {
+      safePoint,
+      lifeTimeMs: gcLifeTimeMs,
+      now,
+      barriers,
+      heldBy: this.#heldBy(barriers),
+      ...(requestedAgeMs !== 0 && { requestedAgeMs }),
+      ...(retainedTs !== undefined && { retainedTs }),
+    }
   }
 
   #barriers(): readonly GcBarrier[] {
@@ -270,20 +340,24 @@ export class GcKeeper {
       config: { gcLifeTimeMs },
       tsoMs,
     } = this.#ports
+    if (this.#isOff) return `${gcPauseOwners.br}: gc.ratio-threshold is negative, so nothing is collected`
     if (barriers.some(({ owner }) => owner === foreignCollector)) {
-      return `${foreignCollector}: an external collector sets the safe point${this.obstacle && `; ${this.obstacle}`}`
+      const retention = this.#retentionMs === 0 ? '' : `gc.life-time keeps the last ${this.#retentionMs / 1_000} s`
+      return [`${foreignCollector}: an external collector sets the safe point`, retention, this.obstacle]
+        .filter(Boolean)
+        .join('; ')
     }
-    if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected'
-    const [[lowest], expiredMs] = [barriers, this.#expiredMs]
+    if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected, unless an external collector does it'
+    const [[lowest], expiredMs] = [barriers, this.#expiredMs()]
     if (lowest !== undefined && physicalOf(lowest.ts) < expiredMs) return `${lowest.owner}: ${lowest.reason}`
     const tidbTs = oldestTidbTs(this.#ports.state().etcd.history)
     if (tidbTs !== undefined && physicalOf(tidbTs) < expiredMs)
       return `a TiDB server: its oldest transaction began at ${tidbTs}`
     const jumpMs = tsoMs() - this.#lifeTimeMs - expiredMs
-    if (this.obstacle !== '' || jumpMs <= Math.max(gcLifeTimeMs, jumpMsMin)) return this.obstacle
+    if (this.obstacle !== '' || jumpMs <= jumpMsMin) return this.obstacle
     return (
       `PD's clock is ${Math.round(jumpMs / 1_000)} s ahead of the time that GC has counted, after a downtime or a clock jump. ` +
-      'GC catches up once this PD leader has run for gc.life-time'
+      'GC catches up once this PD leader has run for gc.life-time after that, or at most twice as long'
     )
   }
 }

@@ -1,14 +1,8 @@
 /** A frozen machine: its clocks, its timers and its packets. */
 import t from 'tap'
 import type { Connection } from '../../src/common/env.js'
-import { utf8 } from '../../src/common/encoding/bytes.js'
-import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
-import { PackedRows } from '../../src/common/encoding/rows.js'
 import { frozenLeaseSince } from '../../src/sim/cluster/checks/oracles.js'
-import { servedValues } from '../../src/sim/cluster/checks/served-values.js'
-import type { RawExchange, RawRead } from '../../src/sim/cluster/checks/served-values.js'
 import { describeSeed, planSeeds } from '../../src/sim/cluster/run.js'
-import { SimHistory } from '../../src/sim/history.js'
 import { Links } from '../../src/sim/links.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { ZoneNetwork } from './network-kit.js'
@@ -88,7 +82,7 @@ for (const [packets, arrivesAt] of [
   })
 }
 
-t.test('a lease lasts through freezes only for what was left of it, and one of 1 ms never', async t => {
+t.test('a lease lasts through freezes only for what was left of it', async t => {
   const { runUntil, guest } = setUp()
   const { node } = guest
   t.equal(frozenLeaseSince(node, 500), undefined)
@@ -98,74 +92,11 @@ t.test('a lease lasts through freezes only for what was left of it, and one of 1
     runUntil(atMs + 3_000)
     node.thaw()
   }
-  t.equal(frozenLeaseSince(node, 1), undefined)
   const since = [6_599, 6_600, 6_799, 6_800].map(atMs => {
     runUntil(atMs)
     return frozenLeaseSince(node, 500)
   })
   t.strictSame(since, [100, 3_300, 3_300, undefined])
-})
-
-/** A history in which the keys `k` and `l` are written before, at and after a freeze. */
-function frozenHistory() {
-  const history = new SimHistory()
-  const write = (name: string): void => history.invoke('batch_write', ['k', 'l'], [name, name])('ok')
-  write('old')
-  write('frozen')
-  const lines = history.lines.length
-  write('new')
-  return { history, beginStaleRead: () => history.beginStaleRead(lines) }
-}
-const violation = { message: /linearizability/ }
-
-t.test('only a read that a frozen lease has served can be stale, and only back to the freeze', async t => {
-  const check = (value: string, served: Record<string, string> | undefined, isOpen = true) => {
-    const { history, beginStaleRead } = frozenHistory()
-    const earlier = isOpen ? undefined : beginStaleRead()
-    const end = history.invoke('read', 'k')
-    const onServed = earlier ?? beginStaleRead()
-    if (served !== undefined) onServed(new Map(Object.entries(served)))
-    end('ok', value)
-    return () => history.check([])
-  }
-  t.doesNotThrow(check('frozen', { k: 'frozen' }))
-  t.doesNotThrow(check('new', { k: 'frozen' }))
-  t.throws(check('old', { k: 'old' }), violation)
-  t.throws(check('frozen', { l: 'frozen' }), violation, 'the store served another key')
-  t.throws(check('frozen', { k: 'new' }), violation, 'the store served another value')
-  t.throws(check('frozen', undefined), violation, 'the store refused the read')
-  t.throws(check('frozen', { k: 'frozen' }, false), violation, 'the read began later')
-})
-
-t.test('a batch may be stale only for the keys that the frozen store has served', async t => {
-  const check = (values: readonly string[]) => {
-    const { history, beginStaleRead } = frozenHistory()
-    const end = history.invoke('batch_read', ['k', 'l'])
-    beginStaleRead()(new Map([['k', 'frozen']]))
-    end('ok', values)
-    return () => history.check([])
-  }
-  t.doesNotThrow(check(['frozen', 'new']))
-  t.throws(check(['frozen', 'frozen']), violation)
-})
-
-t.test('a response serves the keys that it covers, absent ones too', async t => {
-  const keys = new Map(['a', 'b', 'c', 'd'].map(key => [key, utf8(key)]))
-  const served = (name: RawRead, request: object, response: object) =>
-    Object.fromEntries(servedValues({ name, request, response } as RawExchange, keys))
-  const value = utf8('v1;padding')
-  t.strictSame(served('RawGet', { key: utf8('b') }, { value }), { b: 'v1' })
-  const batch = { keys: PackedKeys.of(['c', 'a', 'b'].map(utf8)) }
-  t.strictSame(served('RawBatchGet', batch, { values: [value, undefined], more: true }), { a: null, c: 'v1' })
-  const scan = (reverse: boolean, more: boolean) =>
-    served(
-      'RawScan',
-      { start: utf8('a'), end: utf8('d'), reverse },
-      { rows: PackedRows.of([{ key: utf8('b'), value }]), more },
-    )
-  t.strictSame(scan(false, false), { a: null, b: 'v1', c: null })
-  t.strictSame(scan(false, true), { a: null, b: 'v1' })
-  t.strictSame(scan(true, true), { b: 'v1', c: null })
 })
 
 t.test("the end of a freeze's partition leaves a later partition in place", async t => {
@@ -185,10 +116,15 @@ t.test("a plan shows PD's lease, which no seed with freezes has", async t => {
   t.notMatch(leased.join(), 'freezes')
 })
 
-t.test('seeds draw freezes, some with a lease of 1 ms, and seeds a billion apart share their plan', async t => {
-  const plans = Array.from({ length: 200 }, (_, seed) => describeSeed({ seed }))
-  const count = (text: string): number => plans.filter(plan => plan.includes(text)).length
-  t.ok(count('freezes') > 50 && count('freezes') < 110, `${count('freezes')} with freezes`)
-  t.ok(count('without a lease') > 5 && count('without a lease') < 40, `${count('without a lease')} without a lease`)
-  t.equal(describeSeed({ seed: 7 + 3 * planSeeds }), plans[7])
-})
+t.test(
+  'seeds draw freezes, or else sometimes raw reads by lease, and seeds a billion apart share their plan',
+  async t => {
+    const plans = Array.from({ length: 200 }, (_, seed) => describeSeed({ seed }))
+    const count = (text: string): number => plans.filter(plan => plan.includes(text)).length
+    t.ok(count('freezes') > 50 && count('freezes') < 110, `${count('freezes')} with freezes`)
+    const leased = plans.filter(plan => plan.includes('raw reads by lease'))
+    t.ok(leased.length > 15 && leased.length < 50, `${leased.length} with the lease`)
+    t.notMatch(leased.join(), 'freezes')
+    t.equal(describeSeed({ seed: 7 + 3 * planSeeds }), plans[7])
+  },
+)

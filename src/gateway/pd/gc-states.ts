@@ -19,7 +19,7 @@ import type { UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
-import { collector, ttlMsOf, ttlSecondsOf } from './pd-safe-points.js'
+import { collector, polledSafePoint, ttlMsOf, ttlSecondsOf, txnSafePointOf, withinRetention } from './pd-safe-points.js'
 
 type GcStateCalls =
   | 'AdvanceTxnSafePoint'
@@ -43,8 +43,6 @@ class Refusal extends Error {}
 
 const higher = (left: bigint, right: bigint): bigint => (left > right ? left : right)
 const ownOf = ({ barriers }: GcStatus): GcBarrier | undefined => barriers.find(({ owner }) => owner === collector)
-const txnSafePointOf = (status: GcStatus): bigint =>
-  higher(status.safePoint, ownOf(status) === undefined ? 0n : status.barriers[0]!.ts)
 
 const infoOf = (barrier: GcBarrier, prefix: string): Sent<GCBarrierInfo> => ({
   barrierId: barrier.owner.substring(prefix.length),
@@ -82,7 +80,10 @@ async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
       `[PD:gc:ErrDecreasingTxnSafePoint]the txn safe point is ${oldSafePoint}, and cannot go back to ${target}`,
     )
   }
-  const blockerDescription = blocker && `GC barrier "${blocker.owner}" at ${blocker.ts}`
+  const blockerDescription =
+    withinRetention(ts, after) < ts
+      ? "PD's gc.life-time, or a negative gc.ratio-threshold"
+      : blocker && `GC barrier "${blocker.owner}" at ${blocker.ts}`
   return { oldSafePoint, newSafePoint: txnSafePointOf(after), blockerDescription }
 }
 
@@ -170,7 +171,7 @@ export function gcStateCalls(
     const [status, saved] = await Promise.all([pd.getGcStatus(true), savedSafePoint()])
     const state = {
       keyspaceScope: { keyspaceId: nullKeyspace },
-      txnSafePoint: higher(txnSafePointOf(status), saved),
+      txnSafePoint: polledSafePoint(higher(txnSafePointOf(status), saved), status),
       gcSafePoint: status.safePoint,
       gcBarriers: excludeBarriers ? [] : barriersOf(status, ''),
     }

@@ -8,23 +8,24 @@ import type { RaftLog } from '../../engine/api.js'
 import type { LogBackupHost } from '../../logbackup/store/api.js'
 import { IdentityKeeper } from '../../datadir/store-identity.js'
 import type { StoreIdentity } from '../../datadir/store-identity.js'
+import { RevertedStoreError } from '../../server/store/revert-guard.js'
+import { OutdatedCopyError } from '../../server/store/store-join.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
 import { surveyHandler } from '../../recovery/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RangeReads } from '../../txn/api.js'
-import type { RaftEnvelope, Requests, RpcName, StoreMeta } from '../../wire/messages.js'
+import type { RaftEnvelope, RpcName, StoreMeta } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
 import { describeMessage } from '../describe-message.js'
+import { OracleFailure } from '../failure.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { NoisyLinks } from './faults/noisy-links.js'
 import type { Scene } from './scene.js'
 import { describeSettings, drawStoreSettings } from './timings.js'
-import type { RawExchange } from './checks/served-values.js'
 
 const firstPort = 20_160
-const rawReads = new Set<RpcName>(['RawGet', 'RawBatchGet', 'RawScan'])
 
 /** A signal that never aborts. It is created once, outside any run, because AbortController is Node's own class. */
 const never = new AbortController().signal
@@ -39,6 +40,12 @@ export class StoreHost {
   #generation = 0
   /** The lease in the settings of the current process. */
   leaseMs = 0
+  /** Set while the disk holds an earlier copy. The process then exits if it is refused, and nothing restarts it. */
+  isReverted = false
+  /** For the next boot only: `--accept-data-loss`. */
+  acceptsDataLoss = false
+  /** The error with which the last earlier copy was refused. */
+  refusal: Error | undefined
   /** Set before the first boot in runs that have a log backup. */
   logBackup: ((env: SimEnv) => LogBackupHost) | undefined
   /** Set before the first boot in runs that query tables: `simulatedQueries`. */
@@ -84,8 +91,18 @@ export class StoreHost {
     this.node.clock.competesForCores = () => this.world.plan.groupsWrites === true
     const env = this.node.boot()
     this.node.enter(env, () => {
-      this.world.watch(this.node, env, this.#start(env))
+      this.#start(env).catch((error: unknown) => {
+        if (!env.isDead || error instanceof OracleFailure) this.#onFatal(env, error)
+      })
     })
+  }
+
+  #onFatal(env: SimEnv, error: unknown): void {
+    const isRefused = error instanceof RevertedStoreError || error instanceof OutdatedCopyError
+    if (!isRefused || !this.isReverted || env.isDead) return this.world.fatal(this.node, env, error)
+    this.refusal = error
+    this.node.kill('refused as an earlier copy')
+    this.ended()
   }
 
   /** Wipes the disk, and with it the store's identity. */
@@ -119,10 +136,11 @@ export class StoreHost {
       logBackup: this.logBackup?.(env),
       signal: never,
       metered: (name, handler) =>
-        this.#charging(name, this.#reporting(name, handler), () => this.costs?.runMs ?? world.plan.requestMs),
+        this.#charging(name, handler, () => this.costs?.runMs ?? world.plan.requestMs),
       metaOf: id => this.#meta(env, id),
+      lossConsent: this.acceptsDataLoss ? { use: () => void (this.acceptsDataLoss = false) } : undefined,
       onFatal: error => {
-        world.fatal(node, env, error)
+        this.#onFatal(env, error)
       },
       onRefused: (_id, error) => {
         world.fatal(node, env, error)
@@ -166,20 +184,6 @@ export class StoreHost {
     }
     await world.gateway?.serveStore(env, this.address, store)
     if (world.feeds !== undefined) await world.feeds.serveStore(env, this.address, clusterId, assembly.changes!)
-  }
-
-  /** Reports the reads that have no timestamp. */
-  #reporting(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
-    const { freezes } = this.world
-    if (freezes === undefined || !rawReads.has(name)) return handler
-    return (request, respond, rpc) => {
-      const onServed = freezes.onRawRead(this, (request as Requests['RawGet']).context.regionId)
-      const report: typeof respond = result => {
-        if (result.ok) onServed?.({ name, request, response: result.value } as RawExchange)
-        respond(result)
-      }
-      handler(request, report, rpc)
-    }
   }
 
   #charging(name: RpcName, handler: RpcHandler<RpcName>, costMs: () => number | undefined): RpcHandler<RpcName> {

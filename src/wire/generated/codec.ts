@@ -3333,12 +3333,14 @@ export function writeGcStatusResponse(w: FrameWriter, v: Responses['GetGcStatus'
   w.setU64(t + 12, v.lifeTimeMs)
   w.setBig(t + 20, v.now)
   {
-    const list = w.offsetVector(t + 40, v.barriers.length)
+    const list = w.offsetVector(t + 48, v.barriers.length)
     for (let i = 0; i < v.barriers.length; i++) w.link(list + i * 4, writeGcBarrier(w, v.barriers[i]!))
   }
-  w.string(t + 44, v.heldBy)
+  w.string(t + 52, v.heldBy)
   if (v.requestedAgeMs === undefined) w.absent(t, 16)
   else w.setU64(t + 28, v.requestedAgeMs)
+  if (v.retainedTs === undefined) w.absent(t, 18)
+  else w.setBig(t + 36, v.retainedTs)
   return t
 }
 
@@ -3351,6 +3353,7 @@ export function readGcStatusResponse(r: BodyReader, t: number): Responses['GetGc
     barriers: r.tables(t, vt, 12, readGcBarrier),
     heldBy: r.string(t, vt, 14),
     requestedAgeMs: r.fieldU64OrNone(t, vt, 16) as never,
+    retainedTs: r.fieldBigOrNone(t, vt, 18) as never,
   }
 }
 
@@ -4611,6 +4614,37 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
     rewoundMs: r.fieldU64OrNone(t, vt, 38) as never,
     registry: r.bytesOrNone(t, vt, 40),
     recoveredMs: r.fieldU64OrNone(t, vt, 42) as never,
+  }
+}
+
+export function writeReportSyncedRequest(w: FrameWriter, v: Requests['ReportSynced']): number {
+  const t = w.table(layouts.reportSyncedRequestLayout)
+  w.setU64(t + 4, v.incarnation)
+  w.setU64(t + 12, v.count)
+  return t
+}
+
+export function readReportSyncedRequest(r: BodyReader, t: number): Requests['ReportSynced'] {
+  const vt = r.vtable(t)
+  return {
+    incarnation: r.fieldU64(t, vt, 4) as never,
+    count: r.fieldU64(t, vt, 6) as never,
+  }
+}
+
+export function writeReportSyncedResponse(w: FrameWriter, v: Responses['ReportSynced']): number {
+  const t = w.table(layouts.reportSyncedResponseLayout)
+  w.absent(t, 4)
+  w.setU64(t + 4, v.incarnation)
+  w.setU64(t + 12, v.count)
+  return t
+}
+
+export function readReportSyncedResponse(r: BodyReader, t: number): Responses['ReportSynced'] {
+  const vt = r.vtable(t)
+  return {
+    incarnation: r.fieldU64(t, vt, 6) as never,
+    count: r.fieldU64(t, vt, 8) as never,
   }
 }
 
@@ -7083,6 +7117,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.getLogNeedsRequestLayout, responseLayout: layouts.getLogNeedsResponseLayout,
     writeRequest: writeGetLogNeedsRequest, readRequest: readGetLogNeedsRequest,
     writeResponse: writeGetLogNeedsResponse, readResponse: readGetLogNeedsResponse,
+  },
+  ReportSynced: {
+    name: 'ReportSynced', kind: 331,
+    requestLayout: layouts.reportSyncedRequestLayout, responseLayout: layouts.reportSyncedResponseLayout,
+    writeRequest: writeReportSyncedRequest, readRequest: readReportSyncedRequest,
+    writeResponse: writeReportSyncedResponse, readResponse: readReportSyncedResponse,
   },
 }
 

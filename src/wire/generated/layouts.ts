@@ -1816,7 +1816,7 @@ export const raiseSafePointRequestLayout: Layout = {
 }
 
 export const gcStatusResponseLayout: Layout = {
-  name: 'GcStatusResponse', isResponse: true, tableBytes: 48, vtable: [18, 48, 36, 4, 12, 20, 40, 44, 28],
+  name: 'GcStatusResponse', isResponse: true, tableBytes: 56, vtable: [20, 56, 44, 4, 12, 20, 48, 52, 28, 36],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'safePoint', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1825,6 +1825,7 @@ export const gcStatusResponseLayout: Layout = {
     { path: 'barriers', slot: 12, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => gcBarrierLayout },
     { path: 'heldBy', slot: 14, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'requestedAgeMs', slot: 16, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'retainedTs', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2439,6 +2440,23 @@ export const surveyStoreResponseLayout: Layout = {
     { path: 'rewoundMs', slot: 38, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'registry', slot: 40, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'recoveredMs', slot: 42, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const reportSyncedRequestLayout: Layout = {
+  name: 'ReportSyncedRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  fields: [
+    { path: 'incarnation', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'count', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const reportSyncedResponseLayout: Layout = {
+  name: 'ReportSyncedResponse', isResponse: true, tableBytes: 24, vtable: [10, 24, 20, 4, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'incarnation', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'count', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
