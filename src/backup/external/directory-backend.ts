@@ -1,11 +1,12 @@
 import { randomUUID } from 'node:crypto'
-import { constants, link, mkdir, open, readlink, realpath, rename, rm } from 'node:fs/promises'
+import { constants, link, open, readlink, realpath, rename, rm } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { ByteRange, ExternalStorageErrorCode } from '../../meta/files/external-storage.js'
 import { isCode } from '../../runtime/files/files.js'
+import { makeBackupFolder } from '../../runtime/files/private-files.js'
 import type { Backend, Consumer } from './backend.js'
 
 /** Rejects if a request may not use a path. @param path  has no symbolic links @param shown  as the request named it */
@@ -93,9 +94,7 @@ export class DirectoryBackend implements Backend {
       folders.push(await this.#open(this.#root, asFolder, shown))
       for (const part of parts) {
         const path = join(pathOf(folders.at(-1)!), part)
-        await mkdir(path).catch((error: unknown) => {
-          if (!isCode(error, 'EEXIST')) throw error
-        })
+        await makeBackupFolder(path)
         folders.push(await this.#open(path, asFolder, shown))
       }
       const target = join(pathOf(folders.at(-1)!), last)

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto'
-import { mkdir, open, opendir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import { open, opendir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { ignore } from '../../common/assert.js'
+import { makeBackupFolder } from '../../runtime/files/private-files.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from './api.js'
 
@@ -28,7 +29,7 @@ export class DirectoryStorage implements BackupStorage {
     const target = this.describe(path)
     const temporary = `${target}.${randomUUID()}.tmp`
     try {
-      const firstNew = await mkdir(dirname(target), { recursive: true })
+      const firstNew = await makeBackupFolder(dirname(target))
       await syncAndClose(await this.#create(temporary), bytes)
       await rename(temporary, target)
       for (let folder = dirname(target); ; folder = dirname(folder)) {
