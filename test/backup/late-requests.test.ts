@@ -26,7 +26,7 @@ import type { Requests, RpcName } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
 import type { Fault, Sent } from './faulty-link.js'
-import { checksumOf, onCluster } from './kit.js'
+import { checksumOf, onCluster, pastClosure } from './kit.js'
 import { markOther, other, putEtcd, remove, rule, startSource, unimplemented, work } from './late-kit.js'
 import type { Command } from './late-kit.js'
 
@@ -73,7 +73,7 @@ const stateOf = (cluster: Cluster): Promise<object> =>
   }))
 
 async function useAsClient(cluster: Cluster): Promise<void> {
-  await cluster.client().transact(txn => txn.put('new', 'client'))
+  await pastClosure(() => cluster.client().transact(txn => txn.put('new', 'client')))
   await onCluster(cluster, async link => {
     const isOpen = !keyspacesOf(await fetchRegistry(link)).closed.has(1)
     for (const keyspace of [0, keyspaceMax, ...(isOpen ? [1] : [])])
