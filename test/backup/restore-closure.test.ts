@@ -4,11 +4,10 @@ import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
 import type { KarstClient } from '../../src/client/client.js'
-import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { err } from '../../src/common/result.js'
 import { restoreRecordKey } from '../../src/meta/files/restore-record.js'
 import { putOp } from '../../src/pd/etcd/operations.js'
-import { utf8 } from '../../src/common/encoding/bytes.js'
 import { work } from '../../src/sim/disaster/site.js'
 import type { Site } from '../../src/sim/disaster/site.js'
 import { at, atBase, atPoint, breakDownloads, openShop, problemsOf, rowsOf } from './keyspace-kit.js'
@@ -71,22 +70,20 @@ await t.test('a mark of 0.8.0 closes nothing, and its restore is closed once it 
   const options = { to: at(pointTs) }
   // A command of 0.8.0 writes the same record, without `closes`.
   const { claim } = RestoreState.prototype
-  const old = t.capture(RestoreState.prototype, 'claim', function (this: RestoreState, { closes, ...fields }) {
-    return claim.call(this, fields)
-  } as typeof claim)
-  await interrupt(target, options)
-  old.restore()
+  const interruptOld = async (): Promise<void> => {
+    const old = t.capture(RestoreState.prototype, 'claim', function (this: RestoreState, fields) {
+      return claim.call(this, { ...fields, closes: undefined })
+    } as typeof claim)
+    await interrupt(target, options).finally(old.restore)
+  }
+  await interruptOld()
   t.equal(await app(rowsOf), '')
   await app(put)
   t.match(await target.restore(source, options), { message: /was changed while the restore was interrupted/ })
   t.equal(await app(rowsOf), 'new=v', 'a cluster that is in use stays open')
   await target.operate('abandon', link => abandonRestore(link, source.storage, { ...work, isForced: true }))
 
-  const again = t.capture(RestoreState.prototype, 'claim', function (this: RestoreState, { closes, ...fields }) {
-    return claim.call(this, fields)
-  } as typeof claim)
-  await interrupt(target, options)
-  again.restore()
+  await interruptOld()
   await interrupt(target, options)
   t.match(await app(rowsOf), closed)
   t.match(await target.restore(source, options), { isResumed: true })
