@@ -4,7 +4,6 @@ import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync
 import { join } from 'node:path'
 import { addonPath } from '#first-use'
 import { programPath } from '#package'
-import { plaintextVariable } from '../config/plaintext.js'
 import { hostOf } from '../runtime/network/advertise.js'
 import { freePorts } from './free-ports.js'
 import type { Hosts } from './hosts.js'
@@ -219,7 +218,7 @@ export class ProcessCluster {
       env: {
         ...process.env,
         HOME: this.folder,
-        ...(this.hosts && { [plaintextVariable]: '1' }),
+        ...(this.hosts && { KARST_ALLOW_PLAINTEXT: '1' }),
         ...this.environment,
         ...more.environment,
       },

@@ -1,4 +1,4 @@
-/** What a client may see of the definitions of log backup tasks. They have credentials and keys, which are only for those who may write them. */
+/** What a client may see of the definitions of log backup tasks. Their credentials and keys are only for those who may write them. */
 import { emptyBytes, prefixEnd, startsWith } from '../../common/encoding/bytes.js'
 import { taskPrefix, taskPrefixBytes } from '../../logbackup/etcd-keys.js'
 import { CompareTarget, SortTarget, spanOf } from '../../pd/api.js'
