@@ -99,15 +99,16 @@ async function checkServices(shell) {
 
 /** @param {Shell} shell @param {string} root */
 async function checkCompose(shell, root) {
-  /** @type {Record<string, { command: string, entrypoint?: string[], profiles?: string[] }>} */
+  /** @type {Record<string, { command: string, entrypoint?: string[], environment?: object, profiles?: string[] }>} */
   const services = parse(readFileSync(join(packageRoot, 'compose.yaml'), 'utf8'), { merge: true }).services
   const nodes = Object.entries(services).filter(([, { profiles }]) => profiles === undefined)
   appendFileSync(join(root, 'etc/hosts'), nodes.map(([name], at) => `127.0.1.${at + 2} ${name}\n`).join(''))
-  for (const [name, { command, entrypoint = ['karst'] }] of nodes) {
+  for (const [name, { command, entrypoint = ['karst'], environment = {} }] of nodes) {
     // systemd, like Compose, reads $$ as $.
     const program = entrypoint.map(word => `'${word}'`).join(' ')
+    const variables = Object.entries(environment).map(entry => `--setenv ${entry.join('=')}`).join(' ')
     shell(`install -d -o karst /srv/home /srv/${name} /srv/${name}/.karst; systemd-run --quiet --unit compose-${name} --remain-after-exit --uid karst \\
-      --setenv HOME=/srv/home --working-directory /srv/${name} --property LimitNOFILE=65536 ${program} ${command}`)
+      --setenv HOME=/srv/home ${variables} --working-directory /srv/${name} --property LimitNOFILE=65536 ${program} ${command}`)
     if (name === 'pd') await untilItSucceeds(shell, 'curl -fsS http://pd:20180/ready')
   }
   for (const [name] of nodes) await untilItSucceeds(shell, `curl -fsS http://${name}:20180/ready`)
