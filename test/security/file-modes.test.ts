@@ -76,6 +76,15 @@ t.test('a linked volume is tightened, but no other link and no foreign folder', 
   t.same([own, volume, other, join(other, 'notes')].map(modeOf), [0o700, 0o700, 0o755, 0o644])
 })
 
+t.test("in a store's folder, only its own subfolders are searched", async t => {
+  const root = folder(t)
+  for (const name of ['db/ingest', 'backups/day']) mkdirSync(join(root, name), { recursive: true })
+  for (const name of ['online-config.json', 'db/ingest/1.sst', 'backups/day/1.sst']) writeFileSync(join(root, name), '')
+  claimFolder('store', root).release()
+  t.equal(modeOf(root), 0o700)
+  t.same(openBelow(root).sort(), ['backups', 'backups/day', 'backups/day/1.sst'])
+})
+
 t.test('a log stays open to a group that the operator has chosen', async t => {
   const path = join(folder(t), 'karst.log')
   writeFileSync(path, '', { mode: 0o640 })

@@ -1,10 +1,10 @@
-import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { join, relative, resolve, sep } from 'node:path'
 import { refuseNewerFolder } from './data-version.js'
 import { isNoSpace } from './files.js'
 import { startupErrorOf } from './folder-errors.js'
 import { LockFile } from './lock-file.js'
-import { makePrivateFolder, tightenAll } from './private-files.js'
+import { makePrivateFolder, tighten, tightenAll } from './private-files.js'
 import { ownLogFiles } from '../process/log-output.js'
 import { StartupError } from '../process/startup-error.js'
 
@@ -34,10 +34,12 @@ export function claimFolder(kind: FolderKind, path: string): LockFile {
     refuseForeign(kind, folder, readdirSync(folder))
     refuseNewerFolder(folder, folderNames[kind][0])
     const lock = LockFile.take(folder)
-    tightenAll(folder)
-    // These may be links to other volumes.
-    for (const name of folderNames[kind].slice(1))
-      if (lstatSync(join(folder, name), { throwIfNoEntry: false })?.isSymbolicLink()) tightenAll(join(folder, name))
+    tighten(folder)
+    // The node's subfolders may be links to other volumes. Any other one is the operator's, and may be a mount that others use.
+    for (const entry of readdirSync(folder, { withFileTypes: true })) {
+      if (entry.isFile()) tighten(join(folder, entry.name))
+      else if (folderNames[kind].slice(1).some(name => name === entry.name)) tightenAll(join(folder, entry.name))
+    }
     return lock
   } catch (error) {
     throw unusableFolder(folder, error)
