@@ -1,5 +1,6 @@
 /** Warns of what makes encryption at rest useless: a key beside the data, a key that others can read, and a plaintext backup. */
 import { shellWord } from '../common/shell.js'
+import { exposingKeyBits } from '../runtime/files/secret-mode.js'
 import type { Findings } from './checks.js'
 import { encryptionPrefix } from './encryption-section.js'
 import type { Extension } from './extension.js'
@@ -68,10 +69,12 @@ function check(found: Findings, topology: Topology, hosts: readonly Surveyed[]):
       }
       if (title === 'backup key') backupKeys.add(digest)
       const isShared = (bits & 0o004) !== 0 || ((bits & 0o040) !== 0 && !['karst', 'root'].includes(group))
-      if (isFirst && (isShared || (owner !== 'karst' && owner !== 'root')))
-        warnings.add(
-          `${subject} can be read by other users: run \`chown karst ${shellWord(path)}; chmod 600 ${shellWord(path)}\` there`,
-        )
+      const remedy = `run \`chown karst ${shellWord(path)}; chmod 600 ${shellWord(path)}\` there`
+      // The check before a start refuses such a master key, but it does not read the backup key.
+      if (isFirst && title === 'backup key' && (bits & exposingKeyBits) !== 0)
+        problems.push(`${subject} is open to other users, so every backup would fail: ${remedy}`)
+      else if (isFirst && (isShared || (owner !== 'karst' && owner !== 'root')))
+        warnings.add(`${subject} can be read by other users: ${remedy}`)
       if (facts.lines('keyfile-beside').some(([number]) => Number(number) === at))
         warnings.add(
           `${subject} is on the file system of the data that it opens, so a stolen disk or a snapshot has both: move it`,

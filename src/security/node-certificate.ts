@@ -2,7 +2,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { checkServerIdentity } from 'node:tls'
 import { roles } from '../common/roles.js'
-import { exposureAt } from '../runtime/files/secret-mode.js'
+import { keyExposureAt } from '../runtime/files/secret-mode.js'
 import { wrongHost } from '../transport/tls/tls-errors.js'
 import { commonNameOf, expiryMsOf, TlsConfigError, TlsCredentials } from '../transport/tls/credentials.js'
 import type { LoadedTls } from '../transport/tls/credentials.js'
@@ -40,14 +40,24 @@ const hostProblems = ({ chain: [own] }: LoadedTls, certPath: string, hosts: read
         `the TLS certificate ${certPath} ${wrongHost(host, own.subjectAltName)}. Add the host to its subject alternative names`,
     )
 
-/** The status port is often left on loopback and unused, so its host does not keep a node from starting. */
-export const certificateWarnings = (loaded: LoadedTls, { certPath, hosts }: TlsSettings): readonly string[] =>
-  hostProblems(loaded, certPath, hosts.statusOnly).map(text => `${text}, or HTTPS clients of the status port will fail`)
+/**
+ * What does not keep a node from starting. The status port is often left on loopback and unused. A key's mode is often set by the tool that
+ * renews it, and refusing the new files would let the certificate expire.
+ */
+export function certificateWarnings(loaded: LoadedTls, { certPath, keyPath, hosts }: TlsSettings): readonly string[] {
+  const exposure = keyExposureAt(keyPath)
+  return [
+    ...hostProblems(loaded, certPath, hosts.statusOnly).map(
+      text => `${text}, or HTTPS clients of the status port will fail`,
+    ),
+    ...(exposure === undefined ? [] : [`the TLS key ${keyPath} ${exposure}`]),
+  ]
+}
 
 /** A node is also a client of nodes that have its settings. @throws TlsConfigError */
 export async function checkNodeCertificate(
   loaded: LoadedTls,
-  { certPath, keyPath, caPath, names, hosts }: TlsSettings,
+  { certPath, caPath, names, hosts }: TlsSettings,
 ): Promise<void> {
   const [own] = loaded.chain
   const problem = (text: string): TlsConfigError => new TlsConfigError(`the TLS certificate ${certPath} ${text}`)
@@ -66,8 +76,6 @@ export async function checkNodeCertificate(
   if (missingHost !== undefined) throw new TlsConfigError(missingHost)
   const failure = await handshakeProblem(loaded)
   if (failure !== undefined) throw problem(`and the CA ${caPath} fail a handshake with themselves: ${failure}`)
-  const exposure = exposureAt(keyPath)
-  if (exposure !== undefined) throw new TlsConfigError(`the TLS key ${keyPath} ${exposure}`)
 }
 
 /** Checks the certificate files, for `--config-check`. */

@@ -78,4 +78,5 @@ t.test('warnings', async t => {
   const separate = parse(`${kms}\nbackup-key = "${path}.none"`)
   t.match(await findings(separate, run), [/^a: the backup key .* is missing/, /^b: /])
   t.match(await findings(separate, (_, at) => `keyfile 0 600 karst karst ${at}`), [/the PD hosts have different keys/])
+  t.match(await findings(separate, () => 'keyfile 0 664 karst karst 1'), [/^a: .* so every backup would fail/, /^b: /])
 })

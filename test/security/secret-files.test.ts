@@ -1,4 +1,4 @@
-/** Every file with a secret is refused if other users can read it. */
+/** A key that other users can read is refused or reported. A group that can only read it is the operator's choice. */
 import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -25,7 +25,10 @@ t.test('a master key, which also serves as the key of a backup', async t => {
   }
   const open = (): Promise<unknown> =>
     DataKeys.open(folder(t), encryptionSettings(mustLoadConfig(storeSchema, { flags: {}, keys })))
-  await t.resolves(open())
+  for (const mode of [0o400, 0o440, 0o640, 0o600]) {
+    chmodSync(path, mode)
+    await t.resolves(open(), mode.toString(8))
+  }
   for (const mode of [0o660, 0o602, 0o644]) {
     chmodSync(path, mode)
     await t.rejects(open(), { code: 'encryptionKey', message: exposed })
@@ -35,11 +38,18 @@ t.test('a master key, which also serves as the key of a backup', async t => {
   t.match(await karst(['node', ...sets, '--config-check']), { code: 2, err: exposed })
 })
 
-t.test("a server's TLS key", async t => {
-  const { caPath, certPath, keyPath } = new TestAuthority(folder(t)).create().issue('node')
-  const keys = { 'security.ca-path': caPath, 'security.cert-path': certPath, 'security.key-path': keyPath }
-  const settings = tlsSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))!
-  t.equal((await checkTlsFiles(settings)).mistake, undefined)
-  chmodSync(keyPath, 0o644)
-  t.match((await checkTlsFiles(settings)).mistake, exposed)
-})
+t.test(
+  "a server's TLS key only gets a warning, so that neither an upgrade nor a renewal depends on its mode",
+  async t => {
+    const { caPath, certPath, keyPath } = new TestAuthority(folder(t)).create().issue('node')
+    const keys = { 'security.ca-path': caPath, 'security.cert-path': certPath, 'security.key-path': keyPath }
+    const settings = tlsSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))!
+    for (const mode of [0o600, 0o640, 0o440]) {
+      chmodSync(keyPath, mode)
+      t.strictSame(await checkTlsFiles(settings), { warnings: [] })
+    }
+    // Kubernetes mounts a secret with this mode by default.
+    chmodSync(keyPath, 0o644)
+    t.match(await checkTlsFiles(settings), { mistake: undefined, warnings: [exposed] })
+  },
+)

@@ -9,7 +9,7 @@ import type { ConfigInput, ConfigMistake, ConfigValues } from '../../config/load
 import { plaintextMistakes } from '../../config/plaintext.js'
 import { tlsSettings } from '../../config/security-fields.js'
 import { createFilesPrivately } from '../../runtime/files/private-files.js'
-import { exposureAt } from '../../runtime/files/secret-mode.js'
+import { keyExposureAt } from '../../runtime/files/secret-mode.js'
 import { readLines, TextFileError } from '../../runtime/files/text-file.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { printJson, printLine, printNote } from '../output.js'
@@ -168,7 +168,7 @@ export async function readNodeOptions(
 const exposedMasterKeys = (values: ConfigValues): ConfigMistake[] =>
   ['master-key', 'previous-master-key'].flatMap(name => {
     const [where, type] = [`security.encryption.${name}.path`, values.text(`security.encryption.${name}.type`)]
-    const exposure = type === 'file' ? exposureAt(values.text(where)) : undefined
+    const exposure = type === 'file' ? keyExposureAt(values.text(where)) : undefined
     return exposure === undefined ? [] : { where, text: `${values.text(where)} ${exposure}` }
   })
 

@@ -14,16 +14,20 @@ export function isPrivateMode({ mode, uid, gid }: Pick<Stats, 'mode' | 'uid' | '
 }
 
 /** @returns the rest of a sentence that begins with the file's name; undefined if the file is private */
-export function exposureOf(path: string, found: Stats): string | undefined {
-  if (process.platform === 'win32' || !found.isFile() || isPrivateMode(found)) return undefined
+export function exposureOf(path: string, found: Stats, isPrivate = isPrivateMode(found)): string | undefined {
+  if (process.platform === 'win32' || !found.isFile() || isPrivate) return undefined
   const mode = (found.mode & 0o777).toString(8)
   return `can be read or written by other users (mode ${mode}); run: chmod 600 ${shellWord(path)}`
 }
 
-/** Like `exposureOf`, for a file that has not been opened. */
-export function exposureAt(path: string): string | undefined {
+/** A key's group may read it, whoever owns it, because keys are often handed to a service that way. */
+export const exposingKeyBits = 0o026
+
+/** Like `exposureOf`, for a key. */
+export function keyExposureAt(path: string): string | undefined {
   try {
-    return exposureOf(path, statSync(path))
+    const found = statSync(path)
+    return exposureOf(path, found, (found.mode & exposingKeyBits) === 0)
   } catch (error) {
     ignore(error, 'reading the file reports what is wrong with it')
     return undefined

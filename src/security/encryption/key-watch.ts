@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { EncryptionSettings, MasterKeySource } from '../../config/encryption-fields.js'
 import { isCode } from '../../runtime/files/files.js'
+import { keyExposureAt } from '../../runtime/files/secret-mode.js'
 import { describeKey, fingerprintOf, MasterKeyError, readKeyFile } from './master-key.js'
 import type { MasterKey } from './master-key.js'
 
@@ -75,6 +76,10 @@ export class KeyWatch {
       const found = await readKeyFile(source.path).catch((error: unknown) => (error as Error).message)
       if (typeof found !== 'string' && found.equals(used.key)) return undefined
       if (!isUsed(source)) continue
+      if (found === `${source.path} ${keyExposureAt(source.path)}`) {
+        loss = `the next start will refuse the master key: ${found}`
+        continue
+      }
       const now = typeof found === 'string' ? found : `it now holds the key ${fingerprintOf(found)}`
       loss = `the master key in use, ${fingerprintOf(used.key)}, is no longer in ${source.path}: ${now}`
     }

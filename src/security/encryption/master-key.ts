@@ -4,7 +4,7 @@ import { open, readFile, realpath, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import type { MasterKeySource } from '../../config/encryption-fields.js'
-import { exposureOf } from '../../runtime/files/secret-mode.js'
+import { keyExposureAt } from '../../runtime/files/secret-mode.js'
 
 /** A master key cannot be used. The message says why, and never has key material. */
 export class MasterKeyError extends Error {
@@ -53,16 +53,15 @@ export const fingerprintOf = (key: Buffer): string =>
 /** Reads a file with a 256-bit key in hex, which other users cannot read. @throws MasterKeyError */
 export async function readKeyFile(path: string): Promise<Buffer> {
   let text = ''
-  let exposure: string | undefined
   try {
     const info = await stat(path)
-    exposure = exposureOf(path, info)
     if (info.isFile() && info.size <= keyFileBytesMax) text = await readFile(path, 'latin1')
   } catch (error) {
     throw new MasterKeyError(`the key file cannot be read (${(error as Error).message})`, { cause: error })
   }
   if (!/^[0-9a-f]{64}\r?\n?$/i.test(text))
     throw new MasterKeyError(`${path} must hold 64 hex digits and a newline, as \`openssl rand -hex 32\` prints them`)
+  const exposure = keyExposureAt(path)
   if (exposure !== undefined) throw new MasterKeyError(`${path} ${exposure}`)
   return Buffer.from(text.substring(0, 64), 'hex')
 }

@@ -1,7 +1,7 @@
 /** The keys of an open folder are lost in each way that an operator can lose them, and the advice then saves the data. */
 import { execSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -46,6 +46,16 @@ t.test(
     await t.rejects(rowsAfterRestart(), { code: 'encryptionKey', message: new RegExp(`Its fingerprint is ${used}`) })
   },
 )
+
+t.test('a key that others can read is not reported as gone', async t => {
+  const { keyPath, problem } = await openWithRow(t)
+  chmodSync(keyPath, 0o644)
+  const text = await problem()
+  t.match(text, /the next start will refuse the master key: .*chmod 600/)
+  t.notMatch(text, /no longer in/)
+  chmodSync(keyPath, 0o600)
+  t.equal(await problem(), null)
+})
 
 t.test('resealing saves the data', async t => {
   const { keyPath, encryption, rowsAfterRestart } = await openWithRow(t)
