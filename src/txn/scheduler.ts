@@ -26,7 +26,7 @@ import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../mvcc/packed-read.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import { beforeBulkWrite, confirmedRead, isBelowFloor, readFailure } from '../store/api.js'
-import type { RegionStore, RegionView } from '../store/api.js'
+import type { ReadTimes, RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
 import { acquirePessimisticLock } from './actions/acquire-pessimistic-lock.js'
@@ -109,6 +109,9 @@ const late: ServerError = { kind: 'DeadlineExceeded' }
 const commandsMax = 65_536
 /** How long a command waits for capacity before it fails. Failing at once would make TiKV's clients back off for seconds. */
 const waitMsMax = 1_000
+
+const timesOf = <Request, Value>({ action, request }: Command<Request, Value>): ReadTimes =>
+  action.readsLatest?.(request) === true ? {} : { ts: latestTsOf(action, request) }
 
 /**
  * Whether a lock request or a prewrite has found no conflict, and no write through Raft will check that. A paused leader may lack
@@ -241,7 +244,7 @@ export class Scheduler {
     if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, held, err(late))
     const { store, locks, concurrency } = this.#ports
     const commitsAbove = command.action.commitsAbove?.(command.request)
-    const times = held.isConfirmed ? confirmedRead : { ts: latestTsOf(command.action, command.request) }
+    const times = held.isConfirmed ? confirmedRead : timesOf(command)
     store.readAt(command.context, held.range, times, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
       // A repeated prewrite writes nothing, but its response lets the client commit, so it waits too.

@@ -9,7 +9,7 @@ import { createRawHandlers } from '../../src/rawkv/raw-service.js'
 import type { RpcHandler, RpcHandlerContext } from '../../src/transport/api.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
 import { PausedStores, readOf } from './paused-stores.js'
-import { key } from './stores.js'
+import { key, put } from './stores.js'
 
 /** Sends a request to store 1. Its `result` is set by the response. */
 type Read = (stores: PausedStores) => { result?: { readonly ok: boolean } }
@@ -82,6 +82,30 @@ for (const config of [{ storeLeases: true }, { storeLeases: false }]) {
     stores.replaceLeader()
     t.equal(stores.readAtOldLeader(before), 'old', 'its clock still gives it a lease')
     t.strictSame([succeeded(3_000), stores.cluster.fatal], [[], []])
+  })
+
+  t.test(`a replaced leader lets no read of the latest version skip a lock: ${JSON.stringify(config)}`, async t => {
+    const stores = new PausedStores(3, config)
+    const [before, lockTs] = [stores.now(), stores.now()]
+    stores.must('KvPrewrite', stores.prewriteOf(lockTs, [put('row', 'new')]))
+    // client-go sends a cached timestamp as the current one.
+    const check = {
+      primary: row,
+      lockTs,
+      callerStartTs: tsMax,
+      currentTs: stores.now(),
+      rollbackIfNotExist: false,
+      forceSyncCommit: false,
+      resolvingPessimisticLock: false,
+      verifyIsPrimary: true,
+    }
+    t.equal(stores.must('KvCheckTxnStatus', check).action, 'MinCommitTSPushed', 'before the pause')
+    stores.pause()
+    stores.elect(2)
+    stores.must('KvCommit', { keys: [row], startTs: lockTs, commitTs: stores.now() })
+    stores.resume()
+    t.equal(stores.readAtOldLeader(before), 'old', 'its clock still gives it a lease')
+    t.not(stores.outcome(stores.ask('KvCheckTxnStatus', check, stores.on(1)), 3_000), 'ok')
   })
 
   t.test(`confirm-reads-by = lease takes effect at once, both ways: ${JSON.stringify(config)}`, async t => {

@@ -26,6 +26,7 @@ export const checkTxnStatus: Action<CheckTxnStatusRequest, TxnStatus> = {
   latestTs: ({ lockTs }) => lockTs,
   readTs: ({ lockTs, callerStartTs, currentTs }) =>
     [callerStartTs, currentTs].reduce((later, ts) => (ts === tsMax ? later : laterTs(later, ts)), lockTs),
+  readsLatest: ({ callerStartTs }) => callerStartTs === tsMax,
   run(request, [view], changes) {
     const lock = view!.lock
     return lock?.startTs === request.lockTs

@@ -25,6 +25,8 @@ export interface Action<Request, Value> {
   readonly latestTs: (request: Request) => Ts
   /** The timestamp to raise max_ts to, because the command reads there or must rule out commits there. */
   readonly readTs?: (request: Request) => Ts
+  /** The response decides a read of the latest version, which no timestamp of the request covers. */
+  readonly readsLatest?: (request: Request) => boolean
   /** For commands that create locks: the start timestamp. Below the GC safe point, rollbacks and conflicts may have been deleted. */
   readonly beganAt?: (request: Request) => Ts
   /** For prewrites and flushes: the mutations, in the order of `reads`. */
