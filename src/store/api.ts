@@ -197,7 +197,7 @@ export interface RegionStore {
 export interface PointRead<T> {
   /** Reads from the view. It may run twice, so it must change nothing, and its result must own its bytes. */
   readonly serve: (view: RegionView, respond: (result: Result<T, ServerError>) => void) => void
-  /** The size of a result, for the limit on those that are held back. */
+  /** The size of a result, for the limit on those that are held back. With Infinity, the read runs again once it is confirmed. */
   readonly bytesOf: (value: T) => number
   readonly respond: (result: Result<T, ServerError>) => void
 }

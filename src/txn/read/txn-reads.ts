@@ -90,7 +90,8 @@ export class TxnReads {
     if (at.ts === tsMax) {
       return this.#store.readPoint(context, engineRangeOf(requested), {
         serve: (view, done) => this.#getFrom(view, at, requested, done),
-        bytesOf: ({ rows }) => rows.bytes.length,
+        // A lock may be released during the confirmation. The caller would then wait for that release, or resolve the lock in vain.
+        bytesOf: ({ rows, errors }) => (errors.length > 0 ? Infinity : rows.bytes.length),
         respond,
       })
     }

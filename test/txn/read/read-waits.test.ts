@@ -2,8 +2,10 @@
 import t from 'tap'
 import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import type { Ts } from '../../../src/common/ids.js'
+import { tsMax } from '../../../src/common/keys/ts-codec.js'
 import { readWaitMsMax, waitingReadsMax } from '../../../src/txn/read/read-waits.js'
-import type { Requests } from '../../../src/wire/messages.js'
+import { isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
+import type { RaftEnvelope, Requests } from '../../../src/wire/messages.js'
 import { key, put, TxnStores } from '../stores.js'
 import type { Asked } from '../stores.js'
 
@@ -27,9 +29,9 @@ class Readers extends TxnStores {
     }
   }
 
-  get(names: readonly string[], timeoutMs?: number): Asked<'KvGet'> {
+  get(names: readonly string[], timeoutMs?: number, ts = this.now()): Asked<'KvGet'> {
     const at = {
-      ts: this.now(),
+      ts,
       isolation: 'SI',
       resolvedLocks: [],
       committedLocks: [],
@@ -57,6 +59,22 @@ t.test('a get returns the values when the last of its locks is committed', async
   t.equal(stores.after(20, asked), 'waiting')
   stores.must('KvCommit', b)
   t.equal(stores.after(1, asked), 'a,b')
+})
+
+t.test('a get of the latest version does not wait for a lock that was released during its confirmation', async t => {
+  const stores = new Readers()
+  stores.cluster.link()
+  stores.cluster.world.runFor(2_000)
+  const lock = stores.lock('a')
+  stores.cluster.world.runFor(5)
+  const held: RaftEnvelope[] = []
+  stores.cluster.keeps = envelope => isLeaseEnvelope(envelope) && held.push(envelope) > 0
+  const asked = stores.get(['a'], undefined, tsMax)
+  stores.must('KvCommit', lock)
+  t.equal(stores.after(5, asked), 'waiting')
+  stores.cluster.keeps = undefined
+  for (const envelope of held) stores.cluster.machines[envelope.to.storeId - 1]!.store!.onRaft(envelope)
+  t.equal(stores.after(5, asked), 'a')
 })
 
 t.test('after a rollback it finds nothing', async t => {
