@@ -174,11 +174,15 @@ export class StoreLeases {
     let isPostponed = false
     if (!this.#rounds.isEmpty) {
       const nowMs = env.clock.monotonicMs()
+      let hasExpired = false
       for (const [storeId, support] of this.#received) {
+        hasExpired ||= support.isRoundDue && nowMs >= support.untilMs
         const heartbeat = support.round(nowMs)
         if (heartbeat !== undefined) this.#send(storeId, heartbeat)
         isPostponed ||= support.isRoundDue
       }
+      // A store whose support has expired gets no round, so the reads that need it must not wait for one.
+      if (hasExpired) this.#rounds.settle(nowMs)
     }
     if (isPostponed) this.#roundTimer ??= env.setTimer(roundSpacingMs, this.#onRoundTimer)
     else {

@@ -144,6 +144,40 @@ t.test('when support expires, a waiting read uses ReadIndex and reads again', as
   t.strictSame([read, stores.figure('store_index_reads_total')], [{ runs: 2, responses: [2] }, 1])
 })
 
+t.test('a read whose round is not sent, because support has expired, uses ReadIndex at once', async t => {
+  const stores = new LeasedStores([], 3, { leaseMs: 1 })
+  stores.latencyMs = () => 0.2
+  const { world } = stores
+  let longestMs = 0
+  for (const endMs = world.nowMs + 1_000; world.nowMs < endMs; ) {
+    const [fromMs, first] = [world.nowMs, stores.get(stores.on(1), 'k')]
+    world.runFor(0.1)
+    const second = stores.get(stores.on(1), 'k')
+    while (!(first.done === true && second.done === true) && world.step(endMs + 1_000)) continue
+    longestMs = Math.max(longestMs, world.nowMs - fromMs)
+  }
+  t.ok(stores.figure('store_round_reads_total') > 0)
+  t.ok(longestMs < 5, `${longestMs} ms`)
+})
+
+t.test('a leader that lacks an acknowledged write serves no read from a round', async t => {
+  const stores = new LeasedStores()
+  stores.mustPut('k', 'old')
+  stores.world.runFor(300)
+  stores.on(2).isStalled = true
+  stores.mustPut('k', 'new')
+  stores.kill(stores.on(1))
+  stores.keeps = ({ from, message }) => from.storeId === 3 && message.type === MessageType.PreVote
+  stores.must('a new leader', () => stores.infoOn(2, 1)!.role === 'leader')
+  stores.world.runFor(1_000)
+  const read = stores.get(stores.on(2), 'k')
+  stores.world.runFor(50)
+  t.strictSame(read, {})
+  stores.release(stores.on(2))
+  stores.world.runFor(50)
+  t.equal(read.value, 'new')
+})
+
 t.test('promises confirm no read once a transfer has begun', async t => {
   const stores = new LeasedStores()
   const held = stores.hold(one => one.to.storeId === 1 && !isLeaseEnvelope(one))
