@@ -287,8 +287,6 @@ t.test('one cluster, from healthy zones to cut and one-way links', async t => {
     await cluster.pause(100)
     for (const { node, zone } of world.storeHosts) if (zone === 'c') world.resetConnections(node)
     t.match(await broken, { code: 'Undetermined' }, 'a tunnel that breaks leaves the outcome unknown')
-    // The write commits once the stores have reconnected, and have asked their witnesses, which takes at most a second.
-    await cluster.pause(1_000)
     t.equal(text(await client.raw.get('twice')), 'v')
 
     geography.heal()

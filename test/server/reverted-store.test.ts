@@ -7,6 +7,7 @@ import { regionId } from '../../src/common/ids.js'
 import { LogStateKind } from '../../src/engine/api.js'
 import { IdentityKeeper } from '../../src/datadir/store-identity.js'
 import { SyncCount } from '../../src/datadir/sync-count.js'
+import { RevertGuard } from '../../src/server/store/revert-guard.js'
 import type { SimDisk } from '../../src/sim/sim-disk.js'
 import type { StoreHost } from '../../src/sim/cluster/store-host.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
@@ -216,6 +217,40 @@ for (const role of ['reverted', 'ahead'] as const)
     t.match(resumed.refusal?.message, refused)
     t.equal(received, 0)
   })
+
+test('a new connection waits for no witness that is partitioned', async (t, site) => {
+  const { cluster, ahead, reverted, lagging, members } = site
+  const waitsMs: number[] = []
+  const { prototype } = RevertGuard
+  const confirm = Reflect.get(prototype, 'confirm')
+  t.teardown(() => {
+    prototype.confirm = confirm
+  })
+  prototype.confirm = function (done) {
+    const askedMs = cluster.nowMs
+    confirm.call(this, () => {
+      waitsMs.push(cluster.nowMs - askedMs)
+      done()
+    })
+  }
+  const cases = [
+    { name: 'nobody', absent: [], forMs: 0 },
+    { name: 'PD', absent: members, forMs: 0 },
+    { name: 'a store', absent: [lagging], forMs: 0 },
+    { name: 'most witnesses, for a while', absent: [...members, lagging], forMs: 12_000 },
+  ]
+  for (const { name, absent, forMs } of cases) {
+    const heals = [ahead, reverted].map(host => site.cut(host, absent))
+    await cluster.pause(forMs)
+    waitsMs.length = 0
+    cluster.world.resetConnections(reverted.node)
+    await site.write(name)
+    await cluster.pause(1_500)
+    t.ok(waitsMs.length >= 2 && Math.max(...waitsMs) < 10, `without ${name}: ${waitsMs.join(', ')} ms`)
+    for (const heal of heals) heal()
+    await cluster.pause(8_000)
+  }
+})
 
 test('an idle store is checked although its connections last', async (t, site) => {
   site.reverted.isReverted = true

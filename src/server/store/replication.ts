@@ -166,6 +166,8 @@ function openRaftLinks(
       running()?.store.onLinkUp(to)
     },
     onDown: to => {
+      // The connections to the witnesses may have broken too. They are then dialled at the same time as this one.
+      guard.witnesses.notify()
       running()?.store.onLinkDown(to)
     },
   })

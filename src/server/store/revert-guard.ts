@@ -1,4 +1,5 @@
 import type { Env, Timer } from '../../common/env.js'
+import { Pacer } from '../../common/flow/pacer.js'
 import type { StoreId } from '../../common/ids.js'
 import { howToReplace } from '../../datadir/store-identity.js'
 import type { IdentityKeeper } from '../../datadir/store-identity.js'
@@ -50,6 +51,9 @@ interface Running {
 
 const atStart = { graceMs: 500, limitMs: 5_000 }
 const atNewLink = { graceMs: 0, limitMs: 1_000 }
+/** Rounds overlap, so that none waits for another. When many connections open together, they share one in this interval. */
+const roundMs = 20
+const roundBurst = 4
 /** An idle store reports too, which checks it, and informs a witness that was away. */
 const idleReportMs = 5_000
 /** How many of its own reports a store can recognize. */
@@ -77,12 +81,16 @@ export class RevertGuard {
   readonly #reported: number[] = []
   /** Counts up to this one are too old to be in `#reported`. */
   #forgotten: number
-  /** The callers of `confirm` that wait for the next round; undefined while no round runs. */
-  #waiting: (() => void)[] | undefined
+  /** The callers of `confirm` that wait for the next round. */
+  readonly #waiting: (() => void)[] = []
+  readonly #rounds: Pacer
   #timer: Timer | undefined
 
   constructor(ports: RevertGuardPorts) {
     this.#ports = ports
+    this.#rounds = new Pacer(ports.env, roundBurst, () => {
+      this.#confirmWaiting()
+    })
     this.#count = new SyncCount(ports.raftLog, () => {
       this.witnesses.notify()
     })
@@ -128,18 +136,15 @@ export class RevertGuard {
 
   /** Calls back after a round that began after this call, and never if the store is an earlier copy. */
   confirm(done: () => void): void {
-    if (this.#waiting === undefined) this.#confirmAll([done])
-    else this.#waiting.push(done)
+    this.#waiting.push(done)
+    this.#rounds.request(roundMs)
   }
 
-  #confirmAll(callers: readonly (() => void)[]): void {
+  #confirmWaiting(): void {
     if (this.#status.kind !== 'running') return
-    const next: (() => void)[] = (this.#waiting = [])
+    const callers = this.#waiting.splice(0)
     this.witnesses.round(atNewLink, () => {
-      if (this.#status.kind !== 'running') return
-      for (const done of callers) done()
-      this.#waiting = undefined
-      if (next.length > 0) this.#confirmAll(next)
+      if (this.#status.kind === 'running') for (const done of callers) done()
     })
   }
 
@@ -192,6 +197,7 @@ export class RevertGuard {
   close(): void {
     this.#status = { kind: 'ended' }
     this.#timer?.cancel()
+    this.#rounds.cancel()
     this.witnesses.close()
   }
 }

@@ -36,6 +36,8 @@ class Witness {
   readonly #ports: WitnessPorts
   readonly #channel: RpcChannel
   readonly #pacer: Pacer
+  /** How often a silent connection was closed. Requests that overlap close it only once. */
+  #breaks = 0
   #state: 'idle' | 'sending' | 'sendingOutdated' | 'closed' = 'idle'
 
   constructor(
@@ -66,9 +68,13 @@ class Witness {
   /** Reports now, if need be on a new connection. */
   request(done: (hasResponded: boolean) => void): void {
     if (!this.#channel.isConnected) return this.#send(responseMsMax, done)
+    const breaks = this.#breaks
     this.#send(silentMsMax, hasResponded => {
       if (hasResponded || this.#state === 'closed') return done(hasResponded)
-      this.#channel.breakOff?.('no response to a report of the sync count')
+      if (breaks === this.#breaks && this.#channel.isConnected) {
+        this.#breaks++
+        this.#channel.breakOff?.('no response to a report of the sync count')
+      }
       this.#send(responseMsMax, done)
     })
   }
@@ -163,12 +169,15 @@ export class Witnesses {
   }
 
   /**
-   * Reports to all witnesses now. The round ends when each has responded or failed, `graceMs` after most have responded, or after
-   * `limitMs`. So absent witnesses only delay it.
+   * Reports to all witnesses now. The round ends when each has responded or failed, `graceMs` after a majority has responded, or after
+   * `limitMs`. The majority is of those that responded to the last report, if any did. The others know less, and may still be away.
    */
   round({ graceMs, limitMs }: { readonly graceMs: number; readonly limitMs: number }, done: () => void): void {
     const { env } = this.#ports
     const all = this.#all
+    const present = all.filter(witness => !witness.isAway)
+    const counted = present.length > 0 ? present : all
+    const majority = Math.floor(counted.length / 2) + 1
     let [settled, responded, isOver] = [0, 0, false]
     const end = (): void => {
       if (isOver) return
@@ -179,7 +188,7 @@ export class Witnesses {
     const timer = env.setTimer(all.length === 0 ? 0 : limitMs, end)
     for (const witness of all)
       witness.request(hasResponded => {
-        const completesMajority = hasResponded && ++responded === Math.floor(all.length / 2) + 1
+        const completesMajority = hasResponded && counted.includes(witness) && ++responded === majority
         if (++settled === all.length || (completesMajority && graceMs === 0)) end()
         else if (completesMajority) env.setTimer(graceMs, end)
       })
