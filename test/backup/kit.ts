@@ -13,14 +13,17 @@ interface Addressed {
 export const onCluster = <T>({ pdAddresses: pd }: Addressed, run: (link: ClusterLink) => Promise<T>): Promise<T> =>
   withLink({ pd, timeout: 60_000 }, run)
 
+const { has, overlaps } = Closure.prototype
+let passing = 0
+
 /** Lets clients use the keyspaces of an unfinished restore, as does a store that has not learnt of it. The stores must be in this process. */
 export async function pastClosure<T>(run: () => Promise<T>): Promise<T> {
-  const { has, overlaps } = Closure.prototype
+  passing++
   Object.assign(Closure.prototype, { has: () => false, overlaps: () => false })
   try {
     return await run()
   } finally {
-    Object.assign(Closure.prototype, { has, overlaps })
+    if (--passing === 0) Object.assign(Closure.prototype, { has, overlaps })
   }
 }
 

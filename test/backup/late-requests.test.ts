@@ -73,7 +73,10 @@ const stateOf = (cluster: Cluster): Promise<object> =>
   }))
 
 async function useAsClient(cluster: Cluster): Promise<void> {
-  await pastClosure(() => cluster.client().transact(txn => txn.put('new', 'client')))
+  const put = (): Promise<unknown> => cluster.client().transact(txn => txn.put('new', 'client'))
+  // A restore that has ended must have opened the keyspace.
+  const mark = await onCluster(cluster, link => new RestoreState(link).read())
+  await (mark === undefined ? put() : pastClosure(put))
   await onCluster(cluster, async link => {
     const isOpen = !keyspacesOf(await fetchRegistry(link)).closed.has(1)
     for (const keyspace of [0, keyspaceMax, ...(isOpen ? [1] : [])])
