@@ -66,7 +66,9 @@ export async function restorePoint(
   storage: BackupStorage,
   options: PointOptions,
 ): Promise<RestoredPoint> {
-  const { log, base, toTs } = await choosePoint(storage, await new RestoreState(link).read(), options)
+  const state = new RestoreState(link)
+  await state.reviveInPd()
+  const { log, base, toTs } = await choosePoint(storage, await state.read(), options)
   const chain = await chainOf(storage, base.name)
   const restore = await Restore.open(link, chain, options, { log, base, toTs })
   await checkKeyView(link, chain.at(-1)!.manifest)

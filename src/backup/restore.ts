@@ -264,6 +264,7 @@ export class Restore {
   /** Marks the target as unfinished. @returns whether it was marked for this backup before */
   async begin(): Promise<boolean> {
     const { folder, manifest } = this.#backup
+    await this.state.reviveInPd()
     const earlier = await this.state.read()
     if (earlier && resumes({ ...manifest, name: folder.name, keyspace: this.#options.keyspace }, earlier)) {
       this.#hasNeighbours = earlier.hasNeighbours === true

@@ -11,7 +11,7 @@ import type { KeyRange } from '../common/keys/key-range.js'
 import { parseRestoreRecord } from './files/restore-record.js'
 import type { ClosedRanges, RestoreRecord } from './files/restore-record.js'
 import { keyspaceIdOf } from './keyspaces.js'
-import type { Registry, RegistryChange } from './registry.js'
+import type { Registry, RegistryChange, RegistrySource } from './registry.js'
 
 /** With more runs of consecutive keyspaces than this, those between them are closed too. Stores check each key against each run. */
 const closedRunsMax = 100
@@ -75,8 +75,8 @@ export class Closure {
   }
 
   /** @returns undefined if nothing is closed */
-  static of(registry: Registry): Closure | undefined {
-    const closes = registry.table('closure').size === 0 ? undefined : closingMarkOf(registry)?.closes
+  static of({ registry, isClosureKept = true }: RegistrySource): Closure | undefined {
+    const closes = isClosureKept && registry.table('closure').size > 0 ? closingMarkOf(registry)?.closes : undefined
     return closes && new Closure(closes)
   }
 

@@ -41,6 +41,8 @@ export interface RegistryChange {
 export interface RegistrySource {
   /** Only a store's copy has it. False until PD has responded to this process. */
   readonly isCurrent?: boolean
+  /** Only a store's copy has it. False while PD's leader is of 0.8.0, which leaves the table `closure` behind when a restore ends. */
+  readonly isClosureKept?: boolean
   readonly registry: Registry
   /** @returns a function that removes the listener */
   onRegistryChange(listener: () => void): () => void

@@ -514,6 +514,8 @@ interface NarrowedResponses
     readonly barredStoreIds?: readonly StoreId[] | undefined
     /** Stores that have been silent for `max-store-down-time`. No Raft entries are kept for them. */
     readonly downStoreIds?: readonly StoreId[] | undefined
+    /** The leader keeps the registry's closure up to date (meta/closure.ts). Absent: the store ignores it. */
+    readonly keepsClosure?: boolean | undefined
     /** The slow score in PD's verdict on this store, from 1 to 100. 0 or absent: not known. */
     readonly slowScore?: number | undefined
     /** The labels above `host` by which PD groups stores into nodes. */

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
+import { BackupError } from '../../src/backup/errors.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
@@ -10,6 +11,7 @@ import { restoreRecordKey } from '../../src/meta/files/restore-record.js'
 import { putOp } from '../../src/pd/etcd/operations.js'
 import { work } from '../../src/sim/disaster/site.js'
 import type { Site } from '../../src/sim/disaster/site.js'
+import { RegistryCopy } from '../../src/tenancy/store/registry-copy.js'
 import { at, atBase, atPoint, breakDownloads, openShop, problemsOf, rowsOf } from './keyspace-kit.js'
 import { lastingClient, openSite } from './site-kit.js'
 
@@ -98,6 +100,35 @@ await t.test('PD opens the keyspaces if a leader of 0.8.0 has removed the mark',
   node.enter(node.env!, () => void pd!.etcd.txn({ compare: [], success, failure: [] }))
   await target.world.pass(15_000)
   t.equal(await lastingClient(target, undefined, 1)(rowsOf), '')
+})
+
+await t.test('stores open the keyspaces while PD has a leader of 0.8.0, which would never open them', async t => {
+  const target = await openSite(source)
+  const app = lastingClient(target, undefined, 1)
+  await interrupt(target, { name: base })
+  const { learn } = RegistryCopy.prototype
+  const old = t.capture(RegistryCopy.prototype, 'learn', function (this: RegistryCopy, update) {
+    learn.call(this, update, false)
+  } as typeof learn)
+  await target.world.pass(15_000)
+  t.equal(await app(rowsOf), '')
+  old.restore()
+  await target.world.pass(15_000)
+  t.match(await app(rowsOf), closed)
+})
+
+await t.test('a restore is resumed although only the closure is left of its mark', async t => {
+  for (const options of [{ name: base }, { to: at(pointTs) }]) {
+    const target = await openSite(source)
+    const killed = t.capture(RestoreState.prototype, 'unmark', () => Promise.reject(new BackupError('NoRestore', '')))
+    t.type(await target.restore(source, options), BackupError)
+    killed.restore()
+    await target.operate('lose the raw copy', link => link.metadata.delete('karst-restore/record'))
+    await target.losePd()
+    t.match(await problemsOf(target), /finish it with `karst backup restore/)
+    t.match(await target.restore(source, options), { isResumed: true })
+    t.equal(await lastingClient(target, undefined, 1)(rowsOf), 'name' in options ? atBase : atPoint)
+  }
 })
 
 await t.test('a restore into mixed releases is refused, and one into 0.8.0 alone says that it was open', async t => {

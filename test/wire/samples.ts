@@ -558,6 +558,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       placementDigest: 2 ** 32 - 1,
       barredStoreIds: [storeId(3)],
       downStoreIds: [storeId(4)],
+      keepsClosure: true,
       hostParents: ['zone', 'rack'],
       hasLogTask: true,
       hasEndedLogTask: true,

@@ -49,7 +49,9 @@ export class PdRestoreFence {
           this.#isFollowing = true
           void this.#followMark().finally(() => (this.#isFollowing = false))
         }
-        inner.StoreHeartbeat(request, respond, rpc)
+        const marked: typeof respond = result =>
+          respond(result.ok ? ok({ ...result.value, keepsClosure: true }) : result)
+        inner.StoreHeartbeat(request, marked, rpc)
       },
       CheckRestore: ({ restoreRun }, respond) => {
         void this.#refusalOf(restoreRun).then(refusal => respond(refusal === undefined ? ok({}) : err(refusal)))

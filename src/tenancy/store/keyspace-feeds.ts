@@ -52,7 +52,7 @@ function gatedSession<Tag>(
     subscribe: (request, tag) => {
       const { regionId, start, end, checkpointTs, isProgressOnly } = request
       const keyspace = keyspacesOverlapping(start, end).only ?? 0
-      const isClosed = Closure.of(source.registry)?.overlaps(start, end) === true
+      const isClosed = Closure.of(source)?.overlaps(start, end) === true
       if ((keyspace === 0 && !isClosed) || isProgressOnly === true) return inner.subscribe(request, tag)
       const error = isClosed
         ? ({ kind: 'busy', reason: closureText } as const)

@@ -123,7 +123,7 @@ export class KeyspaceGate {
     this.#source = source
     const update = (): void => {
       const { closed } = keyspacesOf(source.registry)
-      const closure = Closure.of(source.registry)
+      const closure = Closure.of(source)
       this.#closed = closed.size === 0 && closure === undefined ? undefined : { keyspaces: closed, closure }
       const times = firstReadTimes(source.registry)
       this.#firstReadTimes = times.size === 0 ? undefined : times

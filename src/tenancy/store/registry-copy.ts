@@ -38,6 +38,7 @@ export class RegistryCopy implements RegistrySource {
   registry: Registry
   /** PD has responded to this process. Until then the copy may lack changes that were made while the store was down. */
   isCurrent = false
+  isClosureKept = true
 
   constructor(log: RaftLog) {
     this.#log = log
@@ -57,10 +58,11 @@ export class RegistryCopy implements RegistrySource {
     return this.isCurrent ? this.registry.revision : unknownRevision
   }
 
-  /** @param update  from the response to a heartbeat */
-  learn(update: Uint8Array | undefined): void {
-    if (update === undefined && this.isCurrent) return
+  /** Takes the fields of the response to a heartbeat. */
+  learn(update: Uint8Array | undefined, isClosureKept = true): void {
+    if (update === undefined && this.isCurrent && isClosureKept === this.isClosureKept) return
     this.isCurrent = true
+    this.isClosureKept = isClosureKept
     if (update !== undefined) {
       const before = this.registry
       this.registry = before.updated(update)

@@ -2774,6 +2774,8 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   else w.setU32(t + 108, v.sampledRowsMax)
   if (v.downStoreIds === undefined) w.absent(t, 52)
   else w.u64s(t + 112, v.downStoreIds)
+  if (v.keepsClosure === undefined) w.absent(t, 54)
+  else w.setU8(t + 119, v.keepsClosure ? 1 : 0)
   return t
 }
 
@@ -2804,6 +2806,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     storesDigest: r.fieldU32OrNone(t, vt, 48),
     sampledRowsMax: r.fieldU32OrNone(t, vt, 50),
     downStoreIds: r.u64sOrNone(t, vt, 52) as never,
+    keepsClosure: r.fieldU8(t, vt, 54) !== 0,
   }
 }
 

@@ -1524,7 +1524,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 120, vtable: [54, 120, 52, 56, 60, 64, 4, 12, 20, 68, 72, 116, 76, 80, 84, 117, 28, 88, 118, 92, 36, 96, 100, 44, 104, 108, 112],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 120, vtable: [56, 120, 52, 56, 60, 64, 4, 12, 20, 68, 72, 116, 76, 80, 84, 117, 28, 88, 118, 92, 36, 96, 100, 44, 104, 108, 112, 119],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1551,6 +1551,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'storesDigest', slot: 48, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'sampledRowsMax', slot: 50, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'downStoreIds', slot: 52, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'keepsClosure', slot: 54, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

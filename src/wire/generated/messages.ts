@@ -846,6 +846,7 @@ export interface StoreHeartbeatResponse {
   readonly storesDigest?: number | undefined
   readonly sampledRowsMax?: number | undefined
   readonly downStoreIds?: readonly number[] | undefined
+  readonly keepsClosure?: boolean | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
