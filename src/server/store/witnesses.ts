@@ -31,7 +31,7 @@ const silentMsMax = 400
 /** One node that this store reports to. */
 class Witness {
   intervalMs = reportMs
-  /** Whether the last report has failed. */
+  /** Whether the last attempt to connect has failed. A broken connection shows nothing: all of a resumed snapshot's are broken. */
   isAway = false
   readonly #ports: WitnessPorts
   readonly #channel: RpcChannel
@@ -50,11 +50,11 @@ class Witness {
     this.#channel = expecting(node, ports.openChannel(address))
     this.#pacer = new Pacer(ports.env, reportBurst, () => {
       this.#state = 'sending'
-      this.#send(responseMsMax, () => {
+      this.#send(responseMsMax, hasResponded => {
         if (this.#state === 'closed') return
         const isOutdated = this.#state === 'sendingOutdated'
         this.#state = 'idle'
-        if (isOutdated) this.notify()
+        if (isOutdated || (!hasResponded && !this.isAway)) this.notify()
       })
     })
   }
@@ -81,7 +81,7 @@ class Witness {
 
   #send(timeoutMs: number, done: (hasResponded: boolean) => void): void {
     this.#channel.send('ReportSynced', this.#ports.report(), { timeoutMs, limitMs: responseMsMax }, call => {
-      this.isAway = !call.answered
+      this.isAway = !call.answered && !call.failure.sent && call.failure.kind !== 'ConnectionLost'
       // A node of the previous release responds with an error, and remembers nothing.
       if (call.answered && call.result.ok && this.#state !== 'closed')
         this.#ports.onResponse(call.result.value, this.name)
@@ -170,7 +170,7 @@ export class Witnesses {
 
   /**
    * Reports to all witnesses now. The round ends when each has responded or failed, `graceMs` after a majority has responded, or after
-   * `limitMs`. The majority is of those that responded to the last report, if any did. The others know less, and may still be away.
+   * `limitMs`. The majority is of those that were reachable at the last report, if any was. The others know less, and may still be away.
    */
   round({ graceMs, limitMs }: { readonly graceMs: number; readonly limitMs: number }, done: () => void): void {
     const { env } = this.#ports
