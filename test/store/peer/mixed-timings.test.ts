@@ -34,7 +34,7 @@ function leadAgain(stores: Stores, store: number): void {
 
 /** Three stores with these timings. Store 1 leads. */
 function mixed(each: readonly Timing[], count = 3, config: Partial<StoreConfig> = {}): Stores {
-  const stores = new Stores(count, config)
+  const stores = new Stores(count, { readsByLease: true, ...config })
   each.forEach((timing, at) => {
     restartWith(stores, at + 1, timing)
   })
