@@ -118,9 +118,10 @@ export class LeaderPromises {
     },
   }
 
-  /** Requests a heartbeat to the store of each voter that has promised. */
+  /** Requests a heartbeat to the store of each voter that has promised. Until a change of members is reviewed, any may be a voter. */
   requestRound(): void {
-    for (const { status, support } of this.#voting) if (status === 'granted') support.requestRound()
+    const asked = this.#leader.state?.region.peers === this.#members ? this.#voting : this.#promises
+    for (const { status, support } of asked) if (status === 'granted') support.requestRound()
   }
 
   /** Call it before each tick. It requests the missing promises. @returns whether the leader skips the tick */

@@ -98,6 +98,16 @@ t.test('with five voters, a read needs two other stores', async t => {
   t.strictSame([5, 2].map(isDoneAfter), [false, true])
 })
 
+t.test('a learner gets rounds as soon as it is promoted', async t => {
+  const stores = new LeasedStores([], 4)
+  stores.latencyMs = () => 0.2
+  stores.addLearner(1, 4)
+  stores.world.runFor(2_000)
+  stores.hold(one => isResponse(one) && one.from.storeId === 3)
+  stores.mustOperate(stores.change(1, [4], []), ({ peers }) => peers.every(({ role }) => role === 'voter'))
+  t.ok(readMs(stores) <= 2)
+})
+
 for (const [name, harm] of Object.entries<(stores: LeasedStores, store: number) => void>({
   dead: (stores, store) => stores.kill(stores.on(store)),
   silent: (stores, store) => stores.isolate(store),
