@@ -246,6 +246,13 @@ t.test('a crash during the first start leaves a node that starts', async t => {
   t.equal((await host.open(['a', 'b'])).usable.length, 3, 'the newest copy of the record counts')
 })
 
+t.test("an adopted store's address beyond loopback needs the consent too", async t => {
+  const host = new Host(t)
+  host.stores = [metaOf(4, '192.0.2.1:7000')]
+  fillStore(host.path('old'), 4)
+  await t.rejects(host.open(['old'], {}), { code: 'config', message: /TLS is off.*192\.0\.2\.1:7000/ })
+})
+
 t.test("an adopted store keeps its addresses and labels, and its folder stays a store's", async t => {
   const host = new Host(t)
   const labels = { zone: 'z', host: 'h', 'karst-grpc': '127.0.0.1:7500', 'karst-grpc-standard': '127.0.0.1:8000' }
