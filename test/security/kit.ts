@@ -53,6 +53,10 @@ export async function http(as: As, address: string, path: string, { body, ...opt
     as === undefined
       ? plainRequest(`http://${address}${path}`, { ...options, agent: false })
       : request(`https://${address}${path}`, { ...options, ...pemOf(as), agent: false })
+  sent.on('upgrade', (_response, socket) => {
+    socket.destroy()
+    sent.emit('error', new Error('the server accepted the upgrade'))
+  })
   const [response] = (await once(sent.end(body === undefined ? undefined : JSON.stringify(body)), 'response')) as [
     IncomingMessage,
   ]
