@@ -4,9 +4,10 @@
  * keeps them.
  */
 import { endWithin } from '../common/cluster/region.js'
-import { compareBytes, concatBytes, emptyBytes, prefixEnd, toHex } from '../common/encoding/bytes.js'
+import { compareBytes, concatBytes, emptyBytes, equalBytes, prefixEnd, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { KeyCodec } from '../common/keys/key-codec.js'
+import { intersection } from '../common/keys/key-range.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { keyspaceIdOf } from '../meta/keyspaces.js'
@@ -21,15 +22,16 @@ function codecOf(wireKey: Uint8Array): KeyCodec {
 /** The key as TiDB sees it, in hexadecimal. A table's keys begin with `t` and its id, and an index adds `_i` and its own. */
 const tidbKeyOf = (wireKey: Uint8Array): string => toHex(codecOf(wireKey).toLogical(wireKey))
 
-const isOfTable = (wireKey: Uint8Array): boolean => /^7480.{14}/.test(tidbKeyOf(wireKey))
+/** TiDB's schema keys begin with `m`, and may share a file with the first tables. */
+const mayPrecedeIndex = (wireKey: Uint8Array): boolean => /^(6d|7480.{14})/.test(tidbKeyOf(wireKey))
 
-/** The engine keys of a key's index. @returns undefined for any other key */
-function indexOf(wireKey: Uint8Array): KeyRange | undefined {
-  const [index] = /^7480.{14}5f69.{16}/.exec(tidbKeyOf(wireKey)) ?? []
-  if (index === undefined) return undefined
+/** The engine keys of a key's index, or else of its table. @returns undefined for any other key */
+function ownerOf(wireKey: Uint8Array): (KeyRange & { readonly isIndex: boolean }) | undefined {
+  const [owner, index] = /^7480.{14}(5f69.{16})?/.exec(tidbKeyOf(wireKey)) ?? []
+  if (owner === undefined) return undefined
   const codec = codecOf(wireKey)
-  const prefix = concatBytes(codec.layout.isEncoded ? emptyBytes : codec.layout.prefix, Buffer.from(index, 'hex'))
-  return codec.engineRange(prefix, prefixEnd(prefix))
+  const prefix = concatBytes(codec.layout.isEncoded ? emptyBytes : codec.layout.prefix, Buffer.from(owner, 'hex'))
+  return { ...codec.engineRange(prefix, prefixEnd(prefix)), isIndex: index !== undefined }
 }
 
 /**
@@ -42,7 +44,8 @@ export async function hasLateIndexRows(
   files: readonly DataFile[],
   ts: Ts,
 ): Promise<boolean> {
-  if (!files.some(({ kind, firstKey }) => kind === 'put' && isOfTable(Buffer.from(firstKey, 'hex')))) return false
+  if (!files.some(({ kind, firstKey }) => kind === 'put' && mayPrecedeIndex(Buffer.from(firstKey, 'hex')))) return false
+  let passedTs: Ts | undefined
   for (let from = start; compareBytes(from, end) < 0; ) {
     // No commit lies between two equal timestamps, so only an ingest or a range destruction can conflict.
     const { value, route } = await link.call('KvCheckReads', 'read', from, (context, { region }) => ({
@@ -54,10 +57,16 @@ export async function hasLateIndexRows(
       passedLocks: [],
     }))
     const [error] = value.errors
-    const index = error?.kind === 'WriteConflict' && error.conflictTs === tsZero && indexOf(error.key)
-    // An index that was begun after the snapshot has no rows in it.
-    if (index && (await hasRows(link, index, ts))) return true
-    from = endWithin(end, route.region)
+    const write = error?.kind === 'WriteConflict' && error.conflictTs === tsZero ? error : undefined
+    const owner = write && ownerOf(write.key)
+    const checked = { start: from, end: endWithin(end, route.region) }
+    const part = owner && intersection(owner, checked)
+    // An index that was begun after the snapshot has no rows in it, and a dropped one loses them region by region.
+    if (part !== undefined && owner?.isIndex === true && (await hasRows(link, part, ts))) return true
+    // A response names only the first such write, so the search goes on behind it. One that reaches further may span any number of ids.
+    const isSameWrite = write?.conflictCommitTs === passedTs && equalBytes(owner?.start ?? emptyBytes, from)
+    passedTs = write?.conflictCommitTs
+    from = part === undefined || isSameWrite ? checked.end : part.end
   }
   return false
 }
