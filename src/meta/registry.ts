@@ -41,7 +41,7 @@ export interface RegistryChange {
 export interface RegistrySource {
   /** Only a store's copy has it. False until PD has responded to this process. */
   readonly isCurrent?: boolean
-  /** Only a store's copy has it. False while PD's leader is of 0.8.0, which leaves the table `closure` behind when a restore ends. */
+  /** Only a store's copy has it. False if the table `closure` may have outlasted its restore, as under a PD leader of 0.8.0. */
   readonly isClosureKept?: boolean
   readonly registry: Registry
   /** @returns a function that removes the listener */

@@ -7,6 +7,7 @@ import { RestoreState } from '../../src/backup/restore-state.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { err } from '../../src/common/result.js'
+import { Closure } from '../../src/meta/closure.js'
 import { restoreRecordKey } from '../../src/meta/files/restore-record.js'
 import { putOp } from '../../src/pd/etcd/operations.js'
 import { work } from '../../src/sim/disaster/site.js'
@@ -98,8 +99,15 @@ await t.test('PD opens the keyspaces if a leader of 0.8.0 has removed the mark',
   const { node, pd } = target.world.pdHosts[0]!
   const success = [putOp({ key: utf8(restoreRecordKey), value: emptyBytes })]
   node.enter(node.env!, () => void pd!.etcd.txn({ compare: [], success, failure: [] }))
+  const { learn } = RegistryCopy.prototype
+  let refusals = 0
+  t.capture(RegistryCopy.prototype, 'learn', function (this: RegistryCopy, ...args) {
+    learn.apply(this, args)
+    if (Closure.of(this) !== undefined) refusals++
+  } as typeof learn)
   await target.world.pass(15_000)
   t.equal(await lastingClient(target, undefined, 1)(rowsOf), '')
+  t.equal(refusals, 0, 'no response to a heartbeat confirms the outdated closure')
 })
 
 await t.test('stores open the keyspaces while PD has a leader of 0.8.0, which would never open them', async t => {

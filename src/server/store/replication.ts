@@ -123,7 +123,7 @@ function openHeartbeats(
       topology.locatePaths(storeId)
       cluster.learn(response)
       savePdFacts(raftLog, response)
-      registry.learn(response.registry)
+      registry.learn(response.registry, response.keepsClosure === true)
       if (response.hasLogTask === true) running()?.logBackup?.onTaskExists()
     },
     resolved: () => running()?.txns.resolved(),

@@ -49,8 +49,11 @@ export class PdRestoreFence {
           this.#isFollowing = true
           void this.#followMark().finally(() => (this.#isFollowing = false))
         }
-        const marked: typeof respond = result =>
-          respond(result.ok ? ok({ ...result.value, keepsClosure: true }) : result)
+        const marked: typeof respond = result => {
+          // A closure that is about to be deleted must not refuse clients once more.
+          const keepsClosure = this.#closureChanges().every(({ value }) => value !== undefined)
+          respond(result.ok ? ok({ ...result.value, keepsClosure }) : result)
+        }
         inner.StoreHeartbeat(request, marked, rpc)
       },
       CheckRestore: ({ restoreRun }, respond) => {
