@@ -98,8 +98,15 @@ declare class LimitExceededError extends KarstError {
 }
 /** An argument is invalid. Nothing was written. */
 declare class InvalidArgumentError extends KarstError {
-    readonly name = "InvalidArgumentError";
+    readonly name: 'InvalidArgumentError' | 'KeyspaceReplacedError';
     constructor(reason: string, options?: ErrorOptions);
+}
+/**
+ * The client's keyspace was replaced by a restore or an exchange, or was removed, so its name may have other rows by now. Nothing was
+ * written. Connect again. It ends the client's locks. It is an InvalidArgumentError, and has that class's `code`.
+ */
+declare class KeyspaceReplacedError extends InvalidArgumentError {
+    readonly name = "KeyspaceReplacedError";
 }
 /** What a schema found wrong with a value. `path` leads to the field. */
 interface ValueIssue {
@@ -476,7 +483,9 @@ type RefusalCode =
 /** The store that registers has since run from another copy of its folder. */
  | 'OutdatedCopy'
 /** The command that sent a restore's write no longer has the restore. */
- | 'RestoreLost';
+ | 'RestoreLost'
+/** The keyspace's number is not that of its name any more. */
+ | 'KeyspaceReplaced';
 /** The causes of ServerIsBusy that a program can react to. */
 type BusyCode = 
 /** The caller requests too many timestamps. */
@@ -1786,6 +1795,7 @@ interface SchemaKinds {
     GetLogNeeds: 315;
     DelegateSnapshot: 47;
     SurveyStore: 48;
+    ReportSynced: 331;
     KvGet: 100;
     KvScan: 101;
     KvPrewrite: 102;
@@ -1916,6 +1926,7 @@ interface SchemaRequests {
     GetLogNeeds: GetLogNeedsRequest;
     DelegateSnapshot: DelegateSnapshotRequest;
     SurveyStore: SurveyStoreRequest;
+    ReportSynced: ReportSyncedRequest;
     KvGet: KvGetRequest;
     KvScan: KvScanRequest;
     KvPrewrite: KvPrewriteRequest;
@@ -2046,6 +2057,7 @@ interface SchemaResponses {
     GetLogNeeds: GetLogNeedsResponse;
     DelegateSnapshot: DelegateSnapshotResponse;
     SurveyStore: SurveyStoreResponse;
+    ReportSynced: ReportSyncedResponse;
     KvGet: KvGetResponse;
     KvScan: KvScanResponse;
     KvPrewrite: KvPrewriteResponse;
@@ -2399,6 +2411,7 @@ interface SyncLogBackupRequest {
     readonly storedRegistryTs?: bigint | undefined;
     readonly packedFlush?: number | undefined;
     readonly packedSpans?: Uint8Array | undefined;
+    readonly isOnlyChecking?: boolean | undefined;
 }
 interface SyncLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -2502,6 +2515,7 @@ interface StoreHeartbeatResponse {
     readonly storesDigest?: number | undefined;
     readonly sampledRowsMax?: number | undefined;
     readonly downStoreIds?: readonly number[] | undefined;
+    readonly keepsClosure?: boolean | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -2626,6 +2640,7 @@ interface GcStatusResponse {
     readonly barriers: readonly (GcBarrier)[];
     readonly heldBy: string;
     readonly requestedAgeMs?: number | undefined;
+    readonly retainedTs?: bigint | undefined;
 }
 interface PlacementResponse {
     readonly rules: string;
@@ -2868,6 +2883,14 @@ interface SurveyStoreResponse {
     readonly rewoundMs?: number | undefined;
     readonly registry?: Uint8Array | undefined;
     readonly recoveredMs?: number | undefined;
+}
+interface ReportSyncedRequest {
+    readonly incarnation: number;
+    readonly count: number;
+}
+interface ReportSyncedResponse {
+    readonly incarnation: number;
+    readonly count: number;
 }
 interface KvGetRequest {
     readonly context: RequestContext;
@@ -3349,6 +3372,8 @@ interface GcStatus {
     readonly heldBy: string;
     /** How old the safe point was that an external collector requested last. Automatic GC keeps versions for at least that long. */
     readonly requestedAgeMs?: number | undefined;
+    /** No collector can move the safe point past this now, because the operator has set `gc.life-time` or turned GC off. */
+    readonly retainedTs?: Ts | undefined;
 }
 
 /** Push-down queries. schemas/query.fbs describes the fields. */
@@ -3826,6 +3851,8 @@ interface LogTask {
     readonly registrySteps?: readonly string[] | undefined;
     /** The newest numbered checkpoint. Absent unless the log is write-once. */
     readonly publication?: LogPublication | undefined;
+    /** The cluster may be a clone, so the task is paused until the operator confirms it. Stores only check the location. */
+    readonly isUnconfirmed?: boolean | undefined;
 }
 interface LogBackupRequests {
     /** A store reports its progress, and gets the task. */
@@ -3854,15 +3881,17 @@ interface LogBackupRequests {
         /** These replace `flush` and `spans` if PD takes them (logbackup/packed-spans.ts). */
         readonly packedFlush?: number | undefined;
         readonly packedSpans?: Uint8Array | undefined;
+        /** The store has this revision only to check the location of an unconfirmed task. */
+        readonly isOnlyChecking?: boolean | undefined;
     };
     /** Shows or changes the task. */
     ControlLogBackup: {
         /**
-         * `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, `recover` before an unsafe recovery, or `rewind` after
-         * a start from a copy of the folders.
+         * `status`, `start`, `resume`, which also replaces the task's `info`, `confirm`, `stop`, `recover` before an unsafe recovery, or
+         * `rewind` after a start from a copy of the folders.
          */
         readonly action: string;
-        /** For `resume` and `stop`: the task's revision. */
+        /** For `resume`, `confirm` and `stop`: the task's revision. */
         readonly revision: bigint;
         readonly info: Uint8Array;
         readonly startTs: Ts;
@@ -4623,6 +4652,8 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly barredStoreIds?: readonly StoreId[] | undefined;
         /** Stores that have been silent for `max-store-down-time`. No Raft entries are kept for them. */
         readonly downStoreIds?: readonly StoreId[] | undefined;
+        /** The leader keeps the registry's closure up to date (meta/closure.ts). Absent: the store ignores it. */
+        readonly keepsClosure?: boolean | undefined;
         /** The slow score in PD's verdict on this store, from 1 to 100. 0 or absent: not known. */
         readonly slowScore?: number | undefined;
         /** The labels above `host` by which PD groups stores into nodes. */
@@ -5708,13 +5739,6 @@ declare class Router {
     orTimeout<T>(work: Promise<T>, timeoutMs: number): Promise<T | undefined>;
 }
 
-interface DestroyOptions {
-    /** Delete only this kind of keys. Default: both. */
-    readonly only?: 'raw' | 'txn';
-    /** The time limit for all regions together. Default: the client's timeout. */
-    readonly timeoutMs?: number;
-}
-
 interface ExplainOption {
     /** Return the result together with a breakdown of the time that the store spent on the request. */
     readonly explain: true;
@@ -5905,47 +5929,6 @@ declare class RawClient {
     deleteRange(range: DeleteRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void>;
 }
 
-/** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
-interface Fence {
-    readonly name: string;
-    /** A string is the token in decimal digits, as in `JSON.stringify(lock)`. */
-    readonly token: bigint | string;
-}
-interface FenceOption {
-    /**
-     * Commit only while these locks are held with these tokens, and else fail with LockLostError. Up to 16. Such a transaction always
-     * commits in two phases. It does not conflict with renewals, or with other transactions that have the same fence.
-     */
-    readonly fence?: Fence | readonly Fence[];
-}
-
-/**
- * A distributed lock that this process has acquired. The client renews it until `release`.
- *
- * A process can be paused for longer than any lease, and then acts before it learns that it has lost the lock. So pass the lock as the
- * `fence` of each transaction that needs it: `client.transact(body, { fence: lock })`.
- */
-declare class Lock implements Fence {
-    readonly name: string;
-    /** The fencing token. Each holder of a lock has a higher one than all earlier holders. */
-    readonly token: bigint;
-    /**
-     * Aborts when the lock is released or may be lost, with a LockLostError as its reason. If renewals fail, it aborts a fifth of `ttlMs`
-     * before another client can take the lock, provided that this process is running.
-     */
-    get signal(): AbortSignal;
-    /** Whether the lease is still running, by this process's monotonic clock. It may end before the next statement. */
-    get isHeld(): boolean;
-    /** Aborts `signal`, and passes the lock to the next waiter. Idempotent, and never rejects: a lock that cannot be released expires. */
-    release(): Promise<void>;
-    [Symbol.asyncDispose](): Promise<void>;
-    /** A `fence` for another process. */
-    toJSON(): {
-        readonly name: string;
-        readonly token: string;
-    };
-}
-
 /**
  * The back-off for each cause of a retry. It doubles from `baseMs` to `capMs`. The kinds and most values are client-go's. A region
  * without a leader and an unreachable store wait at most 100 ms: an election takes less than a second, and a longer wait would delay
@@ -6079,11 +6062,17 @@ interface HoldingClient {
     readonly barrier: WatchBarrier;
     readonly scanHolds: ScanHolds;
 }
+/** The transaction that a scan belongs to. */
+interface ScanOwner {
+    readonly hasEnded: boolean;
+}
 /** What the open scans at one timestamp share. */
 interface ScannedSnapshot {
     readonly ts: Ts;
     readonly sinceMs: number;
     scans: number;
+    /** Undefined unless all its scans have been those of one transaction. */
+    owner: ScanOwner | undefined;
     /** A scan has advanced since the last check. Rows come too often to read the clock for each. */
     isRead: boolean;
     readAtMs: number;
@@ -6094,14 +6083,14 @@ interface ScannedSnapshot {
 declare class ScanHolds {
     constructor(calls: HoldingClient);
     /** @returns undefined if the client is closed, or tracks too many snapshots */
-    join(ts: Ts): ScannedSnapshot | undefined;
+    join(ts: Ts, owner: ScanOwner | undefined): ScannedSnapshot | undefined;
     leave(snapshot: ScannedSnapshot): void;
     close(): void;
 }
 /** One iteration of a scan or query. */
 declare class ScanHold {
-    /** Set by a transaction that must know when the program receives each row of a page (plain-reads.ts). */
-    onTake: (() => void) | undefined;
+    /** Set it before `begin`. */
+    owner: ScanOwner | undefined;
     /** Call it as soon as the scan's timestamp is known. */
     begin(source: {
         readonly calls: HoldingClient;
@@ -6109,8 +6098,6 @@ declare class ScanHold {
     }): void;
     /** The scan has sent a request, or the program has taken a row. A scan that counted as abandoned is held again. */
     touch(): void;
-    /** The program takes the next row from an iterator. */
-    take(): void;
     end(): void;
 }
 
@@ -6179,6 +6166,8 @@ declare class TxnCalls {
     each<N extends TxnRpc>(name: N, keys: readonly Uint8Array[], request: (context: RequestContext, keys: readonly Uint8Array[]) => Requests[N], deadline: Deadline): Promise<void>;
     /** A new timestamp from PD: the last of `count` consecutive ones. */
     timestamp(deadline: Deadline, count?: number): Promise<Ts>;
+    /** Changes when the client learns that a history of any keyspace has ended. */
+    get historyMark(): number | undefined;
     /** The keyspace's history as of the last timestamp from PD, or later. */
     history(keyspace: number, deadline: Deadline): Promise<History>;
     /** The GC safe point. No store has collected versions above it. */
@@ -6320,75 +6309,21 @@ declare class Keeper {
     close(): void;
 }
 
-interface TxnScanOptions extends SnapshotReadOption {
-    /** The maximum number of rows. Default: all. */
-    readonly limit?: number;
-    /** Return keys with empty values. */
-    readonly keysOnly?: boolean;
-    /** The number of rows to fetch per request. Default 1024. */
-    readonly pageRows?: number;
-    /** The time limit for each page. */
-    readonly timeoutMs?: number;
-    readonly signal?: AbortSignal;
-}
-type ScanSettings = TxnScanOptions & Required<Pick<TxnScanOptions, 'limit' | 'keysOnly' | 'pageRows'>>;
-/** A scan over keys with a codec. */
-type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In> & Erased<V>, Value>>;
-type WithValues = TxnScanOptions & {
-    readonly keysOnly?: false;
-};
-/**
- * The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again.
- * A slow scan holds back GC, until nobody has read it for 1 h or its snapshot is 24 h old.
- */
-declare class TxnScan<R = Row> implements AsyncIterable<R> {
-    /** @param onRow  called for each row that an iterator returns */
-    constructor(open: (hold: ScanHold) => AsyncGenerator<Row[], void, undefined>, warnings: Warnings, { limit, keysOnly }: ScanSettings, family: ValueFamily | undefined, onRow?: () => void);
-    /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-    toArray(): Promise<R[]>;
-    [Symbol.asyncIterator](): AsyncIterableIterator<R>;
-    /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-    pages(): AsyncGenerator<R[], void, undefined>;
-}
-
-/** The transactions whose locks a snapshot's reads skip (`resolved`) or read through (`committed`). */
-interface Passes {
-    readonly ts: Ts;
-    resolved: readonly Ts[];
-    committed: readonly Ts[];
-}
-/**
- * Resolves the locks of other transactions: checks the status at the primary key, and applies the outcome to the other keys. A
- * transaction whose primary lock has expired is rolled back.
- */
-declare class LockResolver {
-    constructor(calls: TxnCalls, background: Background);
-    /** Handles the locks that a read met. Retry the read when it resolves. @throws the first error that is not a lock */
-    pass(errors: readonly KeyError[], passes: Passes, deadline: Deadline, backoff: Backoff): Promise<void>;
-    /** Handles the locks that a write met. Retry the write when it resolves. */
-    clear(locks: readonly LockInfo[], deadline: Deadline, backoff: Backoff): Promise<void>;
-    /** Removes the locks of finished and expired transactions. @returns a lock that remains */
-    clearDead(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo | undefined>;
-    /**
-     * For GC: checks every transaction, whether or not its locks have expired.
-     *
-     * A client that breaks the protocol can leave a lock that no outcome fits: its primary names yet another primary, or another key has
-     * committed at a timestamp that the lock rules out. Such a lock would stop GC for ever.
-     * @param mayDiscard  whether to roll back such a lock
-     * @returns a lock of each transaction that still has any
-     */
-    clearAll(locks: readonly LockInfo[], deadline: Deadline, mayDiscard?: (lock: LockInfo) => boolean): Promise<LockInfo[]>;
-    /**
-     * For watches: the outcome of a prewritten lock's transaction (`commitTs` 0: rolled back), or else the lowest timestamp at which it
-     * can still commit (0: unknown). That one is pushed above `readTs` where the transaction allows it.
-     */
-    status(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<{
-        readonly commitTs: Ts;
-    } | {
-        readonly minCommitTs: Ts;
-    }>;
-    /** Decides the transaction if it is still undecided. @returns its commit timestamp, or 0 if it is rolled back */
-    end(startTs: Ts, primary: Uint8Array, deadline: Deadline): Promise<Ts>;
+/** Tracks when a transaction was last used, so that only an abandoned one is rolled back as idle. */
+declare class Activity {
+    /** Shared by all requests of the transaction. */
+    readonly progress: Progress;
+    /** The transaction has ended, so its open scans are probably abandoned. */
+    hasEnded: boolean;
+    constructor(clock: {
+        readonly nowMs: number;
+    });
+    /** When the transaction became idle; undefined while an operation is running. */
+    get idleSinceMs(): number | undefined;
+    readonly touch: () => void;
+    during<T>(operation: () => Promise<T>): Promise<T>;
+    /** Counts the fetch of each page of a scan as an operation. */
+    pages<T>(pages: AsyncIterator<T, void>): AsyncGenerator<T, void, undefined>;
 }
 
 /** What a transaction reads at a wire key instead of the snapshot; no value: the key is absent. */
@@ -6473,6 +6408,10 @@ declare class WriteBuffer {
     runs(): readonly Run[];
 }
 
+/** Connects the iterator of a scan or query with its recording. The iterator calls `onTake` as the program takes each row. */
+interface RowCursor {
+    onTake?: () => void;
+}
 /** An open scan or query. It shows the locks that were taken before it began, and the snapshot's version of keys that were locked later. */
 interface OpenScan {
     /** It has returned a row. @param isWhole  with all of its value, so that it can replace an earlier read */
@@ -6502,11 +6441,83 @@ declare class PlainReads {
     /** The write is buffered, so reads return it from now on. */
     onWritten(key: Uint8Array): void;
     /** Call it when the scan or query takes its copy of the write buffer. */
-    beginScan(hold: Pick<ScanHold, 'onTake'>): OpenScan;
+    beginScan(cursor: RowCursor): OpenScan;
     /** Records a scan. */
     scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, open: OpenScan): AsyncGenerator<Row[], void, undefined>;
     /** The keys that were written when their last read was from the snapshot, and that were locked after it. */
     unprotected(buffer: WriteBuffer, readTs: Ts): Uint8Array[];
+}
+
+interface TxnScanOptions extends SnapshotReadOption {
+    /** The maximum number of rows. Default: all. */
+    readonly limit?: number;
+    /** Return keys with empty values. */
+    readonly keysOnly?: boolean;
+    /** The number of rows to fetch per request. Default 1024. */
+    readonly pageRows?: number;
+    /** The time limit for each page. */
+    readonly timeoutMs?: number;
+    readonly signal?: AbortSignal;
+}
+type ScanSettings = TxnScanOptions & Required<Pick<TxnScanOptions, 'limit' | 'keysOnly' | 'pageRows'>>;
+/** A scan over keys with a codec. */
+type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In> & Erased<V>, Value>>;
+type WithValues = TxnScanOptions & {
+    readonly keysOnly?: false;
+};
+type OpenPages = (hold: ScanHold, cursor: RowCursor) => AsyncGenerator<Row[], void, undefined>;
+/**
+ * The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again.
+ * A slow scan holds back GC, until nobody has read it for 1 h (1 min after its transaction has ended) or its snapshot is 24 h old.
+ */
+declare class TxnScan<R = Row> implements AsyncIterable<R> {
+    /** @param activity  of the transaction that scans */
+    constructor(open: OpenPages, warnings: Warnings, { limit, keysOnly }: ScanSettings, family: ValueFamily | undefined, activity?: Activity);
+    /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
+    toArray(): Promise<R[]>;
+    [Symbol.asyncIterator](): AsyncIterableIterator<R>;
+    /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
+    pages(): AsyncGenerator<R[], void, undefined>;
+}
+
+/** The transactions whose locks a snapshot's reads skip (`resolved`) or read through (`committed`). */
+interface Passes {
+    readonly ts: Ts;
+    resolved: readonly Ts[];
+    committed: readonly Ts[];
+}
+/**
+ * Resolves the locks of other transactions: checks the status at the primary key, and applies the outcome to the other keys. A
+ * transaction whose primary lock has expired is rolled back.
+ */
+declare class LockResolver {
+    constructor(calls: TxnCalls, background: Background);
+    /** Handles the locks that a read met. Retry the read when it resolves. @throws the first error that is not a lock */
+    pass(errors: readonly KeyError[], passes: Passes, deadline: Deadline, backoff: Backoff): Promise<void>;
+    /** Handles the locks that a write met. Retry the write when it resolves. */
+    clear(locks: readonly LockInfo[], deadline: Deadline, backoff: Backoff): Promise<void>;
+    /** Removes the locks of finished and expired transactions. @returns a lock that remains */
+    clearDead(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo | undefined>;
+    /**
+     * For GC: checks every transaction, whether or not its locks have expired.
+     *
+     * A client that breaks the protocol can leave a lock that no outcome fits: its primary names yet another primary, or another key has
+     * committed at a timestamp that the lock rules out. Such a lock would stop GC for ever.
+     * @param mayDiscard  whether to roll back such a lock
+     * @returns a lock of each transaction that still has any
+     */
+    clearAll(locks: readonly LockInfo[], deadline: Deadline, mayDiscard?: (lock: LockInfo) => boolean): Promise<LockInfo[]>;
+    /**
+     * For watches: the outcome of a prewritten lock's transaction (`commitTs` 0: rolled back), or else the lowest timestamp at which it
+     * can still commit (0: unknown). That one is pushed above `readTs` where the transaction allows it.
+     */
+    status(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<{
+        readonly commitTs: Ts;
+    } | {
+        readonly minCommitTs: Ts;
+    }>;
+    /** Decides the transaction if it is still undecided. @returns its commit timestamp, or 0 if it is rolled back */
+    end(startTs: Ts, primary: Uint8Array, deadline: Deadline): Promise<Ts>;
 }
 
 /** Wire keys and ranges of them. The ranges are sorted and disjoint, and hold none of the keys. */
@@ -6561,6 +6572,8 @@ interface ReadAccess {
     /** Undefined except in a serializable transaction. A read through `reads` must add what it depends on. */
     readonly readSet: ReadSet | undefined;
     readonly isPessimistic: boolean;
+    /** Undefined in a snapshot. */
+    readonly owner?: ScanOwner;
     reads(options: ReadOptions): Promise<SnapshotReads>;
     deadline(options: ReadOptions): Deadline;
     /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */
@@ -6598,6 +6611,20 @@ declare class SnapshotReads implements Passes {
 declare class StaleTime {
     constructor(calls: TxnCalls);
     ago(agoMs: number, deadline: Deadline): Promise<Ts>;
+}
+
+/** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
+interface Fence {
+    readonly name: string;
+    /** A string is the token in decimal digits, as in `JSON.stringify(lock)`. */
+    readonly token: bigint | string;
+}
+interface FenceOption {
+    /**
+     * Commit only while these locks are held with these tokens, and else fail with LockLostError. Up to 16. Such a transaction always
+     * commits in two phases. It does not conflict with renewals, or with other transactions that have the same fence.
+     */
+    readonly fence?: Fence | readonly Fence[];
 }
 
 /**
@@ -7065,6 +7092,33 @@ declare class Watch<C = Change> implements AsyncIterable<C> {
     [Symbol.dispose](): void;
 }
 
+/**
+ * A distributed lock that this process has acquired. The client renews it until `release`.
+ *
+ * A process can be paused for longer than any lease, and then acts before it learns that it has lost the lock. So pass the lock as the
+ * `fence` of each transaction that needs it: `client.transact(body, { fence: lock })`.
+ */
+declare class Lock implements Fence {
+    readonly name: string;
+    /** The fencing token. Each holder of a lock has a higher one than all earlier holders. */
+    readonly token: bigint;
+    /**
+     * Aborts when the lock is released or may be lost, with a LockLostError as its reason. If renewals fail, it aborts a fifth of `ttlMs`
+     * before another client can take the lock, provided that this process is running.
+     */
+    get signal(): AbortSignal;
+    /** Whether the lease is still running, by this process's monotonic clock. It may end before the next statement. */
+    get isHeld(): boolean;
+    /** Aborts `signal`, and passes the lock to the next waiter. Idempotent, and never rejects: a lock that cannot be released expires. */
+    release(): Promise<void>;
+    [Symbol.asyncDispose](): Promise<void>;
+    /** A `fence` for another process. */
+    toJSON(): {
+        readonly name: string;
+        readonly token: string;
+    };
+}
+
 interface TryLockOptions {
     /** How long the lock outlives a holder that has died, from 1 s to 1 h. Default 10 s. The client renews it four times as often. */
     readonly ttlMs?: number;
@@ -7077,52 +7131,6 @@ interface AcquireOptions extends TryLockOptions {
      * their renewals when the time is over, the call stays until one renews or all expire, for at most their `ttlMs`.
      */
     readonly waitMs?: number;
-}
-
-/** The leader of an election, as others see it. As a `fence`, it requires that this leader is still in office. */
-interface Leader extends Fence {
-    readonly token: bigint;
-    /** What the leader has announced, such as its address. */
-    readonly value: string;
-}
-/** The lock that the winner of an election holds. */
-declare class Leadership extends Lock {
-    /** The announced value. */
-    get value(): string;
-    /** Announces another value, and keeps the token. It retries until it succeeds, or rejects with LockLostError. */
-    proclaim(value: string): Promise<void>;
-    /** The same as `release`. */
-    resign(): Promise<void>;
-}
-interface ObserveOptions {
-    /** Ends the observation with AbortedError. */
-    readonly signal?: AbortSignal;
-}
-/** The leaders of an election, for `for await`. Leaving the loop ends it. */
-interface LeaderWatch extends AsyncIterableIterator<Leader | undefined> {
-    /** Ends a loop over it without an error. Idempotent. */
-    close(): void;
-    [Symbol.dispose](): void;
-}
-/** A leader election. It shares its name, its queue and its tokens with the lock of that name. */
-declare class Election {
-    readonly name: string;
-    /**
-     * Waits until this candidate is the leader. Candidates win in order, as the waiters of a lock do.
-     * @param value  what observers see, such as this process's address; at most 4 KiB
-     * @throws LockBusyError after `waitMs`
-     */
-    campaign(value: string, options?: AcquireOptions): Promise<Leadership>;
-    /**
-     * The current leader, or undefined if there is none. If the leader has missed its renewals, the call first waits until it renews or
-     * expires. That takes at most the leader's `ttlMs`, in addition to the timeout.
-     */
-    leader(options?: ReadOptions): Promise<Leader | undefined>;
-    /**
-     * Delivers the current leader, and then each new leader or value; undefined while there is none. A slow consumer gets only the latest.
-     * It continues through outages.
-     */
-    observe(options?: ObserveOptions): LeaderWatch;
 }
 
 interface LargeTxnOptions extends ReadOptions, FenceOption {
@@ -7188,6 +7196,59 @@ type TxnFate = {
 interface BeginLargeOptions extends LargeTxnOptions {
     /** A large transaction has snapshot isolation. If `connect` was given `serializable`, pass `snapshot` here. */
     readonly isolation?: Isolation;
+}
+
+interface DestroyOptions {
+    /** Delete only this kind of keys. Default: both. */
+    readonly only?: 'raw' | 'txn';
+    /** The time limit for all regions together. Default: the client's timeout. */
+    readonly timeoutMs?: number;
+}
+
+/** The leader of an election, as others see it. As a `fence`, it requires that this leader is still in office. */
+interface Leader extends Fence {
+    readonly token: bigint;
+    /** What the leader has announced, such as its address. */
+    readonly value: string;
+}
+/** The lock that the winner of an election holds. */
+declare class Leadership extends Lock {
+    /** The announced value. */
+    get value(): string;
+    /** Announces another value, and keeps the token. It retries until it succeeds, or rejects with LockLostError. */
+    proclaim(value: string): Promise<void>;
+    /** The same as `release`. */
+    resign(): Promise<void>;
+}
+interface ObserveOptions {
+    /** Ends the observation with AbortedError. */
+    readonly signal?: AbortSignal;
+}
+/** The leaders of an election, for `for await`. Leaving the loop ends it. */
+interface LeaderWatch extends AsyncIterableIterator<Leader | undefined> {
+    /** Ends a loop over it without an error. Idempotent. */
+    close(): void;
+    [Symbol.dispose](): void;
+}
+/** A leader election. It shares its name, its queue and its tokens with the lock of that name. */
+declare class Election {
+    readonly name: string;
+    /**
+     * Waits until this candidate is the leader. Candidates win in order, as the waiters of a lock do.
+     * @param value  what observers see, such as this process's address; at most 4 KiB
+     * @throws LockBusyError after `waitMs`
+     */
+    campaign(value: string, options?: AcquireOptions): Promise<Leadership>;
+    /**
+     * The current leader, or undefined if there is none. If the leader has missed its renewals, the call first waits until it renews or
+     * expires. That takes at most the leader's `ttlMs`, in addition to the timeout.
+     */
+    leader(options?: ReadOptions): Promise<Leader | undefined>;
+    /**
+     * Delivers the current leader, and then each new leader or value; undefined while there is none. A slow consumer gets only the latest.
+     * It continues through outages.
+     */
+    observe(options?: ObserveOptions): LeaderWatch;
 }
 
 interface ClientOptions {
@@ -7277,7 +7338,7 @@ declare class KarstClient {
      * its `startTs` and `primary`. A transaction that is still undecided is rolled back, so the result is final.
      *
      * Call it within `gc.life-time`. After that, GC may have deleted the commit record, and the call rejects with TooOldError if it finds
-     * none.
+     * none. It rejects with UndeterminedError if `destroyKeys` may have removed the record.
      */
     fateOf(txn: TxnTicket | TxnTicketJson, options?: ReadOptions): Promise<TxnFate>;
     /**
@@ -7316,5 +7377,5 @@ declare class KarstClient {
     [Symbol.asyncDispose](): Promise<void>;
 }
 
-export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Watch, WriteConflictError, codecs };
+export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, KeyspaceReplacedError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Watch, WriteConflictError, codecs };
 export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DeleteRangeInput, DestroyKeysOptions, DestroyOptions, EngineRange, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, SnapshotReadOption, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnReadOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };

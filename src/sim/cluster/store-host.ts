@@ -135,8 +135,7 @@ export class StoreHost {
       ...(hasDiskFaults && { diskSpace: (isFresh?: boolean) => disk.space(world.scheduler.now, isFresh) }),
       logBackup: this.logBackup?.(env),
       signal: never,
-      metered: (name, handler) =>
-        this.#charging(name, handler, () => this.costs?.runMs ?? world.plan.requestMs),
+      metered: (name, handler) => this.#charging(name, handler, () => this.costs?.runMs ?? world.plan.requestMs),
       metaOf: id => this.#meta(env, id),
       lossConsent: this.acceptsDataLoss ? { use: () => void (this.acceptsDataLoss = false) } : undefined,
       onFatal: error => {
