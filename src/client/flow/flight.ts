@@ -42,6 +42,7 @@ export interface SentRequest {
   readonly bytes: number
   readonly writes: boolean
   readonly waitsForLock: boolean
+  readonly isRaw: boolean
   /** The time limit that the caller set. */
   readonly limitMs: number
   readonly sentAtMs: number
@@ -97,7 +98,8 @@ export class Flight {
     const tookMs = nowMs - sentAtMs
     const serverMs = serverMsOf(report, Math.max(0, tookMs - (channel.rttMs ?? 0)))
     const hasBase = cause !== 'admission' && result.answered && error === undefined
-    if (serverMs > this.#targetMs / 2) window.onSlow(lane, cause, nowMs)
+    const roundMs = hasBase && this.#request.isRaw && !writes ? window.roundMsAfter(serverMs) : 0
+    if (serverMs - roundMs > this.#targetMs / 2) window.onSlow(lane, cause, nowMs)
     if (!writes && window.ignoresReads(lane)) return
     const sample = { ahead: this.#ahead, tookMs, serverMs, hasBase, targetMs: this.#targetMs }
     lane.size.observe(nowMs, sample)

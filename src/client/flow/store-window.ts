@@ -49,6 +49,7 @@ export class StoreWindow {
   /** When a request last waited long for anything but a write, and whether only writes have been slow for a while since. */
   #readsSlowAtMs = -Infinity
   #areOnlyWritesSlow = false
+  #roundMs = Infinity
   #refusal: { readonly reason: string; readonly atMs: number } | undefined
   #inFlight = 0
   #stackAtMs = -Infinity
@@ -81,6 +82,14 @@ export class StoreWindow {
   /** Whether the lane's window follows only its writes. Quick reads between them would hide their wait. */
   ignoresReads(lane: Lane): boolean {
     return this.#areOnlyWritesSlow && lane === this.#requests
+  }
+
+  /**
+   * Records a raw read's time in the store. @returns the shortest so far, which stands for the round trip between replicas that each
+   * of them waits for. That wait is no sign of load.
+   */
+  roundMsAfter(serverMs: number): number {
+    return (this.#roundMs = Math.min(this.#roundMs, serverMs))
   }
 
   /** Records what a slow request has waited for. */

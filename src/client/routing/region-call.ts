@@ -370,6 +370,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
         bytes,
         writes: rowOf(this.#name).writes,
         waitsForLock: mayWaitForLock(this.#name, request),
+        isRaw: this.#name.startsWith('Raw'),
         limitMs: givenMsOf(this.#settings),
         sentAtMs: nowMs,
       })
