@@ -160,6 +160,12 @@ export class ModelLink extends ClusterLink {
     return ok({ failure: '' }) as RpcResult<N>
   }
 
+  /** The search for late index entries, which finds no ingest. */
+  override call(name: RpcName): Promise<never> {
+    if (name !== 'KvCheckReads') return Promise.reject(new Error(`the model lacks ${name}`))
+    return Promise.resolve({ value: { errors: [] }, route: { region: { endKey: emptyBytes } } } as never)
+  }
+
   override async *rawPages(): AsyncGenerator<Page, void> {}
 
   override exporter(): ReturnType<ClusterLink['exporter']> {

@@ -23,7 +23,7 @@ import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import { isLong } from '../long.js'
-import { checksumOf, onCluster } from './kit.js'
+import { checksumOf, onCluster, pastClosure } from './kit.js'
 
 const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
 t.teardown(() => Promise.all([source.close(), target.close()]))
@@ -229,7 +229,7 @@ await t.test('backups of one cluster, from the first until GC has passed them', 
     t.equal(await checksumOf(target), expected)
     await wipeTarget()
     await t.rejects(restore(at('resumed'), abortAfter(3)), { name: 'AbortError' })
-    await wipeTarget()
+    await pastClosure(wipeTarget)
     t.match(await restore(at('resumed')), { isResumed: true })
     t.equal(await checksumOf(target), expected, 'what was deleted meanwhile is written again')
   })

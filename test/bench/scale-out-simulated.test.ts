@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { peerWitnessesMax, reportMs } from '../../src/server/store/witnesses.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { runBench } from '../../bench/harness/bench.js'
 import { sumOf } from '../../bench/harness/figures.js'
@@ -129,6 +130,7 @@ t.test('simulated stores are charged for what their metrics count, and their cor
     read(),
     { records: 6_000, inFlight: 384, valueBytes: 16, warmUpMs: 40, roundMs: 50, rounds: 2 },
   ]
+  const fromMs = cluster.scheduler.now
   // Together the loads last about a second, which is the period of the traffic outside Raft.
   await measureLoad(cluster, placement, { ...load, row: 'put', roundMs: 300 }, () => {})
   const gets = await measureLoad(cluster, placement, { ...load, row: 'get' }, () => {})
@@ -138,7 +140,13 @@ t.test('simulated stores are charged for what their metrics count, and their cor
     t.ok(isNear(charged, counted, 0.05), `${work}: ${charged} charged, ${counted} counted`)
   }
   const [frames, raftFrames] = [after[0].frame - before[0].frame, after[1].frame - before[1].frame]
-  t.ok(frames > raftFrames && frames < 1.1 * raftFrames, `${frames} frames: Raft's ${raftFrames}, and a few others`)
+  // Each store reports its syncs to PD's members and to other stores, which respond.
+  const rounds = Math.ceil((cluster.scheduler.now - fromMs) / reportMs)
+  const reportFrames = rounds * cluster.stores.length * (cluster.members.length + 2 * peerWitnessesMax)
+  t.ok(
+    frames > raftFrames && frames < 1.1 * raftFrames + reportFrames,
+    `${frames} frames: Raft's ${raftFrames}, at most ${reportFrames} of reports, and a few others`,
+  )
   t.ok(isNear(gets.whole.perSecond, (6 * 1e6) / charges.get, 0.15), `${gets.whole.perSecond} gets/s`)
   t.ok(after[0].clientMessage > before[0].clientMessage)
 })

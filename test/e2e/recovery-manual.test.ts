@@ -220,11 +220,16 @@ t.test("the package's cluster of one PD member and three stores", async t => {
 t.test('three PD members', async t => {
   const cluster = await startLogged(t, ['pd-1', 'pd-2', 'pd-3'], ['store-1'])
 
-  await row(t, cluster, 'a PD member lost its data, and a majority is up', async (_t, next) => {
-    await cluster.lose('pd-2')
-    await cluster.mustRun(next().replace('NAME', 'pd-2'))
-    await cluster.start('pd-2')
-  })
+  await row(
+    t,
+    cluster,
+    'a PD member lost its data or was reverted to a snapshot, and a majority is up',
+    async (_t, next) => {
+      await cluster.lose('pd-2')
+      await cluster.mustRun(next().replace('NAME', 'pd-2'))
+      await cluster.start('pd-2')
+    },
+  )
 
   if (!isLong) return
   await row(t, cluster, 'all PD data is lost, or is an old copy', async (t, next) => {

@@ -20,13 +20,15 @@ async function localShare(ms: number, run: () => Promise<unknown>): Promise<numb
   return (await Promise.all(times)).filter(tookMs => tookMs < 100).length / times.length
 }
 
-/** The shares of reads and of timestamps that the leaders served from their leases, and whether there was no election. */
+/** The shares of snapshot reads and of timestamps that the leaders served from their leases, and whether there was no election. */
 async function serve(ms: number): Promise<{ reads: number; timestamps: number; isCalm: boolean }> {
   const [near, nearPd] = [leaders(), pdLeader()].map(zone => cluster.connection(cluster.machine(zone)).client)
   await Promise.all([near!.raw.put('key', 'value'), nearPd!.pd.tso(1)])
+  const snapshot = near!.snapshot()
+  await snapshot.get('key')
   const terms = zones.terms()
   const [reads, timestamps] = await Promise.all([
-    localShare(ms, () => near!.raw.get('key')),
+    localShare(ms, () => snapshot.get('key')),
     localShare(ms, () => nearPd!.pd.tso(1)),
   ])
   for (const client of [near, nearPd]) client!.close()

@@ -26,7 +26,7 @@ function setUp() {
     stores.on(1).store!.read(stores.context(region), range, result => {
       if (result.ok) view = result.value
     })
-    while (view === undefined) stores.world.runFor(1)
+    while (view === undefined) stores.world.step(Infinity)
     return view
   }
   const miss = (count: number): void => {
