@@ -204,11 +204,14 @@ export class SurfaceProbe {
     pd: readonly string[] = this.#nodes!.pdAddresses,
   ): Promise<void> {
     const common = pd.length === 0 ? [] : ['--pd', pd.join(), '--timeout', `${5 * patienceMs}ms`]
+    // The cluster is encrypted, so a release that has this flag needs it.
+    const consent = [...this.found].some(line => /^cli backup create .*--plaintext/.test(line)) ? ['--plaintext'] : []
     for (const line of lines) {
+      const flags = command === 'backup' && line.startsWith('create ') ? [...common, ...consent] : common
       this.#add(
         shapeOfLines(
           `json ${command} ${line} $`,
-          await this.#output([command, ...this.#fill(line).split(' '), ...common, '--json']),
+          await this.#output([command, ...this.#fill(line).split(' '), ...flags, '--json']),
         ),
       )
     }
