@@ -49,7 +49,7 @@ async function acrossRestore(
   const isRefused = (): Promise<boolean> =>
     call(client).then(
       () => false,
-      (error: Error) => error.name === 'InvalidArgumentError',
+      (error: Error) => error.name === 'KeyspaceReplacedError',
     )
   const early = isRefused()
   await env.advance(checkMs / 2)
