@@ -117,6 +117,7 @@ t.test('etcd watchers', async t => {
     serve: (run: unknown) => run,
     follow: () => Promise.resolve(),
     header: () => ({}),
+    viewOf: () => ({}),
   }
   const serve = watchStreams(access as unknown as EtcdAccess, 64).Watch as (stream: unknown) => Promise<void>
   const createRequest = {
