@@ -40,7 +40,7 @@ t.test('a large prewrite that waits for a lock soon gives up its bytes', async t
   const { env } = cluster
   const [window, bytes, rank] = [new StoreWindow(env), 20 << 20, Rank.normal]
   const lane = window.laneOf(rowOf('KvPrewrite'), { timeoutMs: 60_000, bytes }, env.nowMs)!
-  const request = { bytes, rank, writes: true, waitsForLock: true, limitMs: 60_000, sentAtMs: env.nowMs }
+  const request = { bytes, rank, writes: true, isRaw: true, waitsForLock: true, limitMs: 60_000, sentAtMs: env.nowMs }
   const flight = new Flight(env, { ...request, window, lane, channel: { rttMs: 1 } as RpcChannel })
   t.equal(lane.admits(rank), false)
   await cluster.advance(60)
@@ -78,7 +78,7 @@ async function contendedUpload(): Promise<{ pair: Pair; put: (bytes: number) => 
   }
   const [window, bytes, sentAtMs] = [new StoreWindow(pair.near), 20 << 20, pair.near.clock.monotonicMs()]
   const lane = window.laneOf(rowOf('KvPrewrite'), { timeoutMs: 60_000, bytes }, sentAtMs)!
-  const request = { bytes, rank: Rank.normal, writes: true, waitsForLock: true, limitMs: 60_000, sentAtMs }
+  const request = { bytes, rank: Rank.normal, writes: true, isRaw: true, waitsForLock: true, limitMs: 60_000, sentAtMs }
   put(1e6, new Flight(pair.near, { ...request, window, lane, channel }))
   return { pair, put, arrived, lane }
 }
