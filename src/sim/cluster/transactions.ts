@@ -7,6 +7,7 @@ import { Cf } from '../../engine/api.js'
 import { engineKeyOfVersion, userKey, versionKey } from '../../mvcc/keys.js'
 import { decodeLock, lockInfo } from '../../mvcc/lock.js'
 import { decodeWrite, WriteType } from '../../mvcc/write.js'
+import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
@@ -362,7 +363,8 @@ export class Transactions {
       await pd.dropGcBarrier(owner)
       return isDone
     } catch (error) {
-      if (isTrouble(error)) return false
+      const isTooLate = error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint'
+      if (isTooLate || isTrouble(error)) return false
       throw error
     }
   }
