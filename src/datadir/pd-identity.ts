@@ -5,7 +5,7 @@ import { regionId } from '../common/ids.js'
 import { LogStateKind } from '../engine/api.js'
 import type { LogBatch, RaftLog } from '../engine/api.js'
 import { ClusterState } from '../pd/core/cluster-state.js'
-import { decodeStateRecord, pdRegionId } from '../pd/group/raft-storage.js'
+import { loadStateRecord } from '../pd/group/raft-storage.js'
 import { refuseNewerIdentity, tooNewError } from '../runtime/files/data-version.js'
 import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
 import { StartupError } from '../runtime/process/startup-error.js'
@@ -105,9 +105,9 @@ export class PdIdentityKeeper {
 
 /** Throws if a newer release wrote PD's saved state. It runs before the member writes a record or contacts another member. */
 function refuseNewerPdState(raftLog: RaftLog): void {
-  const bytes = raftLog.state(pdRegionId, LogStateKind.Region)
   try {
-    if (bytes !== undefined && bytes.length > 0) ClusterState.decode(decodeStateRecord(bytes).data)
+    const record = loadStateRecord(raftLog)
+    if (record !== undefined) ClusterState.decode(record.data)
   } catch (error) {
     throw error instanceof NewerFormatError ? tooNewError(error) : error
   }

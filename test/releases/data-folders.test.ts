@@ -10,7 +10,7 @@ import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { connect, startCluster } from '../../src/index.js'
 import type { Cluster } from '../../src/index.js'
-import { decodeStateRecord, encodeStateRecord, pdRegionId } from '../../src/pd/group/raft-storage.js'
+import { encodeStateRecord, loadStateRecord, pdRegionId } from '../../src/pd/group/raft-storage.js'
 import { regionKey } from '../../src/store/apply/state-records.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
@@ -230,10 +230,9 @@ t.test('PD state of a newer format is refused, and no record is written', async 
   const { home, nodes } = await unpacked(t, '290b2f5')
   const dir = join(home, 'pd-1/raft')
   const log = openNativeRaftLog({ dir })
-  const stored = log.state(pdRegionId, LogStateKind.Region)
   const { lastIndex: index, hardState } = log.region(pdRegionId)!
   const confState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
-  const record = stored?.length ? decodeStateRecord(stored) : { index, term: hardState!.term, confState }
+  const record = loadStateRecord(log) ?? { index, term: hardState!.term, confState }
   const batch = log.batch()
   batch.state(pdRegionId, LogStateKind.Region, encodeStateRecord({ ...record, data: Uint8Array.of(200) }))
   await new Promise<void>(resolve => {

@@ -33,8 +33,13 @@ export function encodeStateRecord(record: StateRecord): Uint8Array {
   return writer.bytes(record.data).finish()
 }
 
-/** @throws StorageError('corruption') */
-export function decodeStateRecord(bytes: Uint8Array): StateRecord {
+/**
+ * @returns undefined if no state has been saved yet
+ * @throws StorageError('corruption')
+ */
+export function loadStateRecord(log: RaftLog): StateRecord | undefined {
+  const bytes = log.state(pdRegionId, LogStateKind.Region)
+  if (bytes === undefined || bytes.length === 0) return undefined
   const reader = new ByteReader(bytes, 'PD state record', 'varint')
   reader.version(recordVersion)
   const index = logIndex(reader.uint())
@@ -63,8 +68,7 @@ export class PdRaftStorage implements RaftStorage {
 
   /** Returns undefined if no state has been saved yet, in which case the log is complete. */
   loadRecord(): StateRecord | undefined {
-    const bytes = this.#log.state(pdRegionId, LogStateKind.Region)
-    return bytes === undefined || bytes.length === 0 ? undefined : decodeStateRecord(bytes)
+    return loadStateRecord(this.#log)
   }
 
   initialState(): { hardState: HardState; confState: ConfState } {
