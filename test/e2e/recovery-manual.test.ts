@@ -2,7 +2,7 @@
  * Each row of the recovery table in docs/operate/disasters.md, with the commands that the page gives, ends in a healthy cluster that takes a write.
  * Transactions, a watch and a continuous backup run meanwhile. Under `npm run test:long`, the backup is restored after each row.
  */
-import { chownSync, lstatSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { chownSync, cpSync, lstatSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -110,6 +110,20 @@ t.test("the package's cluster of one PD member and three stores", async t => {
 
   await row(t, cluster, 'a node crashed, and its disk is intact', async () => {
     await cluster.kill('store-1')
+    await cluster.start('store-1')
+  })
+
+  await row(t, cluster, "a store's disk or machine was reverted to a snapshot", async t => {
+    const [data, snapshot, newest] = [cluster.dataDir('store-1'), cluster.dataDir('copy'), cluster.dataDir('newest')]
+    await cluster.stop('store-1')
+    cpSync(data, snapshot, { recursive: true })
+    await cluster.start('store-1')
+    await cluster.stop('store-1')
+    renameSync(data, newest)
+    renameSync(snapshot, data)
+    await t.rejects(cluster.start('store-1'), /this copy is outdated/)
+    await cluster.lose('store-1')
+    renameSync(newest, data)
     await cluster.start('store-1')
   })
 

@@ -205,7 +205,7 @@ export class SurfaceProbe {
   ): Promise<void> {
     const common = pd.length === 0 ? [] : ['--pd', pd.join(), '--timeout', `${5 * patienceMs}ms`]
     // The cluster is encrypted, so a release that has this flag needs it.
-    const consent = [...this.found].some(line => /^cli backup create .*--plaintext/.test(line)) ? ['--plaintext'] : []
+    const consent = this.found.has('cli karst backup create --plaintext') ? ['--plaintext'] : []
     for (const line of lines) {
       const flags = command === 'backup' && line.startsWith('create ') ? [...common, ...consent] : common
       this.#add(
