@@ -4,7 +4,7 @@ import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { SimCluster, threeZones } from './sim-cluster.js'
 import { TxnWorld } from './txn-kit.js'
 
-const rules = [
+export const rules = [
   ['a', 'leader'],
   ['b', 'voter'],
   ['c', 'follower'],

@@ -98,7 +98,7 @@ export class Flight {
     const tookMs = nowMs - sentAtMs
     const serverMs = serverMsOf(report, Math.max(0, tookMs - (channel.rttMs ?? 0)))
     const hasBase = cause !== 'admission' && result.answered && error === undefined
-    const roundMs = hasBase && this.#request.isRaw && !writes ? window.roundMsAfter(serverMs) : 0
+    const roundMs = hasBase && this.#request.isRaw && !writes ? window.roundMsAfter(serverMs, nowMs) : 0
     if (serverMs - roundMs > this.#targetMs / 2) window.onSlow(lane, cause, nowMs)
     if (!writes && window.ignoresReads(lane)) return
     const sample = { ahead: this.#ahead, tookMs, serverMs, hasBase, targetMs: this.#targetMs }

@@ -50,6 +50,7 @@ export class StoreWindow {
   #readsSlowAtMs = -Infinity
   #areOnlyWritesSlow = false
   #roundMs = Infinity
+  #roundAtMs = -Infinity
   #refusal: { readonly reason: string; readonly atMs: number } | undefined
   #inFlight = 0
   #stackAtMs = -Infinity
@@ -85,11 +86,13 @@ export class StoreWindow {
   }
 
   /**
-   * Records a raw read's time in the store. @returns the shortest so far, which stands for the round trip between replicas that each
-   * of them waits for. That wait is no sign of load.
+   * Records a raw read's time in the store. @returns the shortest recent one, which stands for the round trip between replicas that
+   * each of them waits for. That wait is no sign of load.
    */
-  roundMsAfter(serverMs: number): number {
-    return (this.#roundMs = Math.min(this.#roundMs, serverMs))
+  roundMsAfter(serverMs: number, nowMs: number): number {
+    if (serverMs > this.#roundMs && nowMs - this.#roundAtMs < recentMs) return this.#roundMs
+    this.#roundAtMs = nowMs
+    return (this.#roundMs = serverMs)
   }
 
   /** Records what a slow request has waited for. */

@@ -2,9 +2,11 @@
 import type { KarstClient } from '../../../src/client/client.js'
 import type { TransactOptions } from '../../../src/client/txn/txn-options.js'
 import type { GeoPlan } from '../../../src/sim/geography.js'
+import { longMs, rules } from '../../client/geo-kit.js'
 import { burst, closedLoop, countOf, paced, underLoad } from '../../client/load-kit.js'
 import type { Failures } from '../../client/load-kit.js'
 import { threeZones } from '../../client/sim-cluster.js'
+import type { SimCluster } from '../../client/sim-cluster.js'
 import { isLong } from '../../long.js'
 import { each, none } from './load.js'
 import type { Figures, Loads } from './load.js'
@@ -55,6 +57,20 @@ const uploads: Record<string, (client: KarstClient) => Promise<unknown>> = {
 const failing = (...all: Failures[]): Figures => ({ failed: none(all.reduce((sum, one) => sum + countOf(one), 0)) })
 const slowLink = { rttMs: 20, mbitPerSecond: 20 }
 
+async function getsBeside(
+  upload: (typeof uploads)[string],
+  client: KarstClient,
+  cluster: SimCluster,
+): Promise<Figures> {
+  const txn = client.begin()
+  await txn.get('k')
+  const gets = paced(cluster, { count: 200, everyMs: 60 }, at =>
+    at % 2 === 0 ? client.raw.get('k', { timeoutMs: 500 }) : txn.get(`k${at}`, { timeoutMs: 500 }),
+  )
+  await upload(client)
+  return failing(await gets)
+}
+
 export const clusterLoads: Loads = {
   ...each('a burst of', bursts, ({ count, call, ...options }) =>
     underLoad(options, async client => failing(await burst(count, at => call(client, at)))),
@@ -94,16 +110,25 @@ export const clusterLoads: Loads = {
     }),
 
   ...each('with 20 Mbit/s between zones, local gets beside', uploads, upload =>
-    underLoad({ requestMs: 0.02, geo: threeZones(slowLink, slowLink) }, async (client, cluster) => {
-      const txn = client.begin()
-      await txn.get('k')
-      const gets = paced(cluster, { count: 200, everyMs: 60 }, at =>
-        at % 2 === 0 ? client.raw.get('k', { timeoutMs: 500 }) : txn.get(`k${at}`, { timeoutMs: 500 }),
-      )
-      await upload(client)
-      return failing(await gets)
-    }),
+    underLoad({ requestMs: 0.02, geo: threeZones(slowLink, slowLink) }, (client, cluster) =>
+      getsBeside(upload, client, cluster),
+    ),
   ),
+
+  'local gets beside small puts, after the near follower has failed': () =>
+    underLoad(
+      { requestMs: 0.02, geo: threeZones({ ...slowLink, rttMs: longMs }), zone: 'a' },
+      async (client, cluster) => {
+        await client.pd.setPlacement(JSON.stringify([{ group_id: 'pd', rules }]))
+        await cluster.pause(8_000)
+        await client.raw.put('k', 'v')
+        await client.raw.get('k')
+        cluster.killStore(1)
+        await cluster.pause(5_000)
+        await client.raw.put('k', 'v')
+        return await getsBeside(uploads['a burst of small puts']!, client, cluster)
+      },
+    ),
 
   ...each(
     '150 ms away with a limit of 1 s, after light use and an idle minute, 500',
