@@ -11,7 +11,7 @@ const batchBytesMax = 1 << 20
 /**
  * What a member that has not started knows of its cluster: its saved state, with the later entries of its log applied until it has the
  * floor, even those that are not committed. The etcd keys are left as they were saved. Nothing may be served from it.
- * @throws StorageError if the log is unreadable, OutdatedError if it needs a newer build
+ * @throws StorageError if what it reads is damaged, OutdatedError if that needs a newer build
  */
 export function loadStoredState(raftLog: RaftLog): ClusterState {
   const record = loadStateRecord(raftLog)

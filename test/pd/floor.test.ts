@@ -6,7 +6,7 @@ import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { encodeProposal } from '../../src/pd/core/commands.js'
 import type { PdCommand } from '../../src/pd/core/commands.js'
 import type { Setting } from '../../src/pd/core/schedule/tuning.js'
-import { pdRegionId } from '../../src/pd/group/raft-storage.js'
+import { encodeStateRecord, pdRegionId } from '../../src/pd/group/raft-storage.js'
 import { loadStoredState } from '../../src/pd/stored-state.js'
 import { EntryType } from '../../src/raft/types.js'
 import { features, floor } from '../../src/wire/features.js'
@@ -116,6 +116,19 @@ t.test('the stored state of a member includes the entries after its snapshot', a
   group.world.runFor(500)
   group.kill(member)
   t.equal(stored().features, floor)
+})
+
+t.test('a start reads no entry once the saved state has the floor', async t => {
+  const { disk, env } = stopped([]).members[0]!
+  const log = disk.open(env)
+  const state = new ClusterState()
+  state.apply({ kind: 'enableFeatures', features: floor })
+  const confState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
+  const record = encodeStateRecord({ index: logIndex(1), term: term(1), confState, data: state.encode() })
+  t.capture(log, 'state', () => record)
+  const reads = t.capture(log, 'entries', log.entries)
+  t.equal(loadStoredState(log).features, floor)
+  t.same(reads(), [])
 })
 
 t.test('a state of any version decodes as one whose later sections are empty', async t => {
