@@ -33,7 +33,7 @@ const lockTtl = 600_000n
 class Sender {
   constructor(
     readonly c: Cluster,
-    readonly standing: 'tenant' | 'admin',
+    readonly standing: 'tenant' | 'read-only' | 'admin',
   ) {}
 
   async once<N extends Name>(name: N, at: string, request: Omit<Requests[N], 'context'>): Promise<RpcResult<N>> {
@@ -391,45 +391,48 @@ t.test("a floor is above the snapshots that have been read, and below a correct 
   }),
 )
 
-t.test("a read-only tenant cannot choose the commit timestamp of another client's transaction", t =>
-  withGrant(t, 'read-only', 1, async scene => {
-    const { c, log, tenant, admin, now } = scene
-    await split(scene, 'm')
-    const [startTs, asyncTs] = [await now(), await now()]
-    for (const name of ['a', 'x', 'y']) await admin.prewrite(name, startTs, { primary: key('a') })
-    const early = await now()
-    await log.catchUp(c)
-    const expectRefusals = async (names: readonly string[]): Promise<void> => {
-      for (const name of names) {
-        t.match(await tenant.commit(name, startTs, early), refused)
-        for (const isLite of [true, false]) t.match(await tenant.resolve(name, startTs, early, isLite), refused)
+for (const standing of ['tenant', 'read-only'] as const)
+  t.test(`${standing}: a reader cannot choose the commit timestamp of another client's transaction`, t =>
+    withGrant(t, 'read-only', 1, async scene => {
+      const { c, log, admin, now } = scene
+      const reader = new Sender(c, standing)
+      await split(scene, 'm')
+      const [startTs, asyncTs] = [await now(), await now()]
+      for (const name of ['a', 'x', 'y']) await admin.prewrite(name, startTs, { primary: key('a') })
+      const early = await now()
+      await log.catchUp(c)
+      const expectRefusals = async (names: readonly string[]): Promise<void> => {
+        for (const name of names) {
+          // The role has no right to send a commit.
+          if (standing === 'tenant') t.match(await reader.commit(name, startTs, early), refused)
+          for (const isLite of [true, false]) t.match(await reader.resolve(name, startTs, early, isLite), refused)
+        }
       }
-    }
-    await expectRefusals(['a', 'x'])
-    let commitTs = await now()
-    while ((await admin.commit('a', startTs, commitTs)).errors.length > 0) commitTs = await now()
-    await expectRefusals(['x'])
-    t.match(await tenant.resolve('x', startTs, commitTs, true), succeeded)
-    t.match(await tenant.resolve('y', startTs, commitTs, false), succeeded)
+      await expectRefusals(['a', 'x'])
+      let commitTs = await now()
+      while ((await admin.commit('a', startTs, commitTs)).errors.length > 0) commitTs = await now()
+      await expectRefusals(['x'])
+      t.match(await reader.resolve('x', startTs, commitTs, true), succeeded)
+      t.match(await reader.resolve('y', startTs, commitTs, false), succeeded)
 
-    await c.sleep(1_000)
-    const { minCommitTs } = await admin.prewrite('b', asyncTs, { secondaries: [] })
-    await c.sleep(2_000)
-    const wanted = await now()
-    const watch = {
-      start: engineKey('a', 'x'),
-      end: engineKey('m', 'x'),
-      after: commitTs,
-      afterKey: emptyBytes,
-      waitMs: 3_000,
-    }
-    t.ok(
-      (await tenant.send('KvWatch', 'a', { ...watch, wanted, bounds: [asyncTs, wanted] })).next < minCommitTs,
-      'a false bound',
-    )
-    await admin.commit('b', asyncTs, minCommitTs)
-  }),
-)
+      await c.sleep(1_000)
+      const { minCommitTs } = await admin.prewrite('b', asyncTs, { secondaries: [] })
+      await c.sleep(2_000)
+      const wanted = await now()
+      const watch = {
+        start: engineKey('a', 'x'),
+        end: engineKey('m', 'x'),
+        after: commitTs,
+        afterKey: emptyBytes,
+        waitMs: 3_000,
+      }
+      t.ok(
+        (await reader.send('KvWatch', 'a', { ...watch, wanted, bounds: [asyncTs, wanted] })).next < minCommitTs,
+        'a false bound',
+      )
+      await admin.commit('b', asyncTs, minCommitTs)
+    }),
+  )
 
 t.test('a tenant cannot prolong its hold on the checkpoint with further locks', t =>
   withGrant(t, 'read-write', 1, async ({ c, tenant, admin, now }) => {

@@ -24,7 +24,7 @@ export interface ResolveLockRequest {
   readonly locks: readonly ResolvedLock[]
   /** True if the client named the keys, and every one must be resolved. Otherwise a scan found them, and some may be gone by now. */
   readonly isLite: boolean
-  /** For a tenant: the `txnNameOf` of the transactions whose commit the store has confirmed. Any other commit fails with `Locked`. */
+  /** For an untrusted client: the `txnNameOf` of each transaction whose commit is confirmed. Any other commit fails with `Locked`. */
   readonly confirmed?: ReadonlySet<string> | undefined
 }
 

@@ -107,10 +107,10 @@ export function resolvedTsHandlers({ timestamps, delayed, hub, safe, subscriptio
       // Stop delaying commits while the region is watched, because any lock holds back its resolved timestamp.
       delayed.suspend(request.context.regionId, Math.min(request.waitMs, pollWaitMsMax) + nextPollMs)
       if ((request.bounds?.length ?? 0) === 0) return hub.watch(request, respond)
-      // A false bound would make every stream of the region pass a commit, so the store finds a tenant's bounds itself.
-      const isTenant = rpc.identity?.standing === 'tenant'
-      subscriptions.checkLocks(request.context.regionId, isTenant ? 'all' : 'guarded')
-      hub.watch(isTenant ? { ...request, bounds: [] } : request, respond)
+      // A false bound would make every stream of the region pass a commit, so the store takes none from a tenant or a read-only client.
+      const isTrusted = rpc.identity?.role !== 'read-only'
+      subscriptions.checkLocks(request.context.regionId, isTrusted ? 'guarded' : 'all')
+      hub.watch(isTrusted ? request : { ...request, bounds: [] }, respond)
     },
     TellSafeTs: (request, respond, rpc) => {
       timestamps.observe(request.closedTs)

@@ -17,10 +17,10 @@ import { ofWaiter } from './command-runner.js'
 import type { CommandRunner } from './command-runner.js'
 import { reply, replyErrors } from './responses.js'
 import type { Done, Respond, RespondErrors } from './responses.js'
-import { resolveForTenant } from './tenant-resolves.js'
-import type { TenantResolvePorts } from './tenant-resolves.js'
+import { resolveConfirmed } from './confirmed-resolves.js'
+import type { ConfirmedResolvePorts } from './confirmed-resolves.js'
 
-export interface ResolveRequestPorts extends TenantResolvePorts {
+export interface ResolveRequestPorts extends ConfirmedResolvePorts {
   readonly env: Env
   readonly reads: TxnReads
   readonly locks: LockRequests
@@ -34,7 +34,7 @@ export class ResolveRequests {
   readonly #reads: TxnReads
   readonly #locks: LockRequests
   readonly #retries: CommitRetries
-  readonly #forTenants: TenantResolvePorts
+  readonly #forConfirming: ConfirmedResolvePorts
 
   constructor(ports: ResolveRequestPorts) {
     this.#env = ports.env
@@ -42,7 +42,7 @@ export class ResolveRequests {
     this.#reads = ports.reads
     this.#locks = ports.locks
     this.#retries = ports.retries
-    this.#forTenants = ports
+    this.#forConfirming = ports
   }
 
   heartBeat(request: Requests['KvTxnHeartBeat'], respond: Respond<'KvTxnHeartBeat'>, rpc: RpcHandlerContext): void {
@@ -129,10 +129,10 @@ export class ResolveRequests {
   resolveLock(request: Requests['KvResolveLock'], respond: Respond<'KvResolveLock'>, rpc: RpcHandlerContext): void {
     const { context, fates, keys } = request
     if (fates.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request names no transaction' }))
-    const confirmed = rpc.identity?.standing === 'tenant' ? new Set<string>() : undefined
+    const confirmed = rpc.identity?.role === 'read-only' ? new Set<string>() : undefined
     const run = (locks: readonly ResolvedLock[], done: Done<undefined>): void => {
       const command = { context, locks, isLite: keys.length > 0 }
-      if (confirmed !== undefined) return resolveForTenant(this.#forTenants, command, confirmed, rpc, done)
+      if (confirmed !== undefined) return resolveConfirmed(this.#forConfirming, command, confirmed, rpc, done)
       const lockedKeys = locks.map(({ key }) => key)
       this.#commands.run(resolveLock, command, lockedKeys, rpc, done, true, undefined, ofWaiter)
     }

@@ -1,7 +1,7 @@
 /**
- * Commits locks for a tenant's ResolveLock only at the timestamp that their primary key shows.
+ * Commits locks for the ResolveLock of a tenant or a read-only certificate only at the timestamp that their primary key shows.
  *
- * Even a read-only tenant must resolve the locks that it meets, and the request carries an outcome that the client claims to have found.
+ * Even a read-only client must resolve the locks that it meets, and the request carries an outcome that the client claims to have found.
  * With a false one it could commit a part of another client's transaction, or commit below a resolved timestamp. So the store repeats the
  * status check. That costs a request per transaction, on a path that only slow, large and abandoned transactions take.
  */
@@ -19,7 +19,7 @@ import { ofWaiter } from './command-runner.js'
 import type { CommandRunner } from './command-runner.js'
 import type { Done } from './responses.js'
 
-export interface TenantResolvePorts {
+export interface ConfirmedResolvePorts {
   readonly commands: CommandRunner
   readonly timestamps: Timestamps
   readonly checks: TxnChecks
@@ -32,8 +32,8 @@ const unknown = err<ServerError>({
 })
 
 /** @param confirmed  shared by the pages of one request, and extended here */
-export function resolveForTenant(
-  { commands, timestamps, checks }: TenantResolvePorts,
+export function resolveConfirmed(
+  { commands, timestamps, checks }: ConfirmedResolvePorts,
   request: ResolveLockRequest & { readonly context: RequestContext },
   confirmed: Set<string>,
   rpc: RpcHandlerContext,
