@@ -1,8 +1,6 @@
-import { emptyBytes } from '../common/encoding/bytes.js'
-import type { Region } from '../common/cluster/region.js'
 import { tsZero } from '../common/keys/ts-codec.js'
-import type { EngineCalls, RaftLog, TableReads } from '../engine/api.js'
-import type { PeerInfo, StoreStats } from '../wire/messages.js'
+import type { EngineCalls, TableReads } from '../engine/api.js'
+import type { StoreStats } from '../wire/messages.js'
 import type { ApplyPump } from './apply/apply-pump.js'
 import type { ApplyWatch } from './health/apply-watch.js'
 import type { CheckSchedule } from './health/check-schedule.js'
@@ -189,33 +187,6 @@ export function storeStats(
     heldBy: undefined,
     load: storeLoad(shared),
     unstableStoreIds: shared.neighbours.unstable,
-  }
-}
-
-export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
-  const { node, state } = peer
-  const emptyRegion: Region = {
-    regionId: peer.regionId,
-    startKey: emptyBytes,
-    endKey: emptyBytes,
-    epoch: { confVer: 0, version: 0 },
-    peers: [],
-  }
-  const known = log.region(peer.regionId)
-  // A merge catches its source up by writing to the log directly, so the raft node's indexes are out of date.
-  const stored = peer.isClaimed ? known : undefined
-  const committed = Math.max(node.committed, stored?.hardState?.commit ?? 0)
-  return {
-    region: peer.region ?? emptyRegion,
-    peerId: peer.peerId,
-    role: node.role,
-    leaderId: node.lead,
-    term: node.term,
-    committed,
-    applied: state?.visibleIndex ?? 0,
-    firstIndex: (known?.truncatedIndex ?? 0) + 1,
-    lastIndex: Math.max(node.lastIndex, stored?.lastIndex ?? 0),
-    leaseValid: peer.canReadLocally(),
   }
 }
 

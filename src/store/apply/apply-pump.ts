@@ -9,7 +9,6 @@ import type { Applied, ApplyWork, ReplicaState } from './applier.js'
 import { storeLimits } from '../config.js'
 import { EntryKind } from './entry.js'
 import { isIngest } from '../ingest/ingest-entry.js'
-import { busy } from '../ingest/limits.js'
 import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import { epochNotMatch } from '../requests.js'
@@ -37,6 +36,11 @@ type Shared = Pick<
 >
 
 const staleCommand: ServerError = { kind: 'StaleCommand' }
+const versionsRestored: ServerError = {
+  kind: 'ServerIsBusy',
+  reason: 'old versions were restored during the read',
+  backoffMs: 20,
+}
 
 /** The outcome of a merge entry that took effect. */
 export type AppliedMerge = Extract<Applied, { kind: 'frozen' | 'thawed' | 'grown' }>
@@ -242,8 +246,7 @@ export class ApplyPump {
     const { applier, pins, safePoint } = this.#shared
     const { startKey: start, endKey: end } = peer.state!.region
     applier.whenVisible(() => {
-      if (fromTs <= safePoint.ts)
-        pins.end({ start, end, fromTs }, busy('old versions were restored during the read', 20))
+      if (fromTs <= safePoint.ts) pins.end({ start, end, fromTs }, versionsRestored)
     })
   }
 

@@ -1,15 +1,27 @@
-import type { ServerError } from '../../common/errors.js'
-import type { RegionId } from '../../common/ids.js'
+import type { ServerError, StorageError } from '../../common/errors.js'
+import type { RegionId, Ts } from '../../common/ids.js'
 import type { RequestRange } from '../../common/keys/request-range.js'
 import type { Result } from '../../common/result.js'
 import type { BackupFile, WriteBatches, WrittenRows } from '../../meta/files/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../meta/files/tikv-file.js'
-import type { Cf, StagedFile } from '../../engine/api.js'
+import type { Cf, Row, StagedFile } from '../../engine/api.js'
 import type { RpcHandlers } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { Visit, WalkDone } from './key-walk.js'
 
 export type Done<T> = (result: Result<T, ServerError>) => void
+
+/** A row that the engine already has for a key of a staged file. */
+export interface ExistingRow extends Row {
+  readonly file: StagedFile
+  /** The key without a timestamp. All rows of one key in one file share this array. */
+  readonly engineKey: Uint8Array
+  /** The key's oldest commit timestamp in the file, or in a file of long values alone its oldest start timestamp. */
+  readonly ingestedTs: Ts
+}
+
+/** Receives the next rows, of which there is at least one. The walk is abandoned unless `next` is called. */
+export type Visit = (rows: readonly ExistingRow[], next: () => void) => void
+export type WalkDone = (error: StorageError | undefined) => void
 
 /** The region that a file is meant for, and the version of its epoch. */
 export interface FileTarget {

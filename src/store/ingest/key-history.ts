@@ -21,9 +21,10 @@ import { Cf } from '../../engine/api.js'
 import type { StagedFile } from '../../engine/api.js'
 import { BatchWriter, readBatch } from '../../engine/batch-writer.js'
 import type { VersionedRows } from '../api.js'
+import type { ExistingRow, WalkDone } from './api.js'
 import type { KeyHistory } from './ingest-entry.js'
 import { tsOf, walkKeys } from './key-walk.js'
-import type { ExistingRow, WalkDone, WalkPorts } from './key-walk.js'
+import type { WalkPorts } from './key-walk.js'
 import { busy, ingestLimits, invalid } from './limits.js'
 
 interface ExaminePorts extends WalkPorts {

@@ -7,8 +7,9 @@ import { readTs, tsBytes, tsZero } from '../../common/keys/ts-codec.js'
 import { ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
-import type { Engine, Row, ScanPage, StagedFile } from '../../engine/api.js'
+import type { Engine, ScanPage, StagedFile } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
+import type { ExistingRow, Visit, WalkDone } from './api.js'
 import { ingestLimits } from './limits.js'
 
 export interface WalkPorts {
@@ -16,19 +17,6 @@ export interface WalkPorts {
   guarded(run: () => void): void
   later(delayMs: number, run: () => void): void
 }
-
-/** A row that the engine already has for a key of a staged file. */
-export interface ExistingRow extends Row {
-  readonly file: StagedFile
-  /** The key without a timestamp. All rows of one key in one file share this array. */
-  readonly engineKey: Uint8Array
-  /** The key's oldest commit timestamp in the file, or in a file of long values alone its oldest start timestamp. */
-  readonly ingestedTs: Ts
-}
-
-/** Receives the next rows, of which there is at least one. The walk is abandoned unless `next` is called. */
-export type Visit = (rows: readonly ExistingRow[], next: () => void) => void
-export type WalkDone = (error: StorageError | undefined) => void
 
 /**
  * Visits what CF write or CF lock has for the transactional keys of staged files: file by file, and in key order within a file. It seeks

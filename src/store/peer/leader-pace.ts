@@ -3,12 +3,12 @@ import type { Ticks } from '../../raft/ticks.js'
 import type { VoteGuard } from '../../raft/vote-guard.js'
 import { busyPercentMin } from '../../wire/schedule-messages.js'
 import { storeLimits } from '../config.js'
-import type { BusyWatch } from '../health/busy-watch.js'
 
 export interface PaceContext {
   readonly voteGuard: VoteGuard
   readonly ticks: Ticks
-  readonly busy: Pick<BusyWatch, 'percent'>
+  /** The event loop's utilization; see BusyWatch. */
+  readonly busy: { readonly percent: number | undefined }
 }
 
 /** Decides from a leader's recent reads and writes how often it sends heartbeats, and whether it renews its lease in advance. */

@@ -1,8 +1,13 @@
 import { assert } from '../../common/assert.js'
-import { logIndex } from '../../common/ids.js'
-import type { LogIndex, RegionId, Term } from '../../common/ids.js'
-import type { RaftLog } from '../../engine/api.js'
-import type { Entry, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
+import { logIndex, term } from '../../common/ids.js'
+import type { LogIndex, PeerId, RegionId, Term } from '../../common/ids.js'
+import type { Region } from '../../common/cluster/region.js'
+import { LogStateKind } from '../../engine/api.js'
+import type { LogBatch, RaftLog } from '../../engine/api.js'
+import type { Entry, HardState, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
+import { initialApplied } from '../apply/applier.js'
+import { encodeLogRecord } from '../apply/state-records.js'
+import { initialLog } from '../config.js'
 
 type InitialState = ReturnType<RaftStorage['initialState']>
 
@@ -51,4 +56,33 @@ export class PeerStorage implements RaftStorage {
   snapshot(requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable' {
     return this.makeSnapshot(requestIndex, to)
   }
+}
+
+/**
+ * Creates the log of a new region at `initialLog`, unless it has one. After a crash the split that created the region is
+ * replayed, and the region's own log already holds what it has done since.
+ */
+export function initialHardState(log: RaftLog, batch: LogBatch, region: Region, self: PeerId): HardState {
+  const { regionId } = region
+  const known = log.region(regionId)
+  batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'created', peerId: self }))
+  if (known?.hardState !== undefined && known.lastIndex >= initialLog.index) return known.hardState
+  const voted = known?.hardState
+  const isLater = voted !== undefined && voted.term >= initialLog.term
+  const hardState: HardState = {
+    term: term(isLater ? voted.term : initialLog.term),
+    vote: isLater ? voted.vote : (0 as PeerId),
+    commit: logIndex(initialLog.index),
+  }
+  batch.reset(regionId, initialApplied.index, initialApplied.term)
+  batch.hardState(regionId, hardState)
+  return hardState
+}
+
+/**
+ * Whether a split has created this region's peer here, and its log is still complete. A replay of that split must then recreate the
+ * peer even if it has a tombstone, because its log may hold further splits. It is destroyed again after the replay.
+ */
+export function hasLogSinceSplit(log: RaftLog, id: RegionId): boolean {
+  return log.region(id)?.truncatedIndex === initialApplied.index
 }

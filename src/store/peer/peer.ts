@@ -25,7 +25,6 @@ import { confStateOf, endsVoteOf, membersEntry, votersKept } from '../membership
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
 import { damagedRowsIn, withDamagedRows } from './heartbeat-signals.js'
-import type { LeaderChoice } from './leader-choice.js'
 import { LeaderPace, type PaceContext } from './leader-pace.js'
 import { LogProgress } from './log-progress.js'
 import { rememberNonMember } from './non-members.js'
@@ -36,7 +35,6 @@ import type { EntryLimits, AdminDone } from './proposals.js'
 import type { RegionLoad } from '../split/region-load.js'
 import { Removals } from '../membership/removals.js'
 import type { DestroyedPeer } from '../apply/state-records.js'
-import type { CompactionBacklog } from '../write/compaction-backlog.js'
 import type { QueuedWrite, WriteLedger } from '../write/write-ledger.js'
 import { failWrites, withoutStale } from '../write/stale-writes.js'
 import type { WriteWatch } from '../write/write-watch.js'
@@ -62,11 +60,12 @@ export interface PeerContext extends PaceContext {
   readonly env: Env
   readonly log: RaftLog
   readonly ledger: WriteLedger
-  readonly backlog: CompactionBacklog<Peer>
+  /** Delays proposals while compaction is behind; see CompactionBacklog. */
+  readonly backlog: { delays(peer: Peer): boolean; isWaiting(peer: Peer): boolean; onProposed(bytes: number): void }
   readonly config: StoreConfig
   readonly entryLimits: EntryLimits
   readonly ttlClock: TtlClock
-  readonly leaderChoice: LeaderChoice
+  readonly leaderChoice: { roundTripTicks(peer: Peer): number; yields(peer: Peer): boolean }
   readonly horizons: HorizonSource
   readonly catchUpOf: (peer: Peer) => CatchUpPace
   /** Called when enough was written to the region that its size should be checked. */

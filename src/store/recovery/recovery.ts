@@ -11,18 +11,19 @@ import type { Region } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
-import type { Engine, LogBatch, RaftLog } from '../../engine/api.js'
+import type { Engine, LogBatch } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { Entry, HardState } from '../../raft/types.js'
+import type { Entry } from '../../raft/types.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
 import type { ReplicaState } from '../apply/applier.js'
-import { initialLog, storeLimits } from '../config.js'
+import { storeLimits } from '../config.js'
 import { takesIngest } from '../ingest/ingest-entry.js'
 import { decodeCommitMerge, decodeMergeFacts, mergedInto } from '../merge/merge-records.js'
 import type { CommitMerge, MergeFacts } from '../merge/merge-records.js'
 import { takes } from '../merge/merge-rules.js'
 import { freshHardState } from '../peer/peer.js'
 import type { PeerStart } from '../peer/peer.js'
+import { hasLogSinceSplit, initialHardState } from '../peer/peer-storage.js'
 import type { StoreShared } from '../shared.js'
 import {
   applyKey,
@@ -65,35 +66,6 @@ export interface Recovered {
 
 /** A record in a newer release's format is not damage: it aborts startup. Treating it as damage would delete its replica. */
 const isDamage = (error: unknown): boolean => isUnreadable(error) && !(error instanceof NewerFormatError)
-
-/**
- * Creates the log of a new region at `initialLog`, unless it has one. After a crash the split that created the region is
- * replayed, and the region's own log already holds what it has done since.
- */
-export function initialHardState(log: RaftLog, batch: LogBatch, region: Region, self: PeerId): HardState {
-  const { regionId } = region
-  const known = log.region(regionId)
-  batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'created', peerId: self }))
-  if (known?.hardState !== undefined && known.lastIndex >= initialLog.index) return known.hardState
-  const voted = known?.hardState
-  const isLater = voted !== undefined && voted.term >= initialLog.term
-  const hardState: HardState = {
-    term: term(isLater ? voted.term : initialLog.term),
-    vote: isLater ? voted.vote : (0 as PeerId),
-    commit: logIndex(initialLog.index),
-  }
-  batch.reset(regionId, initialApplied.index, initialApplied.term)
-  batch.hardState(regionId, hardState)
-  return hardState
-}
-
-/**
- * Whether a split has created this region's peer here, and its log is still complete. A replay of that split must then recreate the
- * peer even if it has a tombstone, because its log may hold further splits. It is destroyed again after the replay.
- */
-export function hasLogSinceSplit(log: RaftLog, id: RegionId): boolean {
-  return log.region(id)?.truncatedIndex === initialApplied.index
-}
 
 /**
  * Makes the state of a cluster's first region durable in the engine; call it before `writeFirstRegion`. The log describes that region
