@@ -1,76 +1,19 @@
+import type { RegionId } from '../common/ids.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import type { EngineCalls, TableReads } from '../engine/api.js'
 import type { StoreStats } from '../wire/messages.js'
-import type { ApplyPump } from './apply/apply-pump.js'
-import type { ApplyWatch } from './health/apply-watch.js'
-import type { CheckSchedule } from './health/check-schedule.js'
-import type { DiskWatch } from './health/disk-watch.js'
-import type { ExpirySweeper } from './gc/expiry-sweeper.js'
-import type { KeptEntries } from './gc/kept-entries.js'
-import type { CatchUp } from './peer/catch-up.js'
-import type { Ingests } from './ingest/ingests.js'
-import type { Lifecycle } from './membership/lifecycle.js'
 import { storeLoad } from './heartbeat/load-report.js'
+import type { StoreParts } from './parts.js'
 import type { Peer } from './peer/peer.js'
-import type { Quarantine } from './health/quarantine.js'
-import type { StoreShared } from './shared.js'
-import type { SnapshotReceiver } from './snapshot/snapshot-receiver.js'
-import type { SnapshotSender } from './snapshot/snapshot-sender.js'
-import type { VersionCollector } from './gc/version-collector.js'
-import type { WritePressure } from './write/write-pressure.js'
 
-type Shared = Pick<
-  StoreShared,
-  | 'activeLeaders'
-  | 'applier'
-  | 'applyLatency'
-  | 'backlog'
-  | 'busy'
-  | 'config'
-  | 'counters'
-  | 'deps'
-  | 'elections'
-  | 'engine'
-  | 'env'
-  | 'group'
-  | 'isStopping'
-  | 'ledger'
-  | 'log'
-  | 'neighbours'
-  | 'peers'
-  | 'pins'
-  | 'snapshotTimes'
-  | 'startupReads'
-  | 'syncLatency'
-  | 'traffic'
->
-
-/** The components of a store that report metrics. */
-export interface CountedParts {
-  readonly shared: Shared
-  readonly turn: { readonly pump: ApplyPump }
-  readonly ingests: Ingests
-  readonly kept: KeptEntries
-  readonly catchUp: CatchUp
-  readonly lifecycle: Lifecycle
-  readonly quarantine: Quarantine
-  readonly applyWatch: ApplyWatch
-  readonly sweeper: ExpirySweeper | undefined
-  readonly versions: VersionCollector | undefined
-  readonly disk: DiskWatch
-  readonly checks: { readonly schedule: CheckSchedule }
-  readonly snapshots: { readonly sender: SnapshotSender; readonly receiver: SnapshotReceiver }
-  readonly pressure: WritePressure
-}
-
-function countOf(peers: StoreShared['peers'], isCounted: (peer: Peer) => boolean): number {
+function countOf(peers: ReadonlyMap<RegionId, Peer>, isCounted: (peer: Peer) => boolean): number {
   let count = 0
   for (const peer of peers.values()) if (isCounted(peer)) count++
   return count
 }
 
 /** The store's counters and gauges for /metrics. */
-export function storeMetrics(parts: CountedParts): Readonly<Record<string, number>> {
+export function storeMetrics(parts: StoreParts): Readonly<Record<string, number>> {
   const { shared, lifecycle, quarantine, sweeper, versions, disk, pressure } = parts
   const { pump } = parts.turn
   const { sender, receiver } = parts.snapshots
@@ -163,22 +106,20 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
 }
 
 /** The statistics for a store heartbeat to PD. */
-export function storeStats(
-  shared: Shared,
-  disk: DiskWatch,
-  now: { readonly isBusy: boolean; readonly receiving: number; readonly sending: number },
-): StoreStats {
+export function storeStats(parts: StoreParts): StoreStats {
+  const { shared, disk, snapshots } = parts
   const { peers, engine, log, deps, env, config } = shared
+  if (disk.space.capacityBytes === 0) disk.update(deps.diskSpace?.())
   return {
     storeId: deps.storeId,
     ...disk.reported,
     usedBytes: engine.stats().diskBytes + log.space.diskBytes,
     regionCount: peers.size,
     leaderCount: countOf(peers, peer => peer.isLeader),
-    isBusy: now.isBusy,
+    isBusy: parts.writes.isBusy,
     isDiskFull: disk.isFull,
-    snapshotsReceiving: now.receiving,
-    snapshotsSending: now.sending,
+    snapshotsReceiving: snapshots.receiver.count,
+    snapshotsSending: snapshots.sender.count,
     wallMs: env.clock.wallMs(),
     regionHeartbeatMs: config.regionHeartbeatMs,
     regionSplitBytes: config.regionSplitBytes,
@@ -187,6 +128,10 @@ export function storeStats(
     heldBy: undefined,
     load: storeLoad(shared),
     unstableStoreIds: shared.neighbours.unstable,
+    ...parts.applyWatch.stats(),
+    inconsistentReplicas: parts.checks.schedule.inconsistentReplicas,
+    keptLog: { ...parts.kept.usage, behind: parts.needs.behind() },
+    conditions: shared.conditions.reported,
   }
 }
 

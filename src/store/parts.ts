@@ -3,9 +3,11 @@ import { knobValues } from '../common/knobs.js'
 import type { RequestContext } from '../wire/messages.js'
 import type { RegionView, StoreDependencies } from './api.js'
 import { ContainedReader } from './contained-callbacks.js'
+import { ClearedRanges } from './gc/cleared-ranges.js'
 import { ExpirySweeper } from './gc/expiry-sweeper.js'
 import { KeptEntries } from './gc/kept-entries.js'
 import { LogNeeds } from './gc/log-needs.js'
+import { Reclaimer } from './gc/reclaimer.js'
 import { VersionCollector } from './gc/version-collector.js'
 import { ApplyWatch } from './health/apply-watch.js'
 import { CheckPoints } from './health/check-points.js'
@@ -32,6 +34,7 @@ import { UnsafeRecovery } from './recovery/unsafe-recovery.js'
 import { StoreShared } from './shared.js'
 import { createSnapshots } from './snapshot/snapshots.js'
 import type { Snapshots } from './snapshot/snapshots.js'
+import { LeaderSizes } from './split/leader-sizes.js'
 import { LoadSplits } from './split/load-splits.js'
 import { SplitChecker } from './split/split-checker.js'
 import { Splits } from './split/splits.js'
@@ -48,6 +51,8 @@ export class StoreParts {
   readonly shared: StoreShared
   readonly context: PeerContext
   readonly turn: Turn
+  readonly reclaimer: Reclaimer
+  readonly clearedRanges: ClearedRanges
   readonly pressure: WritePressure
   readonly disk: DiskWatch
   readonly needs: LogNeeds
@@ -78,12 +83,15 @@ export class StoreParts {
   constructor(deps: StoreDependencies) {
     const markDirty = (peer: Peer): void => this.turn.markDirty(peer)
     const changed = (peer: Peer): void => this.heartbeats.changed(peer)
-    const shared = (this.shared = new StoreShared(
-      deps,
-      (child, isReplay) => this.lifecycle.childAction(child, isReplay),
-      markDirty,
-      () => this.writes.isBusy,
-    ))
+    const shared = (this.shared = new StoreShared(deps, {
+      childAction: (child, isReplay) => this.lifecycle.childAction(child, isReplay),
+      onClearing: range => this.clearedRanges.onClearing(range),
+      resume: markDirty,
+      isOverloaded: () => this.writes.isBusy,
+    }))
+    this.reclaimer = new Reclaimer(shared)
+    this.clearedRanges = new ClearedRanges(shared)
+    const sizes = new LeaderSizes(shared)
     this.pressure = new WritePressure(deps.config)
     const context = (this.context = this.#peerContext())
     const turn = (this.turn = new Turn(shared, this.#turnEvents()))
@@ -94,7 +102,7 @@ export class StoreParts {
     this.catchUp = new CatchUp(shared, { markDirty, onPendingChanged: changed })
     this.applyWatch = new ApplyWatch(shared)
     const splits = (this.splits = new Splits(shared, turn))
-    this.splitChecker = new SplitChecker(shared, splits)
+    this.splitChecker = new SplitChecker(shared, splits, sizes)
     const loads = (this.loads = new LoadSplits(shared, splits))
     const leases = (this.leases = new StoreLeases(shared, markDirty))
     const handOver = (this.handOver = new HandOver(shared, turn))
@@ -102,7 +110,7 @@ export class StoreParts {
     const lifecycle = (this.lifecycle = new Lifecycle(shared, context, turn, changed))
     const merges = (this.merges = new Merges({ shared, turn, lifecycle, handOver, changed }))
     const operators = new Operators(shared, { turn, splits, loads, handOver, merges, changed })
-    const heartbeats = (this.heartbeats = new RegionHeartbeats(shared, {
+    const heartbeats = (this.heartbeats = new RegionHeartbeats(shared, sizes, {
       snapshotBytesTo: (peer, to) => this.snapshots.sender.bytesSentTo(peer, to.peerId),
       onOperator: operator => operators.carryOut(operator),
     }))
@@ -127,6 +135,7 @@ export class StoreParts {
       disk,
       quarantine,
       step: (peer, envelope) => this.router.step(peer, envelope),
+      isDropping: range => this.clearedRanges.isDropping(range),
       onInstalled: peer => this.#onInstalled(peer),
     })
     const ingests = (this.ingests = new Ingests({
@@ -184,6 +193,7 @@ export class StoreParts {
         this.splitChecker.note(peer)
         this.shared.observers.leading(peer)
       },
+      onWritten: (peer, data) => this.reclaimer.onApplied(peer, data),
       onSplit: (peer, { regions, ingests }) => {
         this.lifecycle.onSplit(peer, regions, ingests)
         for (const { regionId } of regions) {

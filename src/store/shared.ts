@@ -29,11 +29,8 @@ import { LatencyWatch } from './health/latency-watch.js'
 import { Horizons } from './liveness/horizons.js'
 import { Observers } from './observers.js'
 import { Pins } from './read/pins.js'
-import { ClearedRanges } from './gc/cleared-ranges.js'
-import { Reclaimer } from './gc/reclaimer.js'
 import { RegionTable } from './region-table.js'
 import { SafePoint } from './gc/safe-point.js'
-import { LeaderSizes } from './split/leader-sizes.js'
 import { Timetable } from './peer/timetable.js'
 import type { Lateness } from './peer/timetable.js'
 import { CompactionBacklog } from './write/compaction-backlog.js'
@@ -97,6 +94,13 @@ export interface IngestHooks {
   whenIdle(run: () => void): void
 }
 
+/** The calls from the shared state up to components of higher layers. None may run during construction. */
+export interface StoreHooks extends Required<Pick<ApplierPorts, 'childAction' | 'onClearing'>> {
+  /** Schedules a turn for a peer whose writes were delayed. */
+  readonly resume: (peer: Peer) => void
+  readonly isOverloaded: () => boolean
+}
+
 /** Runs a read for background work, and reports a failure like that of a client's read. @returns undefined if it failed */
 export function readOf<T>(shared: Pick<StoreShared, 'onReadFailed'>, regionId: RegionId, read: () => T): T | undefined {
   try {
@@ -142,9 +146,6 @@ export class StoreShared {
   readonly pins: Pins
   readonly safePoint: SafePoint
   readonly applier: Applier
-  readonly reclaimer: Reclaimer
-  readonly sizes: LeaderSizes
-  readonly clearedRanges: ClearedRanges = new ClearedRanges(this)
   readonly backlog: CompactionBacklog<Peer>
   readonly group: GroupCommit<Peer>
   readonly counters: StoreCounters = {
@@ -213,10 +214,9 @@ export class StoreShared {
 
   constructor(
     readonly deps: StoreDependencies,
-    childAction: ApplierPorts['childAction'],
-    resume: (peer: Peer) => void,
-    isOverloaded: () => boolean,
+    hooks: StoreHooks,
   ) {
+    const { childAction, onClearing, resume, isOverloaded } = hooks
     this.env = deps.env
     this.config = deps.config
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
@@ -244,8 +244,6 @@ export class StoreShared {
     })
     this.table = new RegionTable(deps.env.knobs)
     this.pins = new Pins(this)
-    this.reclaimer = new Reclaimer(this)
-    this.sizes = new LeaderSizes(this)
     this.backlog = new CompactionBacklog({
       clock: deps.env.clock,
       config: deps.config,
@@ -274,9 +272,7 @@ export class StoreShared {
       guarded: run => {
         this.guarded(run)
       },
-      onClearing: range => {
-        this.clearedRanges.onClearing(range)
-      },
+      onClearing,
     })
   }
 

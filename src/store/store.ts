@@ -65,10 +65,8 @@ class Store implements StoreApi {
     this.checks = parts.checks
     this.ingests = parts.ingests
     this.unsafeRecovery = parts.unsafeRecovery
-    const { sender, receiver, handlers } = parts.snapshots
-    this.snapshots = handlers
-    const polled = [sender, receiver, parts.ingests, parts.checks, parts.lifecycle, parts.catchUp]
-    this.#timers = new StoreTimers(parts, polled, () => this.stats())
+    this.snapshots = parts.snapshots.handlers
+    this.#timers = new StoreTimers(parts)
   }
 
   // --- start and stop -----------------------------------------------------------------------------------------------
@@ -307,17 +305,7 @@ class Store implements StoreApi {
   }
 
   stats(): StoreStats {
-    const { disk, applyWatch, snapshots, kept, needs } = this.#parts
-    if (disk.space.capacityBytes === 0) disk.update(this.#shared.deps.diskSpace?.())
-    const { inconsistentReplicas } = this.checks.schedule
-    const now = { isBusy: this.isBusy, receiving: snapshots.receiver.count, sending: snapshots.sender.count }
-    return {
-      ...storeStats(this.#shared, disk, now),
-      ...applyWatch.stats(),
-      inconsistentReplicas,
-      keptLog: { ...kept.usage, behind: needs.behind() },
-      conditions: this.#shared.conditions.reported,
-    }
+    return storeStats(this.#parts)
   }
 
   metrics(): Readonly<Record<string, number>> {

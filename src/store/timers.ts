@@ -1,67 +1,31 @@
-import type { StoreStats } from '../wire/messages.js'
 import type { StoreConfig } from './api.js'
 import { storeLimits } from './config.js'
-import type { ExpirySweeper } from './gc/expiry-sweeper.js'
 import { FileBorders } from './gc/file-borders.js'
-import type { KeptEntries } from './gc/kept-entries.js'
 import { LogGc } from './gc/log-gc.js'
-import type { LogNeeds } from './gc/log-needs.js'
-import type { VersionCollector } from './gc/version-collector.js'
-import type { ApplyWatch } from './health/apply-watch.js'
-import type { DiskWatch } from './health/disk-watch.js'
 import { HealthMonitor } from './health/health-monitor.js'
 import { sampleLatency } from './heartbeat/load-report.js'
-import type { HandOver } from './peer/hand-over.js'
+import { storeStats } from './metrics.js'
+import type { StoreParts } from './parts.js'
 import { PeerTicks } from './peer/peer-ticks.js'
-import type { TickPorts } from './peer/peer-ticks.js'
 import type { Lateness } from './peer/timetable.js'
-import type { StoreShared } from './shared.js'
-import type { LoadSplits } from './split/load-splits.js'
-import type { SplitChecker } from './split/split-checker.js'
-import type { WritePressure } from './write/write-pressure.js'
-
-/** The components of a store that have periodic work. */
-export interface TimerPorts extends TickPorts {
-  readonly shared: StoreShared
-  readonly handOver: HandOver
-  readonly pressure: WritePressure
-  readonly disk: DiskWatch
-  readonly needs: LogNeeds
-  readonly kept: KeptEntries
-  readonly applyWatch: ApplyWatch
-  readonly splitChecker: SplitChecker
-  readonly loads: LoadSplits
-  readonly sweeper: ExpirySweeper | undefined
-  readonly versions: VersionCollector | undefined
-}
-
-/** A component that only needs a call every `pollMs`. */
-interface Polled {
-  poll(nowMs: number): void
-}
 
 /** Runs a store's periodic work: Raft ticks, health checks, heartbeats to PD, and the background jobs. */
 export class StoreTimers {
-  readonly #ports: TimerPorts
-  readonly #polled: readonly Polled[]
-  readonly #stats: () => StoreStats
+  readonly #parts: StoreParts
   readonly #ticks: PeerTicks
   readonly #logGc: LogGc
   readonly #health: HealthMonitor
 
-  /** @param polled  they are called in this order */
-  constructor(ports: TimerPorts, polled: readonly Polled[], stats: () => StoreStats) {
-    this.#ports = ports
-    this.#polled = polled
-    this.#stats = stats
-    this.#ticks = new PeerTicks(ports)
-    this.#logGc = new LogGc(ports.shared, ports.needs, ports.kept)
-    this.#health = new HealthMonitor(ports)
+  constructor(parts: StoreParts) {
+    this.#parts = parts
+    this.#ticks = new PeerTicks(parts)
+    this.#logGc = new LogGc(parts.shared, parts.needs, parts.kept)
+    this.#health = new HealthMonitor(parts)
   }
 
   /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
   start(): void {
-    const { shared, sweeper, versions, splitChecker, loads, heartbeats } = this.#ports
+    const { shared, sweeper, versions, splitChecker, loads, heartbeats, reclaimer, clearedRanges } = this.#parts
     const borders = new FileBorders(shared.engine, shared.table)
     borders.run()
     shared.backlog.update(shared.engine.stats())
@@ -89,8 +53,8 @@ export class StoreTimers {
     })
     this.#every('regionHeartbeatMs', () => {
       borders.run()
-      shared.reclaimer.run()
-      shared.clearedRanges.run()
+      reclaimer.run()
+      clearedRanges.run()
       heartbeats.report()
     })
     const heartbeatMs = (): number => Math.min(shared.config.storeHeartbeatMs, storeLimits.storeHeartbeatMsMax)
@@ -110,7 +74,7 @@ export class StoreTimers {
       | Exclude<keyof StoreConfig, 'stableMs' | 'checksInvariants' | 'storeLeases' | 'readsByLease'>,
     run: () => void,
   ): void {
-    const { shared } = this.#ports
+    const { shared } = this.#parts
     const given = typeof interval === 'string' ? shared.config[interval] : interval
     shared.later(
       typeof given === 'number' ? given : given(),
@@ -123,12 +87,12 @@ export class StoreTimers {
   }
 
   #sendStoreHeartbeat(): void {
-    this.#ports.shared.deps.pd.storeHeartbeat(this.#stats())
+    this.#parts.shared.deps.pd.storeHeartbeat(storeStats(this.#parts))
   }
 
   /** @returns whether another tick is needed even if no replica is due */
   #tick(lateness: Lateness, delayMs: number): boolean {
-    const { shared, turn, pressure, disk } = this.#ports
+    const { shared, turn, pressure, disk } = this.#parts
     this.#health.loop.onTick(delayMs)
     if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
       const stats = shared.engine.stats()
@@ -137,11 +101,11 @@ export class StoreTimers {
       this.#logGc.limitMemtables(stats.memtableBytes, disk.spareBytes)
     }
     this.#ticks.next(lateness)
-    return this.#ports.leases.tick() || pressure.refusal !== undefined
+    return this.#parts.leases.tick() || pressure.refusal !== undefined
   }
 
   #poll(): void {
-    const { shared, turn, applyWatch, quarantine, disk } = this.#ports
+    const { shared, turn, applyWatch, quarantine, disk, snapshots, ingests, checks, lifecycle, catchUp } = this.#parts
     const { env, engine } = shared
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
@@ -157,7 +121,7 @@ export class StoreTimers {
     if (hasLoadChanged || hasHealthChanged || hasLinkChanged || hasStallChanged) this.#sendStoreHeartbeat()
     shared.pins.poll(now)
     quarantine.poll()
-    for (const part of this.#polled) part.poll(now)
+    for (const part of [snapshots.sender, snapshots.receiver, ingests, checks, lifecycle, catchUp]) part.poll(now)
     turn.schedule()
   }
 }

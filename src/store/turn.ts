@@ -1,4 +1,3 @@
-import type { StorageError } from '../common/errors.js'
 import type { LogIndex } from '../common/ids.js'
 import { Stage } from '../common/metrics/request-trace.js'
 import type { LogBatch } from '../engine/api.js'
@@ -8,7 +7,6 @@ import type { Message } from '../raft/types.js'
 import type { Ready, SteadyReady } from '../raft/raw-node.js'
 import type { RaftEnvelope } from '../wire/messages.js'
 import { slowMsMin } from '../wire/schedule-messages.js'
-import type { Applied } from './apply/applier.js'
 import { ApplyPump } from './apply/apply-pump.js'
 import type { PumpEvents } from './apply/apply-pump.js'
 import { checkInvariants } from './peer/invariants.js'
@@ -37,7 +35,6 @@ type Shared = Pick<
   | 'pins'
   | 'safePoint'
   | 'peers'
-  | 'reclaimer'
   | 'syncLatency'
   | 'table'
   | 'timetable'
@@ -45,16 +42,12 @@ type Shared = Pick<
 >
 
 /** The events that a turn reports to the rest of the store. All calls come from inside the turn. */
-export interface TurnEvents extends Pick<PumpEvents, 'sourceOf' | 'onMerge'> {
+export interface TurnEvents extends Omit<PumpEvents, 'saveCommit' | 'onVisible'> {
   onRole(peer: Peer): void
   /** A leader has applied an entry of its own term, so its view of the region is now current. */
   onLeading(peer: Peer): void
-  /** A split was applied. The regions are in key order, and the current engine batch has their metadata. */
-  onSplit(peer: Peer, applied: Extract<Applied, { kind: 'split' }>): void
-  onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
   /** Raft accepted a snapshot. The handler installs it and then calls `Turn.finish`. */
   onInstall(peer: Peer, work: Message): void
-  onUnreadable(peer: Peer, error: StorageError): void
   onSnapshotMessage(peer: Peer, message: Message): void
 }
 
@@ -101,25 +94,9 @@ export class Turn {
     this.#shared = shared
     this.#events = events
     this.pump = new ApplyPump(shared, {
-      onSplit: (peer, applied) => {
-        events.onSplit(peer, applied)
-      },
-      onConfChange: (peer, applied) => {
-        events.onConfChange(peer, applied)
-      },
-      sourceOf: (peer, entry) => events.sourceOf(peer, entry),
-      onMerge: (peer, applied) => {
-        events.onMerge(peer, applied)
-      },
-      saveCommit: peer => {
-        this.saveCommit(peer)
-      },
-      onUnreadable: (peer, error) => {
-        events.onUnreadable(peer, error)
-      },
-      onVisible: (peer, responses) => {
-        this.#onVisible(peer, responses)
-      },
+      ...events,
+      saveCommit: peer => this.saveCommit(peer),
+      onVisible: (peer, responses) => this.#onVisible(peer, responses),
     })
     this.lazyFollowers = new LazyFollowers(shared, peer => {
       this.markDirty(peer)

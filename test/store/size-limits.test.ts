@@ -69,14 +69,16 @@ void t.test('regions that are too large only when uncompressed split one at a ti
     deps: {},
     env: { clock, log: () => {} },
     guarded: (run: () => void) => run(),
-    sizes: { measure: (peer: unknown, done: (...args: unknown[]) => void) => queueMicrotask(() => done(peer, size)) },
     engine: {
       estimateLater: (_: unknown, done: (sizes: unknown) => void) => done(ok([size, size])),
       middleKeyLater: (_: unknown, done: (key: unknown) => void) => done(ok(Uint8Array.of(2))),
     },
   }
+  const sizes = {
+    measure: (peer: unknown, done: (...args: unknown[]) => void) => queueMicrotask(() => done(peer, size)),
+  }
   let splits = 0
-  const checker = new SplitChecker(shared as never, { splitSeen: () => splits++ } as never)
+  const checker = new SplitChecker(shared as never, { splitSeen: () => splits++ } as never, sizes as never)
   const region = { startKey: Uint8Array.of(1), endKey: Uint8Array.of(3) }
   for (const regionId of [1, 2, 3]) checker.note({ regionId, region } as never)
   for (const expected of [1, 2, 3]) {

@@ -22,17 +22,7 @@ const knobs = {
 
 type Shared = Pick<
   StoreShared,
-  | 'applier'
-  | 'backlog'
-  | 'config'
-  | 'env'
-  | 'ingests'
-  | 'observers'
-  | 'onCheckPoint'
-  | 'pins'
-  | 'reclaimer'
-  | 'safePoint'
-  | 'table'
+  'applier' | 'backlog' | 'config' | 'env' | 'ingests' | 'observers' | 'onCheckPoint' | 'pins' | 'safePoint' | 'table'
 >
 
 const staleCommand: ServerError = { kind: 'StaleCommand' }
@@ -49,6 +39,9 @@ export interface PumpEvents {
   /** The source state for a CommitMerge. `wait`: the local source replica is still catching up to its PrepareMerge. */
   sourceOf(peer: Peer, entry: Entry): ReplicaState | undefined | 'wait'
   onMerge(peer: Peer, applied: AppliedMerge): void
+  /** A data entry was applied, on a replica of any role. */
+  onWritten(peer: Peer, data: Uint8Array): void
+  /** A split was applied. The regions are in key order, and the current engine batch has their metadata. */
   onSplit(peer: Peer, applied: Extract<Applied, { kind: 'split' }>): void
   onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
   /** Persists the commit index, because the effects of the next entry must not be durable before its commit is. */
@@ -229,7 +222,7 @@ export class ApplyPump {
     else if (applied.kind === 'conf') this.#events.onConfChange(peer, applied)
     else if (applied.kind === 'data') {
       this.#shared.observers.applied(peer.regionId, entry)
-      this.#shared.reclaimer.onApplied(peer, entry.data)
+      this.#events.onWritten(peer, entry.data)
       if (applied.replayedTs !== undefined) this.#endReads(peer, applied.replayedTs)
     } else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown')
       this.#events.onMerge(peer, applied)

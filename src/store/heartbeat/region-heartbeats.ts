@@ -8,6 +8,7 @@ import type { KnobValues } from '../../common/knobs.js'
 import type { ReceivedOperator, RegionBeat } from '../../wire/messages.js'
 import { downPeersOf, hasDownPeers, pendingPeersOf } from '../peer/followers.js'
 import type { Peer } from '../peer/peer.js'
+import type { LeaderSizes } from '../split/leader-sizes.js'
 import { busyPerSecond } from '../split/region-load.js'
 import type { RegionSize } from '../split/region-size.js'
 import type { StoreShared } from '../shared.js'
@@ -20,10 +21,7 @@ const knobs = {
   measuredPerReport: knob('store.heartbeats.measured', { usual: 512, least: 1 }),
 }
 
-type Shared = Pick<
-  StoreShared,
-  'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'sizes' | 'timetable'
->
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'timetable'>
 
 /** The relative change (1/n) of a region's size that is reported to PD. */
 const sizeShare = 8
@@ -86,6 +84,7 @@ interface Reported {
 export class RegionHeartbeats {
   readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
+  readonly #sizes: LeaderSizes
   readonly #events: HeartbeatEvents
   readonly #due = new Set<Peer>()
   /**
@@ -104,9 +103,10 @@ export class RegionHeartbeats {
   #toResend: Peer[] = []
   readonly #search = new MismatchSearch(() => this.#leadersByRecency())
 
-  constructor(shared: Shared, events: HeartbeatEvents) {
+  constructor(shared: Shared, sizes: LeaderSizes, events: HeartbeatEvents) {
     this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
+    this.#sizes = sizes
     this.#events = events
   }
 
@@ -135,7 +135,7 @@ export class RegionHeartbeats {
     const awaited = new Set(outdated)
     if (this.#awaited !== undefined) this.#finishReport()
     this.#awaited = awaited
-    for (const peer of outdated) this.#shared.sizes.measure(peer, this.#onMeasured)
+    for (const peer of outdated) this.#sizes.measure(peer, this.#onMeasured)
     this.#shared.later(sizeWaitMs, () => {
       if (this.#awaited === awaited) this.#finishReport()
     })
@@ -193,7 +193,7 @@ export class RegionHeartbeats {
 
   /** The next few regions whose size may have changed, by writes or by compactions. */
   #nextOutdated(): Peer[] {
-    const { engine, peers, sizes } = this.#shared
+    const { engine, peers } = this.#shared
     const { diskBytes, fileListings = 0 } = engine.stats()
     const outdated: Peer[] = []
     this.#lap ??= peers.values()
@@ -204,11 +204,11 @@ export class RegionHeartbeats {
         break
       }
       const reported = peer.isLeader ? this.#reported.get(peer) : undefined
-      if (reported === undefined || (reported.checkedAt === diskBytes + fileListings && !sizes.isWritten(peer)))
+      if (reported === undefined || (reported.checkedAt === diskBytes + fileListings && !this.#sizes.isWritten(peer)))
         continue
       left--
       reported.checkedAt = diskBytes + fileListings
-      if (sizes.isOutdated(peer)) outdated.push(peer)
+      if (this.#sizes.isOutdated(peer)) outdated.push(peer)
     }
     return outdated
   }
@@ -240,7 +240,7 @@ export class RegionHeartbeats {
   #newsOf(peer: Peer, now: number): News {
     const reported = this.#reported.get(peer)
     // Split checks renew the estimate too.
-    if (reported === undefined || this.#isResized(peer, reported, this.#shared.sizes.of(peer))) return 'important'
+    if (reported === undefined || this.#isResized(peer, reported, this.#sizes.of(peer))) return 'important'
     const { region, term, downPeers, pendingPeers, unknownOperator } = reported.heartbeat
     if (region !== peer.region || term !== peer.node.term) return 'important'
     if (unknownOperator || peer.hasUnknownOperator) return 'important'
@@ -310,10 +310,9 @@ export class RegionHeartbeats {
     const unknownOperator = peer.hasUnknownOperator
     peer.onReportedToPd(pendingPeers.length > 0)
     this.#shared.timetable.plan(peer)
-    const { sizes } = this.#shared
     // Clients need the route at once, so the heartbeat does not wait for a size.
-    const size = sizes.of(peer)
-    if (sizes.isWritten(peer)) sizes.measure(peer, this.#onMeasured)
+    const size = this.#sizes.of(peer)
+    if (this.#sizes.isWritten(peer)) this.#sizes.measure(peer, this.#onMeasured)
     const heartbeat: RegionBeat = {
       region,
       leader: peer.self,

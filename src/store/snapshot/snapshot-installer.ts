@@ -19,7 +19,6 @@ type Shared = Pick<
   StoreShared,
   | 'applier'
   | 'backlog'
-  | 'clearedRanges'
   | 'engine'
   | 'env'
   | 'flushes'
@@ -31,8 +30,9 @@ type Shared = Pick<
   | 'pins'
 >
 
-/** The installer's calls into the store; see Turn and Lifecycle. */
+/** The installer's calls into the store; see Turn, Lifecycle and ClearedRanges. */
 export interface InstallEvents {
+  isDropping(range: Region): boolean
   finish(peer: Peer, responses: readonly Message[]): void
   onInstalled(peer: Peer): void
 }
@@ -81,9 +81,7 @@ export class SnapshotInstaller {
   /** Whether rows written to this range now could be deleted by a pending cleanup. */
   isBusyIn(range: Region): boolean {
     return (
-      this.#isWiping ||
-      [...this.#clearing].some(one => regionsOverlap(one, range)) ||
-      this.#shared.clearedRanges.isDropping(range)
+      this.#isWiping || [...this.#clearing].some(one => regionsOverlap(one, range)) || this.#events.isDropping(range)
     )
   }
 

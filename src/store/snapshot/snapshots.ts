@@ -4,11 +4,13 @@ import type { StoreShared } from '../shared.js'
 import { SnapshotArrivals } from './snapshot-arrivals.js'
 import type { ArrivalPorts } from './snapshot-arrivals.js'
 import { SnapshotInstaller } from './snapshot-installer.js'
+import type { InstallEvents } from './snapshot-installer.js'
 import { SnapshotReceiver } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 
 export interface SnapshotPorts extends Omit<ArrivalPorts, 'receiver' | 'installer'> {
   readonly shared: StoreShared
+  readonly isDropping: InstallEvents['isDropping']
   readonly onInstalled: (peer: Peer) => void
 }
 
@@ -22,7 +24,7 @@ export interface Snapshots {
 
 /** Connects the components that send, receive, admit and install Raft snapshots. */
 export function createSnapshots(ports: SnapshotPorts): Snapshots {
-  const { shared, turn, lifecycle, disk, onInstalled } = ports
+  const { shared, turn, lifecycle, disk, isDropping, onInstalled } = ports
   const sender = new SnapshotSender(shared, peer => turn.markDirty(peer))
   const receiver = new SnapshotReceiver(
     shared,
@@ -35,6 +37,7 @@ export function createSnapshots(ports: SnapshotPorts): Snapshots {
       lifecycle.onInstallEnded(peer)
       turn.finish(peer, responses)
     },
+    isDropping,
     onInstalled,
   })
   const arrivals: SnapshotArrivals = new SnapshotArrivals({ ...ports, receiver, installer })

@@ -4,6 +4,7 @@ import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
+import type { LeaderSizes } from './leader-sizes.js'
 import { findBorders } from './region-size.js'
 import type { RegionSize } from './region-size.js'
 import type { StoreShared } from '../shared.js'
@@ -17,7 +18,7 @@ const knobs = {
   partsMax: knob('store.split.parts', { usual: 4, least: 2 }),
 }
 
-type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'onReadFailed' | 'sizes'>
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'onReadFailed'>
 
 /**
  * Splits regions that have grown too large (TiKV: coprocessor.region-max-size, region-max-keys). The parts are equal, so that
@@ -28,6 +29,7 @@ export class SplitChecker {
   readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #splits: Splits
+  readonly #sizes: LeaderSizes
   readonly #due = new Set<Peer>()
   /** The regions that are being measured or split. */
   readonly #busy = new Set<Peer>()
@@ -36,10 +38,11 @@ export class SplitChecker {
   /** After an upgrade, all regions may be too large only by their uncompressed size. One of those is split per run. */
   #maySplitCompressed = true
 
-  constructor(shared: Shared, splits: Splits) {
+  constructor(shared: Shared, splits: Splits, sizes: LeaderSizes) {
     this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
     this.#splits = splits
+    this.#sizes = sizes
   }
 
   /** Queues a size check for a region that has grown or whose size is unknown. */
@@ -62,7 +65,7 @@ export class SplitChecker {
       if (checks++ === this.#limits.checksPerRun) return
       this.#due.delete(peer)
       this.#busy.add(peer)
-      this.#shared.sizes.measure(peer, this.#check)
+      this.#sizes.measure(peer, this.#check)
     }
   }
 
