@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KarstError } from '../../src/client/errors.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
+import { backlogLimits } from '../../src/store/context/compaction-backlog.js'
 import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 import { inParallel } from '../harness/processes.js'

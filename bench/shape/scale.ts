@@ -1,6 +1,6 @@
 /** The factor by which the store is scaled down, and the settings that follow from it. */
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
+import { backlogLimits } from '../../src/store/context/compaction-backlog.js'
 
 /** 2 GiB stand for 1 TiB. */
 export const scale = 512

@@ -17,7 +17,7 @@ import { runNode } from '../../src/server/process/run-node.js'
 import { tuneStoreProcess } from '../../src/server/process/store-tuning.js'
 import { StoreNode } from '../../src/server/store/store-node.js'
 import { storeLimits } from '../../src/store/config.js'
-import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
+import { backlogLimits } from '../../src/store/context/compaction-backlog.js'
 import type { Settings } from './scale.js'
 
 const stallSampleMs = 10

@@ -16,7 +16,7 @@ export const cfNames = ['default', 'lock', 'write', 'raft'] as const
  * The operations of a packed batch. Its records are little-endian (native/LAYOUT.md):
  *   u8 op, u8 cf, u16 0, u32 keyBytes, u32 valueBytes, key, value
  * For DeleteRange, key is the start and value the end (empty: unbounded). Ops from 16 on never reach an engine: they belong to
- * the state machine, and store/apply resolves them to Put and Delete.
+ * the state machine, and store/replica/apply resolves them to Put and Delete.
  */
 export const BatchOp = { Put: 1, Delete: 2, DeleteRange: 3 } as const
 export type BatchOp = (typeof BatchOp)[keyof typeof BatchOp]

@@ -8,7 +8,7 @@ import { Cf, LogStateKind } from '../engine/api.js'
 import type { Engine, RaftLog } from '../engine/api.js'
 import { scannedPage } from '../engine/pages.js'
 import type { PdClient } from '../pd/api.js'
-import { SafePoint } from '../store/gc/safe-point.js'
+import { SafePoint } from '../store/context/safe-point.js'
 import {
   decodeLogRecord,
   decodeRaftKey,
@@ -16,7 +16,7 @@ import {
   raftKeysEnd,
   raftKeysStart,
   regionKey,
-} from '../store/apply/state-records.js'
+} from '../store/replica/apply/state-records.js'
 import type { RpcHandler } from '../transport/api.js'
 import type { StoreMeta } from '../wire/messages.js'
 import type { IdentityKeeper, StoreIdentity } from '../datadir/store-identity.js'

@@ -36,7 +36,7 @@ import type {
   StoreStats,
 } from '../wire/messages.js'
 import type { CheckOutcome } from '../wire/maintenance-messages.js'
-import type { FileUpload, PreparedIngest, StoreIngests } from './ingest/api.js'
+import type { FileUpload, PreparedIngest, StoreIngests } from './ingest-api.js'
 import type { StoreConfig } from './settings.js'
 import type { Topology } from './topology.js'
 

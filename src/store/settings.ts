@@ -52,7 +52,7 @@ export interface StoreConfig {
   readonly readsByLease: boolean
   /** How long another store must respond again after an outage before leaders are transferred to it. Default: 10 s. */
   readonly stableMs?: number
-  /** Checks peer/invariants.ts after every turn. It is for the simulator and tests, and no user setting turns it on. */
+  /** Checks loop/invariants.ts after every turn. It is for the simulator and tests, and no user setting turns it on. */
   readonly checksInvariants?: boolean
   /** A stopping store exits when it has had no request to redirect for this long. */
   readonly stopQuietMs: number

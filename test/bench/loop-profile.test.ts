@@ -24,11 +24,11 @@ const stack = (...frames: readonly string[]): Profiler.Profile => ({
 
 t.test('sockets, framing and their codecs count as transport; Raft, handlers and promises do not', t => {
   const receive = ['node:internal/stream_base_commons', 'node_modules/ws/lib/receiver.js', 'dist/src/wire/codec.js']
-  t.same(samplesOf([stack(...receive, 'dist/src/store/turn.js', 'dist/src/common/env.js')]), {
+  t.same(samplesOf([stack(...receive, 'dist/src/store/loop/turn.js', 'dist/src/common/env.js')]), {
     busy: 11_111,
     transport: 111,
   })
-  const send = stack('dist/src/store/turn.js', 'dist/src/transport/peers/raft-links.js', 'node:net', 'writeBuffer')
+  const send = stack('dist/src/store/loop/turn.js', 'dist/src/transport/peers/raft-links.js', 'node:net', 'writeBuffer')
   t.same(samplesOf([send, stack('(idle)'), stack('(program)')]), { busy: 1_112, transport: 1_110 })
   t.same(samplesOf([stack('processTicksAndRejections', 'runMicrotasks')]), { busy: 11, transport: 1 })
   t.end()

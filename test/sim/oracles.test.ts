@@ -23,7 +23,7 @@ import { LeaseWatch } from '../../src/sim/oracles/leases.js'
 import { checkPromise } from '../../src/sim/oracles/durability.js'
 import { checkCommitQuorum, checkElectionQuorum, checkHeartbeat } from '../../src/sim/oracles/quorum.js'
 import { RaftSafety } from '../../src/sim/oracles/raft-safety.js'
-import { applyKey, encodeApplyState, encodeRegion, regionKey } from '../../src/store/apply/state-records.js'
+import { applyKey, encodeApplyState, encodeRegion, regionKey } from '../../src/store/replica/apply/state-records.js'
 
 type Test = typeof t
 

@@ -16,7 +16,7 @@ import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 import { ApplyOp } from '../../src/store/api.js'
 import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd, Topology } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { createStore } from '../../src/store/store.js'
+import { createStore } from '../../src/store/wiring/store.js'
 import type {
   CallOptions,
   CallResult,

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { StoreConfig } from '../../src/store/api.js'
-import { RegionLoad } from '../../src/store/split/region-load.js'
+import { RegionLoad } from '../../src/store/replica/region-load.js'
 import { Stores } from './situation-kit.js'
 
 const mib = 1 << 20

@@ -2,10 +2,10 @@
 import t from 'tap'
 import { ok } from '../../src/common/result.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { KeptEntries } from '../../src/store/gc/kept-entries.js'
-import { LogGc } from '../../src/store/gc/log-gc.js'
+import { KeptEntries } from '../../src/store/raft-log/kept-entries.js'
+import { LogGc } from '../../src/store/raft-log/log-gc.js'
 import { SplitChecker } from '../../src/store/split/split-checker.js'
-import { CompactionBacklog } from '../../src/store/write/compaction-backlog.js'
+import { CompactionBacklog } from '../../src/store/context/compaction-backlog.js'
 import { StoreCluster } from './kit.js'
 
 const [mib, gib] = [2 ** 20, 2 ** 30]

@@ -6,7 +6,7 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ok } from '../../src/common/result.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { versionKey } from '../../src/mvcc/keys.js'
-import type { ProposeOptions } from '../../src/store/ingest/api.js'
+import type { ProposeOptions } from '../../src/store/ingest-api.js'
 import { ingestFiles } from '../../src/txn/ingest/ingest-files.js'
 import { RangeDeletes } from '../../src/txn/range-deletes.js'
 

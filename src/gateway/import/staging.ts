@@ -12,7 +12,7 @@ import { reasonOf, Refused } from '../kv/region-errors.js'
 
 export type Done<T> = (result: Result<T, ServerError>) => void
 
-/** A file that is being staged. FileUpload in store/ingest/api.ts documents the methods. */
+/** A file that is being staged. FileUpload in store/ingest-api.ts documents the methods. */
 export interface Upload {
   readonly scratchPath: string | undefined
   reserveScratch(bytes: number, writtenBytes: number, done: Done<undefined>): void

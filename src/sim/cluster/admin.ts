@@ -3,7 +3,7 @@ import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { MergeOperator } from '../../pd/core/merge-checker.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { Operator } from '../../wire/messages.js'
-import { touches } from '../../store/merge/merge-rules.js'
+import { touches } from '../../store/replica/apply/merge-rules.js'
 import { rawKeyOf, txnEngineKeyOf } from '../gateway/stored-keys.js'
 import type { Scene } from './scene.js'
 

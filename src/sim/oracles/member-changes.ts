@@ -1,7 +1,7 @@
 import type { LogIndex, RegionId } from '../../common/ids.js'
 import type { LogOp } from '../../engine/log-records.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
-import { decodeMembersContext } from '../../store/apply/entry.js'
+import { decodeMembersContext } from '../../store/replica/apply/entry.js'
 
 const noContext = { context: new Uint8Array(0) }
 

@@ -1,5 +1,5 @@
 import { singleKey } from '../../common/keys/request-range.js'
-import { BusyWatch } from '../../store/health/busy-watch.js'
+import { BusyWatch } from '../../store/context/busy-watch.js'
 import { LoadDivider } from '../../store/split/load-divider.js'
 import { keyOf, numberOf } from './model-region.js'
 import type { ModelRegion } from './model-region.js'

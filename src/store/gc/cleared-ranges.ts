@@ -4,12 +4,12 @@ import { regionsOverlap } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { Engine } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { Applier } from '../apply/applier.js'
-import type { Flushes } from '../apply/flushes.js'
-import type { Peer } from '../peer/peer.js'
-import type { Pins } from '../read/pins.js'
-import type { RegionTable } from '../region-table.js'
-import { dataFamilies, estimateSize } from '../split/region-size.js'
+import type { Applier } from '../replica/apply/applier.js'
+import type { Flushes } from '../context/flushes.js'
+import type { Peer } from '../replica/peer.js'
+import type { Pins } from '../context/pins.js'
+import type { RegionTable } from '../context/region-table.js'
+import { dataFamilies, estimateSize } from '../context/region-size.js'
 
 /** A range below this fraction of the split size is left to the engine's own compactions. */
 const splitShare = 32

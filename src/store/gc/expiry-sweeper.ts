@@ -8,10 +8,10 @@ import type { ExpiryEstimate, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { ExpiringRows } from '../api.js'
 import { storeLimits } from '../config.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
-import { noOptions } from '../write/write-ledger.js'
-import { endWatch, WriteWatch } from '../write/write-watch.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
+import { noOptions } from '../replica/propose/write-ledger.js'
+import { endWatch, WriteWatch } from '../replica/propose/write-watch.js'
 
 const knobs = {
   /** Limits of one page of a sweep: rows and key bytes. */

@@ -1,7 +1,7 @@
 import { PackedKeys } from '../../common/encoding/packed-keys.js'
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { Engine } from '../../engine/api.js'
-import type { RegionTable } from '../region-table.js'
+import type { RegionTable } from '../context/region-table.js'
 
 /** Keeps the engine informed of the borders of the store's regions, so that most files hold rows of one region and leave with it. */
 export class FileBorders {

@@ -9,10 +9,10 @@ import { Cf } from '../../engine/api.js'
 import type { Engine, Row, ScanOptions, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { LoadSignal, VersionedRows } from '../api.js'
-import type { Applier, ReplicaState } from '../apply/applier.js'
+import type { Applier, ReplicaState } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
-import type { Pins } from '../read/pins.js'
-import { readOf } from '../shared.js'
+import type { Pins } from '../context/pins.js'
+import { readOf } from '../context/shared.js'
 
 const knobs = {
   /** The deleted keys that one turn collects. */

@@ -2,9 +2,9 @@ import type { LogIndex } from '../../common/ids.js'
 import { keepsVote } from '../../common/cluster/region.js'
 import { stalledReplicasMax } from '../../wire/messages.js'
 import type { StalledReplica, StoreStats } from '../../wire/messages.js'
-import { isCommitMerge } from '../merge/merge-records.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import { isCommitMerge } from '../replica/apply/merge-records.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 
 type Shared = Pick<StoreShared, 'applier' | 'backlog' | 'engine' | 'env' | 'ingests' | 'peers'>
 

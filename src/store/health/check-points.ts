@@ -4,12 +4,12 @@ import { err, ok } from '../../common/result.js'
 import { laterTs, readTs, tsBytes, writeTs } from '../../common/keys/ts-codec.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { CheckPoint, DueCheck, StoreChecks, SuspectReplica } from '../api.js'
-import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '../apply/entry.js'
+import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '../replica/apply/entry.js'
 import { CheckSchedule } from './check-schedule.js'
 import type { Quarantine } from './quarantine.js'
-import { leaderFor } from '../requests.js'
-import type { StoreShared } from '../shared.js'
-import type { Turn } from '../turn.js'
+import { leaderFor } from '../context/requests.js'
+import type { StoreShared } from '../context/shared.js'
+import type { Turn } from '../loop/turn.js'
 
 type Shared = Pick<
   StoreShared,

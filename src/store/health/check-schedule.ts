@@ -7,8 +7,8 @@ import { backoffMs } from '../../common/flow/backoffs.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { CheckOutcome, InconsistentReplica } from '../../wire/maintenance-messages.js'
 import type { DueCheck } from '../api.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 
 type Shared = Pick<StoreShared, 'config' | 'deps' | 'env' | 'log' | 'peers'>
 

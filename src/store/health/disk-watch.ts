@@ -6,7 +6,7 @@ import { BatchOp, Cf } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
-import { DiskState, DiskStates } from './disk-states.js'
+import { DiskState, DiskStates } from '../context/disk-states.js'
 
 export interface DiskSpace {
   readonly capacityBytes: number

@@ -5,8 +5,8 @@
 import { votes } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { PeerId } from '../../common/ids.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 
 type Shared = Pick<StoreShared, 'config' | 'deps' | 'env' | 'neighbours' | 'peers'>
 

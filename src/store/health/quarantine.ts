@@ -6,8 +6,8 @@ import { rangeOfRegion, votes } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { Cf } from '../../engine/api.js'
 import type { EngineDamage } from '../../engine/api.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 
 type Shared = Pick<StoreShared, 'engine' | 'env' | 'leaving' | 'onBadRecord' | 'peers' | 'pins' | 'table' | 'timetable'>
 

@@ -1,8 +1,8 @@
 import type { LogIndex, StoreId, Term } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
-import type { Turn } from '../turn.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
+import type { Turn } from '../loop/turn.js'
 
 type Shared = Pick<StoreShared, 'env' | 'later' | 'neighbours'>
 

@@ -1,5 +1,5 @@
 import { burstMsDefault, TokenBucket } from '../../common/flow/token-bucket.js'
-import type { StoreShared } from '../shared.js'
+import type { StoreShared } from '../context/shared.js'
 import { ingestLimits } from './limits.js'
 import type { Priority } from './limits.js'
 

@@ -9,7 +9,7 @@ import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine, ScanPage, StagedFile } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
-import type { ExistingRow, Visit, WalkDone } from './api.js'
+import type { ExistingRow, Visit, WalkDone } from '../ingest-api.js'
 import { ingestLimits } from './limits.js'
 
 export interface WalkPorts {

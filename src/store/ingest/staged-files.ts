@@ -3,10 +3,10 @@ import { toHex } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import type { LogIndex } from '../../common/ids.js'
 import type { StagedFile } from '../../engine/api.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
-import type { FileTarget } from './api.js'
-import { fileNameOf } from './ingest-entry.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
+import type { FileTarget } from '../ingest-api.js'
+import { fileNameOf } from '../replica/apply/ingest-entry.js'
 
 type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'flushes' | 'peers'>
 

@@ -1,6 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import type { DiskWatch, SpaceClaim } from '../health/disk-watch.js'
-import type { StoreShared } from '../shared.js'
+import type { StoreShared } from '../context/shared.js'
 import { ingestLimits, Priority, startAgain } from './limits.js'
 import type { StagedFiles } from './staged-files.js'
 

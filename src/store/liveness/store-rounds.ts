@@ -1,6 +1,6 @@
 import type { Region } from '../../common/cluster/region.js'
-import type { Peer } from '../peer/peer.js'
-import type { LeaderPromises } from './leader-promises.js'
+import type { Peer } from '../replica/peer.js'
+import type { LeaderPromises } from '../replica/promises/leader-promises.js'
 
 /** A read that waits until other stores have confirmed that its replica still leads. */
 export interface RoundRead {

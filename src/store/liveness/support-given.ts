@@ -3,10 +3,10 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { lateMessageTicks } from '../../raft/driver.js'
 import { noticesMax } from '../../wire/lease-heartbeat.js'
 import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../wire/lease-heartbeat.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
-import { drawId, silentTicks, timeoutTicks } from './lease-timing.js'
-import type { PairTiming } from './lease-timing.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
+import { drawId, silentTicks, timeoutTicks } from '../replica/promises/lease-timing.js'
+import type { PairTiming } from '../replica/promises/lease-timing.js'
 
 interface Ports extends PairTiming {
   readonly shared: Pick<StoreShared, 'env' | 'peers' | 'timetable' | 'voteGuard'>

@@ -1,6 +1,6 @@
 import type { RegionId } from '../../common/ids.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 
 type Shared = Pick<StoreShared, 'peers' | 'timetable'>
 

@@ -1,9 +1,9 @@
 import { isJoint } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
-import type { HandOver } from '../peer/hand-over.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
-import type { Turn } from '../turn.js'
+import type { HandOver } from '../leadership/hand-over.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
+import type { Turn } from '../loop/turn.js'
 
 type Shared = Pick<StoreShared, 'later'>
 

@@ -6,10 +6,10 @@ import { readTs, tsBytes, writeTs } from '../../common/keys/ts-codec.js'
 import { message as raftMessage } from '../../raft/message.js'
 import { MessageType } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
-import { hasTaken, mergedInto } from '../merge/merge-records.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
-import type { Turn } from '../turn.js'
+import { hasTaken, mergedInto } from '../replica/apply/merge-records.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
+import type { Turn } from '../loop/turn.js'
 
 type Shared = Pick<StoreShared, 'deps' | 'guarded' | 'peers'>
 

@@ -4,10 +4,10 @@ import { logIndex, plus } from '../../common/ids.js'
 import { sameEpoch } from '../../common/cluster/region.js'
 import type { Epoch, Region } from '../../common/cluster/region.js'
 import type { Entry, HardState } from '../../raft/types.js'
-import type { ReplicaState } from '../apply/applier.js'
-import type { AppliedMerge } from '../apply/apply-pump.js'
+import type { ReplicaState } from '../replica/apply/applier.js'
+import type { AppliedMerge } from '../loop/apply-pump.js'
 import { storeLimits } from '../config.js'
-import type { HandOver } from '../peer/hand-over.js'
+import type { HandOver } from '../leadership/hand-over.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import {
   decodeCommitMerge,
@@ -16,13 +16,13 @@ import {
   encodeRollbackMerge,
   hasTaken,
   prepareOf,
-} from './merge-records.js'
-import type { CommitMerge, Merging } from './merge-records.js'
-import { mergeOutcome, mergeOutcomeAtSuccessor, takes, unequalText } from './merge-rules.js'
-import type { MergeOutcome } from './merge-rules.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
-import type { Turn } from '../turn.js'
+} from '../replica/apply/merge-records.js'
+import type { CommitMerge, Merging } from '../replica/apply/merge-records.js'
+import { mergeOutcome, mergeOutcomeAtSuccessor, takes, unequalText } from '../replica/apply/merge-rules.js'
+import type { MergeOutcome } from '../replica/apply/merge-rules.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
+import type { Turn } from '../loop/turn.js'
 
 type Shared = Pick<
   StoreShared,

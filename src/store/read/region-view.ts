@@ -7,9 +7,9 @@ import type { TrafficMeter } from '../../common/cluster/traffic.js'
 import type { EngineReader, Hot } from '../../engine/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { Pin, PinRequest, RegionView, TtlClock } from '../api.js'
-import type { Peer } from '../peer/peer.js'
+import type { Peer } from '../replica/peer.js'
 import { maySkipTry, missesAfter, missesAfterHit } from './cache-misses.js'
-import type { Pins } from './pins.js'
+import type { Pins } from '../context/pins.js'
 
 /** The store's state that all region views share. */
 export interface ViewSource {

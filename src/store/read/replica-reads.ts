@@ -8,10 +8,10 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { RegionView } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { LoadSplits } from '../split/load-splits.js'
-import type { Peer } from '../peer/peer.js'
-import { replicaFor } from '../requests.js'
-import type { StoreShared } from '../shared.js'
-import type { Turn } from '../turn.js'
+import type { Peer } from '../replica/peer.js'
+import { replicaFor } from '../context/requests.js'
+import type { StoreShared } from '../context/shared.js'
+import type { Turn } from '../loop/turn.js'
 
 type Shared = Pick<StoreShared, 'counters' | 'deps' | 'elections' | 'env' | 'peers' | 'table' | 'timetable'>
 

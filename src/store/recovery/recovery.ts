@@ -14,17 +14,17 @@ import { Cf, LogStateKind } from '../../engine/api.js'
 import type { Engine, LogBatch } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { Entry } from '../../raft/types.js'
-import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
-import type { ReplicaState } from '../apply/applier.js'
+import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../replica/apply/applier.js'
+import type { ReplicaState } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
-import { takesIngest } from '../ingest/ingest-entry.js'
-import { decodeCommitMerge, decodeMergeFacts, mergedInto } from '../merge/merge-records.js'
-import type { CommitMerge, MergeFacts } from '../merge/merge-records.js'
-import { takes } from '../merge/merge-rules.js'
-import { freshHardState } from '../peer/peer.js'
-import type { PeerStart } from '../peer/peer.js'
-import { hasLogSinceSplit, initialHardState } from '../peer/peer-storage.js'
-import type { StoreShared } from '../shared.js'
+import { takesIngest } from '../replica/apply/ingest-entry.js'
+import { decodeCommitMerge, decodeMergeFacts, mergedInto } from '../replica/apply/merge-records.js'
+import type { CommitMerge, MergeFacts } from '../replica/apply/merge-records.js'
+import { takes } from '../replica/apply/merge-rules.js'
+import { freshHardState } from '../replica/peer.js'
+import type { PeerStart } from '../replica/peer.js'
+import { hasLogSinceSplit, initialHardState } from '../replica/peer-storage.js'
+import type { StoreShared } from '../context/shared.js'
 import {
   applyKey,
   decodeApplyState,
@@ -41,8 +41,8 @@ import {
   raftKeysEnd,
   raftKeysStart,
   regionKey,
-} from '../apply/state-records.js'
-import type { ApplyState, DestroyedPeer, LogRecord, AbsorbedPeer } from '../apply/state-records.js'
+} from '../replica/apply/state-records.js'
+import type { ApplyState, DestroyedPeer, LogRecord, AbsorbedPeer } from '../replica/apply/state-records.js'
 
 const knobs = {
   /** The records of regions' states that are read at a time. */

@@ -7,8 +7,8 @@ import { MessageType } from '../../raft/types.js'
 import type { Message, NodeId, RaftSnapshot } from '../../raft/types.js'
 import type { RaftEnvelope, Requests, RpcResult } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 
 type Shared = Pick<StoreShared, 'env' | 'later' | 'peers'>
 

@@ -8,8 +8,8 @@ import type { PeerRef } from '../../common/cluster/region.js'
 import { attemptOf } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 import { isRecipientsRefusal } from './snapshot-delegate.js'
 
 type Shared = Pick<StoreShared, 'config' | 'counters' | 'deps' | 'env' | 'guarded' | 'later' | 'neighbours'>

@@ -3,9 +3,9 @@ import type { PeerId } from '../../common/ids.js'
 import { votes } from '../../common/cluster/region.js'
 import type { RateBorrower } from '../../common/flow/shared-rate.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
-import type { Peer } from '../peer/peer.js'
+import type { Peer } from '../replica/peer.js'
 import type { StoreConfig } from '../settings.js'
-import type { StoreShared } from '../shared.js'
+import type { StoreShared } from '../context/shared.js'
 
 export interface PacePorts {
   readonly clock: Pick<Clock, 'monotonicMs'>

@@ -7,8 +7,8 @@ import type { RaftEnvelope } from '../../wire/messages.js'
 import type { StoreApi } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { SpaceClaim } from '../health/disk-watch.js'
-import type { StoreShared } from '../shared.js'
-import { decodeSnapshotData } from '../apply/state-records.js'
+import type { StoreShared } from '../context/shared.js'
+import { decodeSnapshotData } from '../replica/apply/state-records.js'
 
 type Shared = Pick<StoreShared, 'arrivingIn' | 'checksum' | 'config' | 'counters' | 'deps' | 'env' | 'guarded'>
 

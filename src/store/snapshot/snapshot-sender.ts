@@ -17,14 +17,14 @@ import { attemptOf } from '../../transport/api.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { RaftEnvelope, Requests } from '../../wire/messages.js'
 import type { Pin } from '../api.js'
-import { rowFamilies } from '../apply/applier.js'
+import { rowFamilies } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
-import { confStateOf } from '../membership/members.js'
-import { decodeMergeFacts } from '../merge/merge-records.js'
-import type { Peer } from '../peer/peer.js'
-import { estimateSize } from '../split/region-size.js'
-import { readOf } from '../shared.js'
-import type { StoreShared } from '../shared.js'
+import { confStateOf } from '../replica/apply/members.js'
+import { decodeMergeFacts } from '../replica/apply/merge-records.js'
+import type { Peer } from '../replica/peer.js'
+import { estimateSize } from '../context/region-size.js'
+import { readOf } from '../context/shared.js'
+import type { StoreShared } from '../context/shared.js'
 import { SnapshotDelegate } from './snapshot-delegate.js'
 import type { Delegation } from './snapshot-delegate.js'
 import { delegate, delegateFor } from './snapshot-delegation.js'
@@ -39,8 +39,8 @@ import {
   ingestKey,
   mergeKey,
   regionKey,
-} from '../apply/state-records.js'
-import type { ApplyState, SnapshotData } from '../apply/state-records.js'
+} from '../replica/apply/state-records.js'
+import type { ApplyState, SnapshotData } from '../replica/apply/state-records.js'
 
 const knobs = {
   /** Chunks of one snapshot in flight. */

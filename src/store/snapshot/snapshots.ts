@@ -1,6 +1,6 @@
 import type { StoreApi } from '../api.js'
-import type { Peer } from '../peer/peer.js'
-import type { StoreShared } from '../shared.js'
+import type { Peer } from '../replica/peer.js'
+import type { StoreShared } from '../context/shared.js'
 import { SnapshotArrivals } from './snapshot-arrivals.js'
 import type { ArrivalPorts } from './snapshot-arrivals.js'
 import { SnapshotInstaller } from './snapshot-installer.js'

@@ -2,9 +2,9 @@ import type { Region } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
-import type { Peer } from '../peer/peer.js'
-import { dataRangesOf, estimateSizes } from './region-size.js'
-import type { RegionSize, SizePorts } from './region-size.js'
+import type { Peer } from '../replica/peer.js'
+import { dataRangesOf, estimateSizes } from '../context/region-size.js'
+import type { RegionSize, SizePorts } from '../context/region-size.js'
 
 const knobs = {
   /** The regions in one request to the engine. */

@@ -7,12 +7,12 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { RequestContext, SplitIds } from '../../wire/messages.js'
-import { encodeSplit } from '../apply/entry.js'
-import type { Peer } from '../peer/peer.js'
-import { findBorders } from './region-size.js'
-import { epochNotMatch, leaderFor } from '../requests.js'
-import type { StoreShared } from '../shared.js'
-import type { Turn } from '../turn.js'
+import { encodeSplit } from '../replica/apply/entry.js'
+import type { Peer } from '../replica/peer.js'
+import { findBorders } from '../context/region-size.js'
+import { epochNotMatch, leaderFor } from '../context/requests.js'
+import type { StoreShared } from '../context/shared.js'
+import type { Turn } from '../loop/turn.js'
 
 type Shared = Pick<
   StoreShared,

@@ -1,7 +1,7 @@
 import type { ServerError } from '../../common/errors.js'
 import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
-import type { CompactionBacklog } from './compaction-backlog.js'
+import type { CompactionBacklog } from '../context/compaction-backlog.js'
 
 export type EngineLoad = Pick<EngineStats, 'memtableBytes' | 'stalled'>
 type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>

@@ -2,8 +2,8 @@
  * A store's part of the fence against a restore's late requests (docs/design/ingest.md#late-requests).
  *
  * The leader binds a restore's write to its term and to the region's permit, and only then checks the command with PD. The store tests
- * both again whenever it admits a proposal (store/requests.ts). So a write that PD has allowed is either in the Raft log before the entry
- * of a later DrainRestores, or is never applied. Nothing needs to be durable, because a restart ends the term.
+ * both again whenever it admits a proposal (store/context/requests.ts). So a write that PD has allowed is either in the Raft log before
+ * the entry of a later DrainRestores, or is never applied. Nothing needs to be durable, because a restart ends the term.
  */
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { TokenBucket } from '../../../src/common/flow/token-bucket.js'
 import { ExportPacer } from '../../../src/backup/export/export-pacer.js'
-import { ForegroundLoad } from '../../../src/store/health/foreground-load.js'
+import { ForegroundLoad } from '../../../src/store/context/foreground-load.js'
 import { IngestPace } from '../../../src/store/ingest/ingest-pace.js'
 import { Priority } from '../../../src/store/ingest/limits.js'
 

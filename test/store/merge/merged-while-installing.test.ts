@@ -5,7 +5,7 @@ import { peerId } from '../../../src/common/ids.js'
 import type { RegionId } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import { LogStateKind } from '../../../src/engine/api.js'
-import { decodeLogRecord } from '../../../src/store/apply/state-records.js'
+import { decodeLogRecord } from '../../../src/store/replica/apply/state-records.js'
 import { StoreCluster } from '../kit.js'
 import type { Machine } from '../kit.js'
 

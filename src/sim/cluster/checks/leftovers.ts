@@ -7,7 +7,7 @@ import {
   ingestKeysStart,
   raftKeysEnd,
   raftKeysStart,
-} from '../../../store/apply/state-records.js'
+} from '../../../store/replica/apply/state-records.js'
 import { userCfs } from './region-audit.js'
 import type { StoreHost } from '../store-host.js'
 import { leakedValue } from '../version-book.js'

@@ -14,7 +14,7 @@ import {
   ingestKey,
   raftKeysEnd,
   raftKeysStart,
-} from '../../../store/apply/state-records.js'
+} from '../../../store/replica/apply/state-records.js'
 import { OracleFailure } from '../../failure.js'
 import { hashBytes } from '../../trace.js'
 import { visibleHash } from '../version-book.js'

@@ -1,0 +1,91 @@
+import { contain, failed, logging } from '../../common/containment.js'
+import type { Env } from '../../common/env.js'
+import type { StorageError } from '../../common/errors.js'
+import type { PackedKeys } from '../../common/encoding/packed-keys.js'
+import type {
+  Cf,
+  EngineReader,
+  Hot,
+  PendingRead,
+  ReadDone,
+  RecordReader,
+  ScanOptions,
+  ScanPage,
+  ValuesPage,
+} from '../../engine/api.js'
+import { RefusedReadError } from '../api.js'
+import type { WriteOptions } from '../api.js'
+
+const callbackFailed = (reason: string): StorageError => new RefusedReadError(failed(reason))
+
+/** Wraps the callback of an asynchronous read: if it throws, it is called again with a read error. */
+export const containRead = <T>(env: Env, done: ReadDone<T>): ReadDone<T> => contain(env, done, callbackFailed)
+
+/** Wraps a write's callbacks to log their exceptions. They run inside the store's turn, where an exception would stop the store. */
+// Hot path: measure changes with bench txn.
+export function containOptions(env: Env, options: WriteOptions): WriteOptions {
+  const { onProposed, onCommitted, onSettled, term, noTxnWriteAfter, mayUseReserve } = options
+  // No spread: adding fields to one makes V8 create a hidden class for every write.
+  return {
+    term,
+    noTxnWriteAfter,
+    mayUseReserve,
+    onProposed: onProposed && logging(env, onProposed),
+    onCommitted: onCommitted && logging(env, onCommitted),
+    onSettled: onSettled && logging(env, onSettled),
+  } satisfies Record<keyof WriteOptions, unknown> as WriteOptions
+}
+
+/** The engine as requests read it: their callbacks cannot throw into the engine's completion loop. */
+// Hot path: measure changes with bench get.
+export class ContainedReader implements EngineReader {
+  readonly #env: Env
+  readonly #engine: EngineReader
+  readonly records: RecordReader | undefined
+
+  constructor(env: Env, engine: EngineReader) {
+    this.#env = env
+    this.#engine = engine
+    this.records = engine.records && {
+      read: request => engine.records!.read(request),
+      tryRead: request => engine.records!.tryRead(request),
+      readLater: (request, done) => engine.records!.readLater(request, containRead(env, done)),
+    }
+  }
+
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.#engine.get(cf, key)
+  }
+  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
+    return this.#engine.multiGet(cf, keys, bytesMax)
+  }
+  scan(options: ScanOptions): ScanPage {
+    return this.#engine.scan(options)
+  }
+  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
+    return this.#engine.tryGet(cf, key, tailBytes)
+  }
+  tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
+    return this.#engine.tryMultiGet(cf, keys, bytesMax)
+  }
+  tryScan(options: ScanOptions): Hot<ScanPage> {
+    return this.#engine.tryScan(options)
+  }
+
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
+    return this.#engine.getLater(cf, key, tailBytes, containRead(this.#env, done))
+  }
+
+  multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
+    return this.#engine.multiGetLater(cf, keys, bytesMax, containRead(this.#env, done))
+  }
+
+  scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
+    return this.#engine.scanLater(options, containRead(this.#env, done))
+  }
+}

@@ -1,0 +1,355 @@
+import type { Env } from '../../common/env.js'
+import { isUnreadable } from '../../common/errors.js'
+import type { StorageError } from '../../common/errors.js'
+import { Histogram } from '../../common/metrics/histogram.js'
+import type { PeerId, RegionId, Ts } from '../../common/ids.js'
+import type { Region } from '../../common/cluster/region.js'
+import { ConditionTracker } from '../../meta/condition-tracker.js'
+import { TrafficMeter } from '../../common/cluster/traffic.js'
+import { guardRecordIn } from '../../engine/api.js'
+import type { Engine, RaftLog, TableReads } from '../../engine/api.js'
+import { raftTiming } from '../../raft/timing.js'
+import type { RaftTiming } from '../../raft/timing.js'
+import type { Entry } from '../../raft/types.js'
+import { VoteGuard } from '../../raft/vote-guard.js'
+import { crc32c } from '../../wire/crc32c.js'
+import { localTtlClock } from '../api.js'
+import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica, TtlClock } from '../api.js'
+import { Applier } from '../replica/apply/applier.js'
+import type { ApplierPorts, ReplicaState } from '../replica/apply/applier.js'
+import { Elections } from './elections.js'
+import { Flushes } from './flushes.js'
+import { LeaderChoice } from './leader-choice.js'
+import { Neighbours } from './neighbours.js'
+import type { Peer } from '../replica/peer.js'
+import { BusyWatch } from './busy-watch.js'
+import { ForegroundLoad } from './foreground-load.js'
+import { DiskStates } from './disk-states.js'
+import { LatencyWatch } from './latency-watch.js'
+import { Horizons } from './horizons.js'
+import { Observers } from './observers.js'
+import { Pins } from './pins.js'
+import { RegionTable } from './region-table.js'
+import { SafePoint } from './safe-point.js'
+import { Timetable } from './timetable.js'
+import type { Lateness } from './timetable.js'
+import { CompactionBacklog } from './compaction-backlog.js'
+import { GroupCommit } from './group-commit.js'
+import { WriteLedger } from '../replica/propose/write-ledger.js'
+
+/** A timer that is late by 0.4 ticks counts as one tick late. */
+const lagRounding = 0.6
+
+/** Counters since the process started, for /metrics. */
+export interface StoreCounters {
+  turns: number
+  /** Ticks of individual regions that had work due. */
+  regionTicks: number
+  appends: number
+  syncs: number
+  /** How long a log sync has been in progress without any completing. */
+  diskHungMs: number
+  writes: number
+  /** Reads and writes that got a routing error. While it grows, some clients still have stale routes. */
+  redirects: number
+  leaseReads: number
+  /** Reads that a round between stores has confirmed. */
+  roundReads: number
+  indexReads: number
+  /** Reads served by a replica other than the leader. */
+  replicaReads: number
+  messagesIn: number
+  /** Raft messages that failed validation. */
+  messagesRefused: number
+  messagesOut: number
+  /** Lease heartbeats and their responses, which `messagesOut` does not include. */
+  leaseMessagesOut: number
+  supportWithdrawals: number
+  splits: number
+  merges: number
+  /** Regions that unsafe recovery has created on this store. */
+  unsafeRecoveries: number
+  snapshotsSent: number
+  /** As the leader: snapshots that another replica sent instead, and those that it failed to send. */
+  snapshotsDelegated: number
+  snapshotFallbacks: number
+  snapshotsReceived: number
+  snapshotsFailed: number
+  elections: number
+  /** PD's leader transfers that were ignored because their target was not stable. */
+  transfersDeferred: number
+  /** Appends that were dropped because the disk is full. */
+  appendsRefused: number
+  followersDemoted: number
+  snapshotsRefused: number
+}
+
+/** The methods of IngestApply that the rest of the store calls. They are documented there. */
+export interface IngestHooks {
+  admits(peer: Peer, entry: Entry): boolean
+  onApplied(peer: Peer): void
+  lacksFile(peer: Peer): boolean
+  isIngesting(peer: Peer): boolean
+  obstacleOf(peer: Peer): string | undefined
+  whenIdle(run: () => void): void
+}
+
+/** The calls from the shared state up to components of higher layers. None may run during construction. */
+export interface StoreHooks extends Required<Pick<ApplierPorts, 'childAction' | 'onClearing'>> {
+  /** Schedules a turn for a peer whose writes were delayed. */
+  readonly resume: (peer: Peer) => void
+  readonly isOverloaded: () => boolean
+}
+
+/** Runs a read for background work, and reports a failure like that of a client's read. @returns undefined if it failed */
+export function readOf<T>(shared: Pick<StoreShared, 'onReadFailed'>, regionId: RegionId, read: () => T): T | undefined {
+  try {
+    return read()
+  } catch (error) {
+    if (!isUnreadable(error)) throw error
+    shared.onReadFailed(regionId, error)
+    return undefined
+  }
+}
+
+/**
+ * The state that the components of a store share. Each declares the members that it uses with `Pick`, and only code that wires
+ * components together takes all of it. Only shutdown and a fatal error set `isStopped`.
+ */
+export class StoreShared {
+  readonly env: Env
+  readonly config: StoreConfig
+  /** Use it, not `config`, to convert the timetable's ticks. */
+  readonly timing: RaftTiming
+  readonly voteGuard: VoteGuard
+  readonly horizons: Horizons
+  readonly engine: Engine
+  readonly log: RaftLog
+  /** The store's peers, by region id. Add them with `adopt`. */
+  readonly peers = new Map<RegionId, Peer>()
+  readonly timetable = new Timetable<Peer>(() => {
+    this.#onTicksNeeded()
+  })
+  /** The peers whose logs have grown since log GC last found them short. */
+  readonly grown = new Set<Peer>()
+  /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
+  readonly leaving = new Set<RegionId>()
+  readonly elections: Elections = new Elections(peer => this.leaderChoice.isHeldBack(peer, peer.leaderlessTicks))
+  readonly neighbours: Neighbours = new Neighbours(this)
+  readonly leaderChoice: LeaderChoice = new LeaderChoice(this)
+  readonly table: RegionTable
+  readonly observers = new Observers(this)
+  readonly ledger = new WriteLedger()
+  readonly flushes: Flushes = new Flushes(this)
+  readonly checksum: Checksum
+  readonly ttlClock: TtlClock
+  readonly pins: Pins
+  readonly safePoint: SafePoint
+  readonly applier: Applier
+  readonly backlog: CompactionBacklog<Peer>
+  readonly group: GroupCommit<Peer>
+  readonly counters: StoreCounters = {
+    turns: 0,
+    regionTicks: 0,
+    appends: 0,
+    syncs: 0,
+    writes: 0,
+    redirects: 0,
+    leaseReads: 0,
+    roundReads: 0,
+    indexReads: 0,
+    replicaReads: 0,
+    messagesIn: 0,
+    messagesRefused: 0,
+    messagesOut: 0,
+    leaseMessagesOut: 0,
+    supportWithdrawals: 0,
+    splits: 0,
+    merges: 0,
+    snapshotsSent: 0,
+    snapshotsReceived: 0,
+    snapshotsFailed: 0,
+    elections: 0,
+    unsafeRecoveries: 0,
+    diskHungMs: 0,
+    appendsRefused: 0,
+    snapshotsRefused: 0,
+    followersDemoted: 0,
+    transfersDeferred: 0,
+    snapshotsDelegated: 0,
+    snapshotFallbacks: 0,
+  }
+  /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
+  readonly lost = new Map<RegionId, PeerId>()
+  /** The leaders that had recent requests, and so have a `load`. */
+  readonly activeLeaders = new Set<Peer>()
+  /** Regions whose old entries were cached for a leader transfer to this store; see LogWarming. */
+  readonly warmedLogs = new Set<RegionId>()
+  readonly traffic: TrafficMeter
+  readonly busy = new BusyWatch()
+  readonly foreground: ForegroundLoad
+  readonly conditions = new ConditionTracker()
+  readonly disks: DiskStates
+  readonly syncLatency: LatencyWatch
+  readonly applyLatency: LatencyWatch
+  readonly snapshotTimes = new Histogram()
+  /** The table reads up to the end of recovery, which may block the event loop. */
+  startupReads: TableReads | undefined
+  /** The store is transferring its leaders before it stops. */
+  isStopping = false
+  isStopped = false
+  #onTicksNeeded: () => void = () => {}
+  readonly #unreadable = new Set<RegionId>()
+  /** Called when the engine cannot read a region's data; see Quarantine. */
+  onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
+  onReadFailed: (regionId: RegionId, error: StorageError) => void = () => {}
+  /** A read found a bad record; see Quarantine. */
+  onBadRecord: (suspect: SuspectReplica) => void = () => {}
+  /** An older region that overlaps `wanted` and whose Raft snapshot is being received, if any; see SnapshotReceiver. */
+  arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
+  /** The hooks for applying ingest entries. `Ingests` sets them. */
+  ingests!: IngestHooks
+  /** An entry of a consistency check is being applied; see CheckPoints. */
+  onCheckPoint: (region: Region, entry: Entry) => void = () => {}
+
+  constructor(
+    readonly deps: StoreDependencies,
+    hooks: StoreHooks,
+  ) {
+    const { childAction, onClearing, resume, isOverloaded } = hooks
+    this.env = deps.env
+    this.config = deps.config
+    this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
+    this.engine = deps.engine
+    this.log = deps.raftLog
+    this.timing = raftTiming({ ...deps.config, electionTicks: deps.config.electionTicksMin })
+    const guardRecord = guardRecordIn(this.log)
+    const isRestart = guardRecord.stored !== undefined
+    this.voteGuard = new VoteGuard(deps.env, this.timing, guardRecord)
+    this.horizons = new Horizons({ env: deps.env, leaseMs: this.timing.leaseMs, isRestart })
+    this.checksum = deps.checksum ?? ((bytes, before) => crc32c(bytes, 0, bytes.length, before))
+    const { engine, evaluator, diskTimes } = deps
+    this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())
+    this.disks = new DiskStates(deps.storeId)
+    this.syncLatency = new LatencyWatch(deps.env.clock)
+    this.applyLatency = new LatencyWatch(deps.env.clock)
+    this.foreground = new ForegroundLoad({
+      clock: deps.env.clock,
+      activeLeaders: () => this.activeLeaders.size,
+      work: () => {
+        const { writes, leaseReads, roundReads, indexReads, replicaReads } = this.counters
+        return Math.max(writes, this.applier.entriesApplied) + leaseReads + roundReads + indexReads + replicaReads
+      },
+      isOverloaded,
+    })
+    this.table = new RegionTable(deps.env.knobs)
+    this.pins = new Pins(this)
+    this.backlog = new CompactionBacklog({
+      clock: deps.env.clock,
+      config: deps.config,
+      later: (ms, run) => {
+        this.later(ms, run)
+      },
+      resume,
+    })
+    this.group = new GroupCommit({
+      clock: deps.env.clock,
+      config: deps.config,
+      ledger: this.ledger,
+      resume,
+      later: (ms, run) =>
+        deps.env.setTimer(ms, () => {
+          this.guarded(run)
+        }),
+    })
+    this.safePoint = new SafePoint(this.log)
+    this.applier = new Applier({
+      knobs: deps.env.knobs,
+      engine,
+      evaluator,
+      childAction,
+      diskTimes,
+      guarded: run => {
+        this.guarded(run)
+      },
+      onClearing,
+    })
+  }
+
+  /** Runs store code from an entry point or callback. An exception means a broken invariant or disk, and stops the store. */
+  guarded(run: () => void): void {
+    if (this.isStopped) return
+    try {
+      run()
+    } catch (error) {
+      this.isStopped = true
+      this.deps.onFatal(error instanceof Error ? error : new Error(String(error)))
+    }
+  }
+
+  adopt(peer: Peer): void {
+    this.peers.set(peer.regionId, peer)
+    this.grown.add(peer)
+    this.timetable.plan(peer)
+  }
+
+  /** The state of the replica that holds the key, unless a Raft snapshot or an ingest is changing its rows. */
+  stableReplicaAt(key: Uint8Array): ReplicaState | undefined {
+    const region = this.table.at(key)
+    const peer = region && this.peers.get(region.regionId)
+    if (peer === undefined || !peer.hasRowsInPlace || this.ingests.isIngesting(peer)) return undefined
+    return peer.state?.ingests.gcPauseTs === undefined ? peer.state : undefined
+  }
+
+  /** Warns, once for each region, that entries of its Raft log cannot be read. */
+  warnUnreadable(region: RegionId, { message }: Error): void {
+    if (!this.#unreadable.has(region)) this.env.log('warn', 'raft-log.unreadable', { region, error: message })
+    this.#unreadable.add(region)
+  }
+
+  /**
+   * Runs ticks while any replica has a timer running.
+   * @param tick  returns true to request another tick regardless
+   */
+  tickWhileNeeded(tick: (lateness: Lateness, delayMs: number) => boolean): void {
+    const { clock } = this.env
+    const { tickMs } = this.timing
+    let isTicking = false
+    /** The time up to which ticks have been counted or reported as missed. */
+    let countedMs = 0
+    const next = (): void => {
+      const dueMs = clock.monotonicMs() + tickMs
+      this.later(tickMs, () => {
+        const nowMs = clock.monotonicMs()
+        const missed = Math.max(0, Math.floor((nowMs - countedMs) / tickMs) - 1)
+        const lag = Math.floor((nowMs - dueMs) / tickMs + lagRounding)
+        countedMs += (1 + missed) * tickMs
+        isTicking = tick({ missed, lag }, Math.max(0, nowMs - dueMs)) || !this.timetable.isEmpty
+        if (isTicking) next()
+      })
+    }
+    this.#onTicksNeeded = () => {
+      if (isTicking) return
+      isTicking = true
+      countedMs = clock.monotonicMs()
+      next()
+    }
+    this.#onTicksNeeded()
+  }
+
+  learnSafePoint(safePoint: Ts): void {
+    this.safePoint.learn(safePoint, run => {
+      this.guarded(run)
+    })
+  }
+
+  later(delayMs: number, run: () => void, isRough = false): void {
+    this.env.setTimer(
+      delayMs,
+      () => {
+        this.guarded(run)
+      },
+      isRough,
+    )
+  }
+}

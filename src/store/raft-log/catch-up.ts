@@ -1,0 +1,299 @@
+import { haveMajority, votes } from '../../common/cluster/region.js'
+import { isUnreadable } from '../../common/errors.js'
+import { TokenBucket } from '../../common/flow/token-bucket.js'
+import { logIndex } from '../../common/ids.js'
+import type { PeerId, StoreId } from '../../common/ids.js'
+import { knob, knobValue } from '../../common/knobs.js'
+import type { CatchUpPace, ReadEntries } from '../../raft/config.js'
+import { payloadBytes } from '../../raft/message.js'
+import type { Entry } from '../../raft/types.js'
+import { storeLimits } from '../config.js'
+import type { StoreShared } from '../context/shared.js'
+import { background } from '../snapshot/snapshot-pace.js'
+import type { Peer } from '../replica/peer.js'
+
+type Shared = Pick<
+  StoreShared,
+  'applier' | 'config' | 'env' | 'foreground' | 'later' | 'log' | 'neighbours' | 'warnUnreadable'
+>
+
+export interface CatchUpEvents {
+  readonly markDirty: (peer: Peer) => void
+  /** `Peer.pacedMembers` has changed. */
+  readonly onPendingChanged: (peer: Peer) => void
+}
+
+/** What may be unacknowledged at a near store, over all regions. New entries and heartbeats queue behind it. */
+const nearWindow = { bytes: 1 << 20, appends: 256 } as const
+const windowBytes = knob('store.catch-up.window', { usual: nearWindow.bytes, least: 2_048 })
+/** Urgent appends may fill this multiple of the window. */
+const urgentWindows = 4
+/** An entry that is uncommitted for this many ticks shows that the other followers are no working quorum. */
+const uncommittedTicksMax = 3
+/** An append counts as lost after this long. While the store acknowledges others it is only slow, and must not be sent more. */
+const lostMs = { ifSilent: 1_000, always: 5_000 } as const
+/** An append is read from disk on the event loop. A probe is smaller still, because Raft repeats it with each heartbeat. */
+const bytesMax = { append: 256 << 10, probe: 16 << 10 } as const
+/** The work for an entry beyond that for its data, in bytes. */
+const entryCostBytes = 256
+const appendEntriesMax = 256
+const pollMs = 10
+/** Limits what the store reads for all followers in one poll, with `storeLimits.entryReadBytes` added for each entry. */
+const pollReadBytesMax = 8 << 20
+/** Old entries may have left the page cache, so the reads of a poll also end after this long. */
+const pollReadMsMax = 20
+/** The share of the rate that remains while clients saturate the event loop. */
+const saturatedShare = 1 / 4
+
+interface Append {
+  readonly peer: Peer
+  readonly to: PeerId
+  readonly isProbe: boolean
+  readonly firstIndex: number
+  readonly lastIndex: number
+  readonly cost: number
+  readonly atMs: number
+}
+
+/**
+ * Whether the leader still expects the follower to acknowledge an append. It does not after a rejection, a report that the follower
+ * is unreachable, a change of leader, the follower's removal, or the start of a snapshot.
+ */
+function isAwaited({ peer, to, isProbe, firstIndex, lastIndex }: Append): boolean {
+  const progress = peer.isLiveLeader ? peer.node.progressOf(to) : undefined
+  if (isProbe) return progress?.state === 'probe' && progress.next === firstIndex
+  return progress?.state === 'replicate' && progress.next > lastIndex
+}
+
+/** `urgent`: writes wait for the follower. */
+type Priority = 'urgent' | 'paced'
+
+/** A store with followers that are catching up. */
+interface Recipient {
+  readonly storeId: StoreId
+  /** The leaders that wait to send to it, in order. */
+  readonly waiting: Readonly<Record<Priority, Map<Peer, PeerId>>>
+  /** The leaders whose follower on it was catching up at the last `poll`. */
+  behind: ReadonlyMap<Peer, PeerId>
+  inFlight: Append[]
+  inFlightCost: number
+  acknowledgedAtMs: number
+}
+
+/**
+ * Paces the old entries that a store's leaders send to followers. Otherwise a store that returns would get the backlog of all its
+ * regions at once. The regions take turns, within a rate for the sender and a window for each recipient. Urgent appends go first,
+ * ignore the rate, and have a larger window.
+ */
+export class CatchUp {
+  readonly #shared: Shared
+  readonly #events: CatchUpEvents
+  readonly #windowBytes: number
+  readonly #bucket = new TokenBucket(() => this.#bytesPerSecond)
+  readonly #recipients = new Map<StoreId, Recipient>()
+  /** The leader whose turn it is, for one append. */
+  #resumed: Peer | undefined
+  #isTimerSet = false
+  #pollReadBytes = 0
+  #pollReadMs = 0
+  #written = { atMs: -Infinity, cost: 0, perSecond: 0 }
+  sentBytes = 0
+
+  constructor(shared: Shared, events: CatchUpEvents) {
+    this.#shared = shared
+    this.#events = events
+    this.#windowBytes = knobValue(windowBytes, shared.env.knobs)
+  }
+
+  of(peer: Peer): CatchUpPace {
+    return (to, isProbe, read) => this.#nextEntries(peer, to, isProbe, read)
+  }
+
+  /** The rate of Raft snapshots, plus that of new writes, which a follower has to outrun. */
+  get #bytesPerSecond(): number {
+    const { config, foreground } = this.#shared
+    const { hasClients } = foreground
+    const rate = Math.max(background.bytesMin, (hasClients ? background.share : 1) * config.snapshotBytesPerSecond)
+    return rate * (hasClients && foreground.isSaturated ? saturatedShare : 1) + this.#written.perSecond
+  }
+
+  get #nowMs(): number {
+    return this.#shared.env.clock.monotonicMs()
+  }
+
+  /** Call it once a second. */
+  poll(atMs: number): void {
+    const { log, applier } = this.#shared
+    const [last, cost] = [this.#written, log.space.appendedBytes + applier.entriesApplied * entryCostBytes]
+    this.#written = { atMs, cost, perSecond: (1_000 * (cost - last.cost)) / Math.max(1, atMs - last.atMs) }
+    for (const recipient of this.#recipients.values()) {
+      const { storeId, waiting } = recipient
+      this.#settle(recipient)
+      for (const [peer, to] of waiting.paced) if (this.#isUrgent(peer, to)) this.#enqueue(recipient, 'urgent', peer, to)
+      this.#markPending(recipient)
+      if (waiting.urgent.size + waiting.paced.size + recipient.inFlight.length === 0) this.#recipients.delete(storeId)
+    }
+  }
+
+  /**
+   * Marks the followers that were catching up at two polls in a row. A pending replica can keep its leader ticking, so those on a store
+   * that acknowledges nothing are left out.
+   */
+  #markPending(recipient: Recipient): void {
+    const { waiting, inFlight, acknowledgedAtMs, behind: before } = recipient
+    const isReceiving = this.#nowMs - acknowledgedAtMs < lostMs.always
+    const all = isReceiving
+      ? [...waiting.urgent, ...waiting.paced, ...inFlight.map(({ peer, to }) => [peer, to] as const)]
+      : []
+    const behind = new Map(all.filter(([peer, to]) => peer.isLiveLeader && !peer.node.isReplicating(to)))
+    recipient.behind = behind
+    for (const [peer, to] of before) {
+      const isPending = behind.get(peer) === to
+      if (isPending === peer.pacedMembers.includes(to)) continue
+      peer.pacedMembers = isPending ? [...peer.pacedMembers, to] : peer.pacedMembers.filter(id => id !== to)
+      if (isPending || peer.hasPendingReplicas) this.#events.onPendingChanged(peer)
+    }
+  }
+
+  #nextEntries(peer: Peer, to: PeerId, isProbe: boolean, read: ReadEntries): ReturnType<CatchUpPace> {
+    const readBytesMax = isProbe ? bytesMax.probe : bytesMax.append
+    const recipient = this.#recipientOf(peer, to)
+    if (recipient === undefined) return read(readBytesMax, appendEntriesMax)
+    const priority = this.#isUrgent(peer, to) ? 'urgent' : 'paced'
+    const isFirst = recipient.waiting.urgent.size + recipient.waiting[priority].size === 0
+    this.#setTimer()
+    if (peer !== this.#resumed && !(isFirst && this.#admits(recipient, priority))) {
+      this.#enqueue(recipient, priority, peer, to)
+      return 'paced'
+    }
+    this.#resumed = undefined
+    try {
+      const startMs = this.#nowMs
+      const entries = read(readBytesMax, appendEntriesMax)
+      this.#pollReadMs += this.#nowMs - startMs
+      if (entries !== 'compacted') this.#onSent(recipient, priority, { peer, to, isProbe }, entries)
+      return entries
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+      // The leader's rows are intact, so a snapshot replaces the entries.
+      this.#shared.warnUnreadable(peer.regionId, error)
+      return 'compacted'
+    }
+  }
+
+  #enqueue({ waiting }: Recipient, priority: Priority, peer: Peer, to: PeerId): void {
+    waiting[priority === 'urgent' ? 'paced' : 'urgent'].delete(peer)
+    waiting[priority].set(peer, to)
+  }
+
+  #onSent(
+    recipient: Recipient,
+    priority: Priority,
+    append: Pick<Append, 'peer' | 'to' | 'isProbe'>,
+    entries: readonly Entry[],
+  ): void {
+    const bytes = payloadBytes(entries)
+    const [cost, atMs] = [bytes + entries.length * entryCostBytes, this.#nowMs]
+    this.sentBytes += bytes
+    this.#pollReadBytes += bytes + entries.length * storeLimits.entryReadBytes
+    if (priority === 'paced') this.#bucket.take(cost, atMs)
+    recipient.inFlight.push({ ...append, firstIndex: entries[0]!.index, lastIndex: entries.at(-1)!.index, cost, atMs })
+    recipient.inFlightCost += cost
+  }
+
+  /** Whether writes wait for the follower: for a quorum, for a leader transfer to it, or for a merge. */
+  #isUrgent(peer: Peer, to: PeerId): boolean {
+    const { node, region, pending, driver } = peer
+    if (node.leadTransferee === to || peer.isFreezing || peer.isMerging) return true
+    if (region?.peers.some(one => one.peerId === to && votes(one)) !== true) return false
+    const { electionTicksMin, tickMs } = this.#shared.config
+    const proposedAtMs = pending.proposedAt(logIndex(node.committed + 1), node.term) ?? Infinity
+    const isLate = driver.now() - proposedAtMs > uncommittedTicksMax * tickMs + this.#shared.neighbours.farthestMs
+    // A proposal is pending until it is applied, but no follower can speed up one that is committed.
+    if (isLate && node.lastIndex > node.committed) return true
+    const isCurrent = (id: PeerId): boolean =>
+      id !== to && node.isReplicating(id) && peer.isAlive(id, this.#nowMs, electionTicksMin * tickMs)
+    return !haveMajority(region.peers, ({ peerId }) => peerId === peer.peerId || isCurrent(peerId))
+  }
+
+  #recipientOf(peer: Peer, to: PeerId): Recipient | undefined {
+    const storeId = peer.peerRef(to)?.storeId
+    if (storeId === undefined) return undefined
+    let recipient = this.#recipients.get(storeId)
+    if (recipient === undefined) {
+      const waiting = { urgent: new Map<Peer, PeerId>(), paced: new Map<Peer, PeerId>() }
+      recipient = { storeId, waiting, behind: new Map(), inFlight: [], inFlightCost: 0, acknowledgedAtMs: -Infinity }
+      this.#recipients.set(storeId, recipient)
+    }
+    return recipient
+  }
+
+  #admits({ storeId, inFlight, inFlightCost }: Recipient, priority: Priority): boolean {
+    if (this.#pollReadBytes >= pollReadBytesMax || this.#pollReadMs >= pollReadMsMax) return false
+    // The window holds twice what the rate allows until an acknowledgement is noticed.
+    const roundTripBytes = (this.#bytesPerSecond * (this.#shared.neighbours.rttMs(storeId) + pollMs)) / 1_000
+    const windows = Math.max(1, (2 * roundTripBytes) / nearWindow.bytes) * (priority === 'urgent' ? urgentWindows : 1)
+    if (inFlight.length >= windows * nearWindow.appends) return false
+    if (priority === 'urgent') return inFlightCost < windows * nearWindow.bytes
+    return inFlightCost < windows * this.#windowBytes && this.#bucket.waitMs(this.#nowMs) === 0
+  }
+
+  #settle(recipient: Recipient): void {
+    const nowMs = this.#nowMs
+    const open = recipient.inFlight.filter(({ peer, to, lastIndex }) => peer.node.matchOf(to) < lastIndex)
+    if (open.length < recipient.inFlight.length) recipient.acknowledgedAtMs = nowMs
+    const waitMs = nowMs - recipient.acknowledgedAtMs < lostMs.ifSilent ? lostMs.always : lostMs.ifSilent
+    recipient.inFlight = open.filter(append => isAwaited(append) && nowMs - append.atMs < waitMs)
+    recipient.inFlightCost = recipient.inFlight.reduce((sum, { cost }) => sum + cost, 0)
+    for (const append of open) if (!isAwaited(append)) this.#repeatTurn(recipient, append.peer)
+  }
+
+  /** A leader whose append was rejected goes first. Otherwise no follower would advance until all regions had been probed. */
+  #repeatTurn(recipient: Recipient, peer: Peer): void {
+    const priority = recipient.waiting.urgent.has(peer) ? 'urgent' : 'paced'
+    const to = recipient.waiting[priority].get(peer)
+    if (to === undefined || !this.#admits(recipient, priority)) return
+    recipient.waiting[priority].delete(peer)
+    this.#resume(peer, to)
+  }
+
+  #setTimer(): void {
+    if (this.#isTimerSet) return
+    this.#isTimerSet = true
+    this.#shared.later(pollMs, () => {
+      this.#isTimerSet = false
+      const isOverdue = this.#pollReadMs >= pollReadMsMax
+      this.#pollReadBytes = this.#pollReadMs = 0
+      // The timer was set before the reads, so they have used up the pause.
+      if (isOverdue) return this.#setTimer()
+      for (const recipient of this.#recipients.values()) this.#settle(recipient)
+      this.#resumeSome('urgent')
+      this.#resumeSome('paced')
+    })
+  }
+
+  #resumeSome(priority: Priority): void {
+    // A recipient that is served moves to the end of the map, where this loop meets it again.
+    for (const [id, recipient] of this.#recipients) {
+      const [next] = recipient.waiting[priority]
+      if (next === undefined) continue
+      if (!this.#admits(recipient, priority)) {
+        this.#setTimer()
+        continue
+      }
+      this.#recipients.delete(id)
+      this.#recipients.set(id, recipient)
+      recipient.waiting[priority].delete(next[0])
+      this.#resume(...next)
+    }
+  }
+
+  #resume(peer: Peer, to: PeerId): void {
+    if (!peer.runsRaft) return
+    this.#resumed = peer
+    peer.node.resumeAppends(to)
+    this.#resumed = undefined
+    // Also without a message: a quiet leader that has left the queue needs ticks again.
+    this.#events.markDirty(peer)
+  }
+}

@@ -1,0 +1,127 @@
+import type { StoreConfig } from '../api.js'
+import { storeLimits } from '../config.js'
+import { FileBorders } from '../gc/file-borders.js'
+import { LogGc } from '../raft-log/log-gc.js'
+import { HealthMonitor } from '../health/health-monitor.js'
+import { sampleLatency } from '../health/load-report.js'
+import { storeStats } from './metrics.js'
+import type { StoreParts } from './parts.js'
+import { PeerTicks } from './peer-ticks.js'
+import type { Lateness } from '../context/timetable.js'
+
+/** Runs a store's periodic work: Raft ticks, health checks, heartbeats to PD, and the background jobs. */
+export class StoreTimers {
+  readonly #parts: StoreParts
+  readonly #ticks: PeerTicks
+  readonly #logGc: LogGc
+  readonly #health: HealthMonitor
+
+  constructor(parts: StoreParts) {
+    this.#parts = parts
+    this.#ticks = new PeerTicks(parts)
+    this.#logGc = new LogGc(parts.shared, parts.needs, parts.kept)
+    this.#health = new HealthMonitor(parts)
+  }
+
+  /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
+  start(): void {
+    const { shared, sweeper, versions, splitChecker, loads, heartbeats, reclaimer, clearedRanges } = this.#parts
+    const borders = new FileBorders(shared.engine, shared.table)
+    borders.run()
+    shared.backlog.update(shared.engine.stats())
+    shared.voteGuard.start(run => {
+      shared.guarded(run)
+    })
+    shared.tickWhileNeeded((lateness, delayMs) => this.#tick(lateness, delayMs))
+    this.#every('logGcTickMs', () => {
+      this.#logGc.run()
+    })
+    this.#every('ttlCheckMs', () => {
+      sweeper?.run()
+    })
+    this.#every('gcCheckMs', () => {
+      versions?.run()
+    })
+    this.#every(storeLimits.pollMs, () => {
+      this.#poll()
+    })
+    this.#every('splitCheckMs', () => {
+      splitChecker.run()
+    })
+    this.#every(1_000, () => {
+      loads.run()
+    })
+    this.#every('regionHeartbeatMs', () => {
+      borders.run()
+      reclaimer.run()
+      clearedRanges.run()
+      heartbeats.report()
+    })
+    const heartbeatMs = (): number => Math.min(shared.config.storeHeartbeatMs, storeLimits.storeHeartbeatMsMax)
+    this.#every(heartbeatMs, () => {
+      this.#sendStoreHeartbeat()
+    })
+    shared.guarded(() => {
+      this.#sendStoreHeartbeat()
+    })
+  }
+
+  /** @param interval  in ms; or a function or the name of a setting, if it may change while the store runs */
+  #every(
+    interval:
+      | number
+      | (() => number)
+      | Exclude<keyof StoreConfig, 'stableMs' | 'checksInvariants' | 'storeLeases' | 'readsByLease'>,
+    run: () => void,
+  ): void {
+    const { shared } = this.#parts
+    const given = typeof interval === 'string' ? shared.config[interval] : interval
+    shared.later(
+      typeof given === 'number' ? given : given(),
+      () => {
+        run()
+        this.#every(interval, run)
+      },
+      true,
+    )
+  }
+
+  #sendStoreHeartbeat(): void {
+    this.#parts.shared.deps.pd.storeHeartbeat(storeStats(this.#parts))
+  }
+
+  /** @returns whether another tick is needed even if no replica is due */
+  #tick(lateness: Lateness, delayMs: number): boolean {
+    const { shared, turn, pressure, disk } = this.#parts
+    this.#health.loop.onTick(delayMs)
+    if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
+      const stats = shared.engine.stats()
+      shared.backlog.update(stats)
+      pressure.update(turn.pump.pendingBytes, shared.backlog, stats)
+      this.#logGc.limitMemtables(stats.memtableBytes, disk.spareBytes)
+    }
+    this.#ticks.next(lateness)
+    return this.#parts.leases.tick() || pressure.refusal !== undefined
+  }
+
+  #poll(): void {
+    const { shared, turn, applyWatch, quarantine, disk, snapshots, ingests, checks, lifecycle, catchUp } = this.#parts
+    const { env, engine } = shared
+    const now = env.clock.monotonicMs()
+    const stats = engine.stats()
+    engine.limitDebt?.(shared.config.compactionBytesMax || Infinity)
+    shared.backlog.freeBytes = disk.reported.availableBytes
+    shared.backlog.update(stats)
+    this.#logGc.limitMemtables(stats.memtableBytes, disk.spareBytes)
+    shared.foreground.sample(now)
+    const hasLoadChanged = sampleLatency(shared)
+    const hasHealthChanged = this.#health.run(stats)
+    const hasLinkChanged = shared.neighbours.poll()
+    const hasStallChanged = applyWatch.poll(now)
+    if (hasLoadChanged || hasHealthChanged || hasLinkChanged || hasStallChanged) this.#sendStoreHeartbeat()
+    shared.pins.poll(now)
+    quarantine.poll()
+    for (const part of [snapshots.sender, snapshots.receiver, ingests, checks, lifecycle, catchUp]) part.poll(now)
+    turn.schedule()
+  }
+}
