@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
+import { checkLayers } from './lint/layers.mjs'
 import { findCycles, moduleImports } from './lint/module-cycles.mjs'
 import { ownPlants, readPlants } from './plants.mjs'
 
@@ -203,6 +204,13 @@ function checkReadmes() {
   }
 }
 
+function checkModuleLayers() {
+  for (const name of readdirSync(join(root, 'src'))) {
+    const folder = join(root, 'src', name)
+    if (existsSync(join(folder, 'README.md'))) for (const { file, text } of checkLayers(folder)) find(join(folder, file), 1, text)
+  }
+}
+
 function checkNative() {
   if (!existsSync(join(root, 'native'))) return
   for (const name of readdirSync(join(root, 'native'), { recursive: true })) {
@@ -234,6 +242,7 @@ for (const folder of ['src', 'test', 'bench']) {
 }
 checkCircles(imports)
 checkModuleCycles(table)
+checkModuleLayers()
 checkReadmes()
 checkNative()
 // Whoever changes a line that a plant replaces gives the plant its new text.

@@ -9,19 +9,20 @@ import ts from 'typescript'
 
 /**
  * @param {string} folder  src/
+ * @param {(path: string) => string} nameOf  the module that a file belongs to
  * @returns {Map<string, Map<string, string>>} for each module, the modules that it imports, each with a file that does so
  */
-export function moduleImports(folder) {
+export function moduleImports(folder, nameOf = moduleOf) {
   /** @type {Map<string, Map<string, string>>} */
   const modules = new Map()
   for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()) {
     if (!/\.tsx?$/.test(file)) continue
-    const name = moduleOf(file)
+    const name = nameOf(file)
     const targets = modules.get(name) ?? /** @type {Map<string, string>} */ (new Map())
     modules.set(name, targets)
     for (const { fileName } of ts.preProcessFile(readFileSync(join(folder, file), 'utf8')).importedFiles) {
       if (!fileName.startsWith('.')) continue
-      const target = moduleOf(join(dirname(file), fileName))
+      const target = nameOf(join(dirname(file), fileName))
       if (target !== name && !targets.has(target)) targets.set(target, file)
     }
   }

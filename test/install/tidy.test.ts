@@ -1,4 +1,4 @@
-// `npm run tidy` on small checkouts, each with one kind of cycle between modules.
+// `npm run tidy` on small checkouts, each with one kind of forbidden import.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,7 +17,7 @@ function tidy(rows: Record<string, string>, files: Record<string, string>) {
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(join(root, 'src', path)), { recursive: true })
       writeFileSync(join(root, 'src', path), text)
-      writeFileSync(join(root, 'src', path.split('/')[0]!, 'README.md'), '')
+      writeFileSync(join(root, 'src', path.split('/')[0]!, 'README.md'), '', { flag: 'a' })
     }
     const { status, stdout } = spawnSync(process.execPath, [script, root], { encoding: 'utf8' })
     // The script also checks the injected bugs of its own checkout.
@@ -57,6 +57,27 @@ t.test('folders of server that import each other fail', async t => {
   }
   t.same(tidy({ server: 'nothing' }, files).findings, [
     "src/server/a/x.ts:1  a cycle of server's folders: a → b → a, through the imports of a/x.ts, b/x.ts",
+  ])
+})
+
+t.test('a folder imports only from the layers that its README draws below it', async t => {
+  const files = {
+    'a/README.md': '## Layers\n\n```\n top/ gone/  a remark on low/\n left/ right/\n low/\n *.ts\n```\n',
+    'a/top/x.ts': "import '../low/x.js'\nimport '../api.js'\nimport '../../common/x.js'",
+    'a/left/x.ts': "import '../right/x.js'",
+    'a/right/x.ts': '',
+    'a/low/x.ts': '',
+    'a/low/deep/x.ts': "import '../x.js'\nimport type { X } from '../../top/x.js'",
+    'a/new/x.ts': '',
+    'a/api.ts': "import './low/x.js'",
+  }
+  const reason = "which is not in a lower layer: see the module's README.md"
+  t.same(tidy({}, files).findings, [
+    'src/a/README.md:1  the layers name gone/, which does not exist',
+    `src/a/api.ts:1  *.ts may not import from low/, ${reason}`,
+    `src/a/left/x.ts:1  left/ may not import from right/, ${reason}`,
+    `src/a/low/deep/x.ts:1  low/ may not import from top/, ${reason}`,
+    'src/a/README.md:1  new/ is missing from the layers',
   ])
 })
 
