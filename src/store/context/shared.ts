@@ -3,20 +3,18 @@ import { isUnreadable } from '../../common/errors.js'
 import type { StorageError } from '../../common/errors.js'
 import { Histogram } from '../../common/metrics/histogram.js'
 import type { PeerId, RegionId, Ts } from '../../common/ids.js'
-import type { Region } from '../../common/cluster/region.js'
 import { ConditionTracker } from '../../meta/condition-tracker.js'
 import { TrafficMeter } from '../../common/cluster/traffic.js'
 import { guardRecordIn } from '../../engine/api.js'
-import type { Engine, RaftLog, TableReads } from '../../engine/api.js'
+import type { Engine, RaftLog } from '../../engine/api.js'
 import { raftTiming } from '../../raft/timing.js'
 import type { RaftTiming } from '../../raft/timing.js'
-import type { Entry } from '../../raft/types.js'
 import { VoteGuard } from '../../raft/vote-guard.js'
 import { crc32c } from '../../wire/crc32c.js'
 import { localTtlClock } from '../api.js'
-import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica, TtlClock } from '../api.js'
+import type { Checksum, StoreConfig, StoreDependencies, TtlClock } from '../api.js'
 import { Applier } from '../replica/apply/applier.js'
-import type { ApplierPorts, ReplicaState } from '../replica/apply/applier.js'
+import type { ApplierPorts } from '../replica/apply/applier.js'
 import { Elections } from './elections.js'
 import { Flushes } from './flushes.js'
 import { LeaderChoice } from './leader-choice.js'
@@ -84,21 +82,14 @@ export interface StoreCounters {
   snapshotsRefused: number
 }
 
-/** The methods of IngestApply that the rest of the store calls. They are documented there. */
-export interface IngestHooks {
-  admits(peer: Peer, entry: Entry): boolean
-  onApplied(peer: Peer): void
-  lacksFile(peer: Peer): boolean
-  isIngesting(peer: Peer): boolean
-  obstacleOf(peer: Peer): string | undefined
-  whenIdle(run: () => void): void
-}
-
 /** The calls from the shared state up to components of higher layers. None may run during construction. */
-export interface StoreHooks extends Required<Pick<ApplierPorts, 'childAction' | 'onClearing'>> {
+export interface StoreHooks extends Required<Pick<ApplierPorts, 'childAction' | 'onClearing' | 'onVisible'>> {
   /** Schedules a turn for a peer whose writes were delayed. */
   readonly resume: (peer: Peer) => void
   readonly isOverloaded: () => boolean
+  /** The engine cannot read a region's data; see Quarantine. */
+  readonly onUnreadable: (regionId: RegionId, reason: string) => void
+  readonly onReadFailed: (regionId: RegionId, error: StorageError) => void
 }
 
 /** Runs a read for background work, and reports a failure like that of a client's read. @returns undefined if it failed */
@@ -193,30 +184,21 @@ export class StoreShared {
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
   readonly snapshotTimes = new Histogram()
-  /** The table reads up to the end of recovery, which may block the event loop. */
-  startupReads: TableReads | undefined
+  readonly onUnreadable: StoreHooks['onUnreadable']
+  readonly onReadFailed: StoreHooks['onReadFailed']
   /** The store is transferring its leaders before it stops. */
   isStopping = false
   isStopped = false
   #onTicksNeeded: () => void = () => {}
   readonly #unreadable = new Set<RegionId>()
-  /** Called when the engine cannot read a region's data; see Quarantine. */
-  onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
-  onReadFailed: (regionId: RegionId, error: StorageError) => void = () => {}
-  /** A read found a bad record; see Quarantine. */
-  onBadRecord: (suspect: SuspectReplica) => void = () => {}
-  /** An older region that overlaps `wanted` and whose Raft snapshot is being received, if any; see SnapshotReceiver. */
-  arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
-  /** The hooks for applying ingest entries. `Ingests` sets them. */
-  ingests!: IngestHooks
-  /** An entry of a consistency check is being applied; see CheckPoints. */
-  onCheckPoint: (region: Region, entry: Entry) => void = () => {}
 
   constructor(
     readonly deps: StoreDependencies,
     hooks: StoreHooks,
   ) {
-    const { childAction, onClearing, resume, isOverloaded } = hooks
+    const { childAction, onClearing, onVisible, resume, isOverloaded } = hooks
+    this.onUnreadable = hooks.onUnreadable
+    this.onReadFailed = hooks.onReadFailed
     this.env = deps.env
     this.config = deps.config
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
@@ -273,6 +255,7 @@ export class StoreShared {
         this.guarded(run)
       },
       onClearing,
+      onVisible,
     })
   }
 
@@ -291,14 +274,6 @@ export class StoreShared {
     this.peers.set(peer.regionId, peer)
     this.grown.add(peer)
     this.timetable.plan(peer)
-  }
-
-  /** The state of the replica that holds the key, unless a Raft snapshot or an ingest is changing its rows. */
-  stableReplicaAt(key: Uint8Array): ReplicaState | undefined {
-    const region = this.table.at(key)
-    const peer = region && this.peers.get(region.regionId)
-    if (peer === undefined || !peer.hasRowsInPlace || this.ingests.isIngesting(peer)) return undefined
-    return peer.state?.ingests.gcPauseTs === undefined ? peer.state : undefined
   }
 
   /** Warns, once for each region, that entries of its Raft log cannot be read. */

@@ -6,7 +6,13 @@ import { isCommitMerge } from '../replica/apply/merge-records.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 
-type Shared = Pick<StoreShared, 'applier' | 'backlog' | 'engine' | 'env' | 'ingests' | 'peers'>
+type Shared = Pick<StoreShared, 'applier' | 'backlog' | 'engine' | 'env' | 'peers'>
+
+/** What IngestApply knows about a replica's current ingest. */
+interface IngestProgress {
+  lacksFile(peer: Peer): boolean
+  obstacleOf(peer: Peer): string | undefined
+}
 
 /** A replica is stalled when it has committed entries to apply, and has applied none for this long. */
 const stalledAfterMs = 30_000
@@ -32,6 +38,7 @@ const isWaitingAt = ({ isRemoved, state, node }: Peer, index: LogIndex): boolean
  */
 export class ApplyWatch {
   readonly #shared: Shared
+  readonly #ingests: IngestProgress
   /** The replicas that were behind their commit index at a sample, and have applied nothing since. Oldest first. */
   readonly #waiting = new Map<Peer, Waiting>()
   #sampledAtMs = -Infinity
@@ -39,8 +46,9 @@ export class ApplyWatch {
   #batch: object | undefined
   #batchSinceMs = 0
 
-  constructor(shared: Shared) {
+  constructor(shared: Shared, ingests: IngestProgress) {
     this.#shared = shared
+    this.#ingests = ingests
   }
 
   /** @returns whether a stall has begun or ended */
@@ -108,15 +116,15 @@ export class ApplyWatch {
   }
 
   #causeOf(peer: Peer): readonly [reason: string, repair: string, source?: 'disk'] {
-    const { backlog, engine, env, ingests } = this.#shared
+    const { backlog, engine, env } = this.#shared
     const checkDisk = "Check the store's log and disk"
     if (peer.isStuck) return ['the entry needs rows that are damaged or missing on this store', checkDisk]
     const { isOutOfSpace, stalled } = engine.stats()
     if (isOutOfSpace === true) return ['the disk is full', 'Free some space', 'disk']
     if (peer.isInstalling) return ['a Raft snapshot is still being installed', checkDisk]
-    if (ingests.lacksFile(peer))
+    if (this.#ingests.lacksFile(peer))
       return ['a file to ingest is lost here, and could not be fetched', "Start the region's stores that are down"]
-    const obstacle = ingests.obstacleOf(peer)
+    const obstacle = this.#ingests.obstacleOf(peer)
     if (obstacle !== undefined) return [obstacle, checkDisk]
     if (stalled) return ['the engine has stopped writes until compaction catches up', checkDisk, 'disk']
     const isHung = this.#batch !== undefined && env.clock.monotonicMs() - this.#batchSinceMs >= hungAfterMs

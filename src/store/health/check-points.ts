@@ -1,7 +1,9 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, readTs, tsBytes, writeTs } from '../../common/keys/ts-codec.js'
+import type { Entry } from '../../raft/types.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { CheckPoint, DueCheck, StoreChecks, SuspectReplica } from '../api.js'
 import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '../replica/apply/entry.js'
@@ -21,8 +23,6 @@ type Shared = Pick<
   | 'isStopped'
   | 'isStopping'
   | 'log'
-  | 'onBadRecord'
-  | 'onCheckPoint'
   | 'peers'
   | 'pins'
   | 'safePoint'
@@ -36,6 +36,8 @@ export class CheckPoints implements StoreChecks {
   readonly #turn: Turn
   readonly #quarantine: Quarantine
   #onPending: () => void = () => {}
+  #onBadRecord: (suspect: SuspectReplica) => void = () => {}
+  #onPoint: ((point: CheckPoint) => void) | undefined
   readonly schedule: CheckSchedule
 
   constructor(shared: Shared, turn: Turn, quarantine: Quarantine) {
@@ -63,7 +65,11 @@ export class CheckPoints implements StoreChecks {
   }
 
   onBadRecord(listener: (suspect: SuspectReplica) => void): void {
-    this.#shared.onBadRecord = listener
+    this.#onBadRecord = listener
+  }
+
+  reportBadRecord(suspect: SuspectReplica): void {
+    this.#onBadRecord(suspect)
   }
 
   markDamaged({ region, peerId, reason }: SuspectReplica): void {
@@ -103,14 +109,18 @@ export class CheckPoints implements StoreChecks {
   }
 
   listen(listener: (point: CheckPoint) => void): void {
+    this.#onPoint = listener
+  }
+
+  /** Pins the region's rows at a check's entry. Without a listener nothing would release the pin, so none is taken. */
+  onApplied(region: Region, { index, data }: Entry): void {
+    if (this.#onPoint === undefined) return
     const { safePoint, pins } = this.#shared
-    this.#shared.onCheckPoint = (region, { index, data }) => {
-      const horizon = readTs(data, entryHeaderBytes)
-      const pin: CheckPoint['pin'] =
-        safePoint.ts > horizon
-          ? err({ kind: 'BelowSafePoint', safeTs: safePoint.ts })
-          : pins.take(region, index, { readTs: horizon })
-      listener({ region, index, horizon, wallMs: readEntryHeader(data).wallMs, pin })
-    }
+    const horizon = readTs(data, entryHeaderBytes)
+    const pin: CheckPoint['pin'] =
+      safePoint.ts > horizon
+        ? err({ kind: 'BelowSafePoint', safeTs: safePoint.ts })
+        : pins.take(region, index, { readTs: horizon })
+    this.#onPoint({ region, index, horizon, wallMs: readEntryHeader(data).wallMs, pin })
   }
 }

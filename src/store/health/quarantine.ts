@@ -6,10 +6,11 @@ import { rangeOfRegion, votes } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { Cf } from '../../engine/api.js'
 import type { EngineDamage } from '../../engine/api.js'
+import type { SuspectReplica } from '../api.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 
-type Shared = Pick<StoreShared, 'engine' | 'env' | 'leaving' | 'onBadRecord' | 'peers' | 'pins' | 'table' | 'timetable'>
+type Shared = Pick<StoreShared, 'engine' | 'env' | 'leaving' | 'peers' | 'pins' | 'table' | 'timetable'>
 
 /** The shortest interval between two log lines about bad records. */
 const badRecordLogMs = 1_000
@@ -19,6 +20,7 @@ const snapshotWaitMsMax = 30_000
 export interface QuarantinePorts {
   /** Transfers leadership to an intact voter. With `orAny`, falls back to a damaged one. */
   readonly handOver: (peer: Peer, orAny: boolean) => boolean
+  readonly onBadRecord: (suspect: SuspectReplica) => void
 }
 
 /**
@@ -82,7 +84,7 @@ export class Quarantine {
     }
     const peer = peers.get(regionId)
     if (peer?.region !== undefined && !peer.isDamaged) {
-      this.#shared.onBadRecord({ region: peer.region, peerId: peer.peerId, leader: peer.leaderRef?.storeId, reason })
+      this.#ports.onBadRecord({ region: peer.region, peerId: peer.peerId, leader: peer.leaderRef?.storeId, reason })
     }
     return { kind: 'OtherFailure', reason: `a stored record in region ${regionId} is invalid (${reason}): ${advice}` }
   }

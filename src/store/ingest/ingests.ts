@@ -53,7 +53,6 @@ export class Ingests implements StoreIngests {
     const snapshots = (this.snapshots = new SnapshotRequests(shared, markDirty))
     this.apply = new IngestApply({ ...ports, files, fetches, snapshots })
     this.gate = new AppendGate({ shared, files, fetches, snapshots })
-    shared.ingests = this.apply
     this.handlers = {
       PrepareIngest: (...call) => {
         shared.guarded(() => {

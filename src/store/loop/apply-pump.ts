@@ -1,5 +1,6 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
+import type { Region } from '../../common/cluster/region.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
@@ -20,10 +21,7 @@ const knobs = {
   turnBytes: knob('store.apply.turn-bytes', { usual: 2 << 20, least: 1 }),
 }
 
-type Shared = Pick<
-  StoreShared,
-  'applier' | 'backlog' | 'config' | 'env' | 'ingests' | 'observers' | 'onCheckPoint' | 'pins' | 'safePoint' | 'table'
->
+type Shared = Pick<StoreShared, 'applier' | 'backlog' | 'config' | 'env' | 'observers' | 'pins' | 'safePoint' | 'table'>
 
 const staleCommand: ServerError = { kind: 'StaleCommand' }
 const versionsRestored: ServerError = {
@@ -44,6 +42,11 @@ export interface PumpEvents {
   /** A split was applied. The regions are in key order, and the current engine batch has their metadata. */
   onSplit(peer: Peer, applied: Extract<Applied, { kind: 'split' }>): void
   onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
+  /** Whether ingests allow an entry that is not a client write to be applied now. If not, a turn is scheduled once they do. */
+  admits(peer: Peer, entry: Entry): boolean
+  onIngest(peer: Peer): void
+  /** The entry of a consistency check is being applied. */
+  onCheckPoint(region: Region, entry: Entry): void
   /** Persists the commit index, because the effects of the next entry must not be durable before its commit is. */
   saveCommit(peer: Peer): void
   /** An entry needs rows that cannot be read, so this replica stops applying. The handler marks it as stuck. */
@@ -188,7 +191,7 @@ export class ApplyPump {
   /** Whether an entry that is not a client write can be applied now. */
   #admits(peer: Peer, entry: Entry, isMerge: boolean): boolean {
     if ((entry.type !== EntryType.Normal || isMerge || isIngest(entry)) && !this.#isProven(peer, entry)) return false
-    if (!this.#shared.ingests.admits(peer, entry)) return false
+    if (!this.#events.admits(peer, entry)) return false
     if (peer.logProgress.isCommitUnsaved) this.#events.saveCommit(peer)
     return true
   }
@@ -226,8 +229,8 @@ export class ApplyPump {
       if (applied.replayedTs !== undefined) this.#endReads(peer, applied.replayedTs)
     } else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown')
       this.#events.onMerge(peer, applied)
-    else if (applied.kind === 'check') this.#shared.onCheckPoint(applied.region, entry)
-    else if (applied.kind === 'ingest') this.#shared.ingests.onApplied(peer)
+    else if (applied.kind === 'check') this.#events.onCheckPoint(applied.region, entry)
+    else if (applied.kind === 'ingest') this.#events.onIngest(peer)
     if (peer.pending.isEmpty) return
     const refusal = applied.kind === 'stale' ? this.#refusal(peer) : staleCommand
     const respond = peer.pending.applied(entry.index, entry.term, applied, refusal)

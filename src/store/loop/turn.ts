@@ -26,12 +26,10 @@ type Shared = Pick<
   | 'group'
   | 'grown'
   | 'guarded'
-  | 'ingests'
   | 'later'
   | 'log'
   | 'neighbours'
   | 'observers'
-  | 'onCheckPoint'
   | 'pins'
   | 'safePoint'
   | 'peers'
@@ -101,9 +99,11 @@ export class Turn {
     this.lazyFollowers = new LazyFollowers(shared, peer => {
       this.markDirty(peer)
     })
-    shared.applier.onVisible = () => {
-      if (!this.#isGathering) this.schedule()
-    }
+  }
+
+  /** The applier has results to deliver, or can continue. */
+  onApplierProgress(): void {
+    if (!this.#isGathering) this.schedule()
   }
 
   markDirty(peer: Peer): void {

@@ -26,13 +26,11 @@ type Shared = Pick<
   StoreShared,
   | 'adopt'
   | 'applier'
-  | 'arrivingIn'
   | 'counters'
   | 'deps'
   | 'env'
   | 'flushes'
   | 'guarded'
-  | 'ingests'
   | 'leaving'
   | 'ledger'
   | 'log'
@@ -44,6 +42,14 @@ type Shared = Pick<
   | 'timetable'
   | 'timing'
 >
+
+export interface LifecyclePorts {
+  readonly onChanged: (peer: Peer) => void
+  /** An older region that overlaps `wanted` and whose Raft snapshot is being received, if any. */
+  readonly arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined
+  /** Runs `run` when no ingest is in progress. */
+  readonly afterIngests: (run: () => void) => void
+}
 
 /** The message types that create a peer when they arrive for a region that this store does not have. */
 const creatingTypes: ReadonlySet<MessageType> = new Set<MessageType>([
@@ -62,7 +68,7 @@ export class Lifecycle {
   readonly #shared: Shared
   readonly #context: PeerContext
   readonly #turn: Turn
-  readonly #onChanged: (peer: Peer) => void
+  readonly #ports: LifecyclePorts
   /** Buffered vote requests for regions whose split is not applied here yet. */
   readonly #parked = new Map<RegionId, { readonly envelope: RaftEnvelope; readonly atMs: number }[]>()
   #parkedCount = 0
@@ -74,11 +80,11 @@ export class Lifecycle {
   /** The peers that are destroyed when their Raft snapshot is installed, with the reasons. */
   readonly #deferredDestroys = new WeakMap<Peer, string>()
 
-  constructor(shared: Shared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
+  constructor(shared: Shared, context: PeerContext, turn: Turn, ports: LifecyclePorts) {
     this.#shared = shared
     this.#context = context
     this.#turn = turn
-    this.#onChanged = onChanged
+    this.#ports = ports
     this.#stalePeers = new StalePeers(shared, turn)
   }
 
@@ -185,7 +191,7 @@ export class Lifecycle {
     if (this.#stalePeers.reportMerge(envelope, tombstone?.into, inTheWay)) return undefined
     if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
     if (!creatingTypes.has(message.type)) return undefined
-    if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
+    if (!isFree && (inTheWay.length > 0 || this.#ports.arrivingIn(envelope) !== undefined)) {
       // Most likely a split is not applied here yet. Applying it will create this peer.
       if (votes.has(message.type)) this.#park(envelope)
       for (const region of inTheWay) this.#checkObstacle(this.#shared.peers.get(region.regionId))
@@ -286,7 +292,7 @@ export class Lifecycle {
       if (self !== undefined && this.childAction(region, false) === 'create')
         this.#createRegion(parent, region, self, ingests)
     }
-    this.#onChanged(parent)
+    this.#ports.onChanged(parent)
   }
 
   /** Whether a split should create its child on this store. Not if the child's peer was destroyed or replaced by a newer one. */
@@ -321,7 +327,7 @@ export class Lifecycle {
     for (const envelope of this.#takeParked(regionId)) {
       if (envelope.to.peerId === self.peerId) peer.step(envelope)
     }
-    this.#onChanged(peer)
+    this.#ports.onChanged(peer)
     this.#turn.markDirty(peer)
   }
 
@@ -358,7 +364,7 @@ export class Lifecycle {
     applier.whenVisible(() => {
       this.#forgetLog(id)
     })
-    this.#onChanged(by)
+    this.#ports.onChanged(by)
   }
 
   /** Removes the peer of a merged region, whose range a Raft snapshot of `into` is about to replace; see SnapshotInstaller. */
@@ -409,7 +415,7 @@ export class Lifecycle {
       if (type === 'removeNode') this.#onRemoved(peer, peers[at]!, wasLeader)
       else peer.noteAlive(peers[at]!.peerId, this.#shared.env.clock.monotonicMs())
     }
-    this.#onChanged(peer)
+    this.#ports.onChanged(peer)
   }
 
   /**
@@ -491,7 +497,7 @@ export class Lifecycle {
     }
     log.append(batch, true, () => {
       this.#shared.guarded(() => {
-        this.#shared.ingests.whenIdle(deleteData)
+        this.#ports.afterIngests(deleteData)
       })
     })
   }

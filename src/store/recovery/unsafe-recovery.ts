@@ -48,7 +48,6 @@ type Shared = Pick<
   | 'engine'
   | 'env'
   | 'guarded'
-  | 'ingests'
   | 'log'
   | 'peers'
   | 'pins'
@@ -64,6 +63,8 @@ interface UnsafeRecoveryPorts {
   readonly context: PeerContext
   readonly installer: SnapshotInstaller
   readonly quarantine: Quarantine
+  /** Whether the replica is stuck at an ingest whose file no replica could supply. */
+  readonly lacksFile: (peer: Peer) => boolean
 }
 
 type Step = Requests['Salvage']
@@ -107,7 +108,7 @@ export class UnsafeRecovery {
     const { node, state } = peer
     const { lastIndex } = node
     const end = this.#replayed.get(peer) === lastIndex ? node.committed : lastIndex
-    const isStuck = peer.isStuck || this.#shared.ingests.lacksFile(peer)
+    const isStuck = peer.isStuck || this.#ports.lacksFile(peer)
     return {
       region: peerInfo(peer, this.#shared.log).region,
       peerId: peer.peerId,

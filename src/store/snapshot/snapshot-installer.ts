@@ -17,22 +17,13 @@ import { applyKey, decodeSnapshotData, encodeApplyState, encodeLogRecord } from 
 
 type Shared = Pick<
   StoreShared,
-  | 'applier'
-  | 'backlog'
-  | 'engine'
-  | 'env'
-  | 'flushes'
-  | 'guarded'
-  | 'ingests'
-  | 'later'
-  | 'learnSafePoint'
-  | 'log'
-  | 'pins'
+  'applier' | 'backlog' | 'engine' | 'env' | 'flushes' | 'guarded' | 'later' | 'learnSafePoint' | 'log' | 'pins'
 >
 
-/** The installer's calls into the store; see Turn, Lifecycle and ClearedRanges. */
+/** The installer's calls into the store; see Turn, Lifecycle, ClearedRanges and IngestApply. */
 export interface InstallEvents {
   isDropping(range: Region): boolean
+  afterIngests(run: () => void): void
   finish(peer: Peer, responses: readonly Message[]): void
   onInstalled(peer: Peer): void
 }
@@ -108,7 +99,7 @@ export class SnapshotInstaller {
       this.#vacate({ peer, work, snapshot, rows, merge: data.merge, ingests: data.ingests })
     }
     const install = (): void => {
-      this.#shared.ingests.whenIdle(vacate)
+      this.#events.afterIngests(vacate)
     }
     const batch = this.#shared.log.batch()
     const { peerId, absorbed } = peer

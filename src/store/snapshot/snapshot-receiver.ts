@@ -10,7 +10,7 @@ import type { SpaceClaim } from '../health/disk-watch.js'
 import type { StoreShared } from '../context/shared.js'
 import { decodeSnapshotData } from '../replica/apply/state-records.js'
 
-type Shared = Pick<StoreShared, 'arrivingIn' | 'checksum' | 'config' | 'counters' | 'deps' | 'env' | 'guarded'>
+type Shared = Pick<StoreShared, 'checksum' | 'config' | 'counters' | 'deps' | 'env' | 'guarded'>
 
 type Done = (error: ServerError | undefined) => void
 /** The reason why the store cannot accept this many more bytes, or the range of this snapshot message. */
@@ -59,7 +59,6 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     this.#shared = shared
     this.#refusal = refusal
     this.#onComplete = onComplete
-    shared.arrivingIn = wanted => this.#arrivingIn(wanted)
   }
 
   get count(): number {
@@ -83,7 +82,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     }
     this.#drop(snapshotId)
     this.#dropAbandoned(envelope)
-    const claimed = this.#arrivingIn(data.region)
+    const claimed = this.arrivingIn(data.region)
     if (claimed !== undefined) return done({ kind: 'EpochNotMatch', currentRegions: [claimed] })
     if (!this.#hasSlot()) {
       return done({ kind: 'ServerIsBusy', reason: 'too many snapshots are in progress', backoffMs: 500 })
@@ -122,7 +121,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   }
 
   /** Finds an incoming snapshot of a region that has split since. Its children must not take its range: its log will create them anyway. */
-  #arrivingIn(wanted: Omit<Region, 'peers'>): Region | undefined {
+  arrivingIn(wanted: Omit<Region, 'peers'>): Region | undefined {
     const sinceMs = this.#shared.env.clock.monotonicMs() - storeLimits.snapshotClaimMs
     return [...this.#incoming.values()].find(
       ({ region, touchedAtMs }) =>

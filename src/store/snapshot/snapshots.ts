@@ -11,6 +11,7 @@ import { SnapshotSender } from './snapshot-sender.js'
 export interface SnapshotPorts extends Omit<ArrivalPorts, 'receiver' | 'installer'> {
   readonly shared: StoreShared
   readonly isDropping: InstallEvents['isDropping']
+  readonly afterIngests: InstallEvents['afterIngests']
   readonly onInstalled: (peer: Peer) => void
 }
 
@@ -24,7 +25,7 @@ export interface Snapshots {
 
 /** Connects the components that send, receive, admit and install Raft snapshots. */
 export function createSnapshots(ports: SnapshotPorts): Snapshots {
-  const { shared, turn, lifecycle, disk, isDropping, onInstalled } = ports
+  const { shared, turn, lifecycle, disk, isDropping, afterIngests, onInstalled } = ports
   const sender = new SnapshotSender(shared, peer => turn.markDirty(peer))
   const receiver = new SnapshotReceiver(
     shared,
@@ -38,6 +39,7 @@ export function createSnapshots(ports: SnapshotPorts): Snapshots {
       turn.finish(peer, responses)
     },
     isDropping,
+    afterIngests,
     onInstalled,
   })
   const arrivals: SnapshotArrivals = new SnapshotArrivals({ ...ports, receiver, installer })

@@ -13,7 +13,7 @@ function countOf(peers: ReadonlyMap<RegionId, Peer>, isCounted: (peer: Peer) => 
 }
 
 /** The store's counters and gauges for /metrics. */
-export function storeMetrics(parts: StoreParts): Readonly<Record<string, number>> {
+export function storeMetrics(parts: StoreParts, startupReads?: TableReads): Readonly<Record<string, number>> {
   const { shared, lifecycle, quarantine, sweeper, versions, disk, pressure } = parts
   const { pump } = parts.turn
   const { sender, receiver } = parts.snapshots
@@ -83,7 +83,7 @@ export function storeMetrics(parts: StoreParts): Readonly<Record<string, number>
     ...versions?.metrics(),
     ...shared.pins.metrics(),
     ...callMetrics(stats.calls),
-    ...readMetrics(stats.tableReads, shared.startupReads),
+    ...readMetrics(stats.tableReads, startupReads),
     store_disk_hung_seconds: counters.diskHungMs / 1_000,
     store_disk_available_bytes: disk.reported.availableBytes,
     store_disk_capacity_bytes: disk.reported.capacityBytes,

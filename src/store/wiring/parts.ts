@@ -1,4 +1,5 @@
 import type { StorageError } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
 import { knobValues } from '../../common/knobs.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { RegionView, StoreDependencies } from '../api.js'
@@ -9,6 +10,7 @@ import { KeptEntries } from '../raft-log/kept-entries.js'
 import { LogNeeds } from '../raft-log/log-needs.js'
 import { Reclaimer } from '../gc/reclaimer.js'
 import { VersionCollector } from '../gc/version-collector.js'
+import type { CollectorPorts } from '../gc/version-collector.js'
 import { ApplyWatch } from '../health/apply-watch.js'
 import { CheckPoints } from '../health/check-points.js'
 import { DiskWatch } from '../health/disk-watch.js'
@@ -83,11 +85,16 @@ export class StoreParts {
   constructor(deps: StoreDependencies) {
     const markDirty = (peer: Peer): void => this.turn.markDirty(peer)
     const changed = (peer: Peer): void => this.heartbeats.changed(peer)
+    const afterIngests = (run: () => void): void => this.ingests.apply.whenIdle(run)
+    const readFailed = (id: RegionId, error: StorageError) => this.quarantine.readFailed(id, error)
     const shared = (this.shared = new StoreShared(deps, {
       childAction: (child, isReplay) => this.lifecycle.childAction(child, isReplay),
       onClearing: range => this.clearedRanges.onClearing(range),
+      onVisible: () => this.turn.onApplierProgress(),
       resume: markDirty,
       isOverloaded: () => this.writes.isBusy,
+      onUnreadable: (id, reason) => this.quarantine.take(this.shared.peers.get(id), reason),
+      onReadFailed: readFailed,
     }))
     this.reclaimer = new Reclaimer(shared)
     this.clearedRanges = new ClearedRanges(shared)
@@ -100,14 +107,17 @@ export class StoreParts {
     this.needs = new LogNeeds(shared)
     const kept = (this.kept = new KeptEntries(shared, this.needs, disk))
     this.catchUp = new CatchUp(shared, { markDirty, onPendingChanged: changed })
-    this.applyWatch = new ApplyWatch(shared)
     const splits = (this.splits = new Splits(shared, turn))
     this.splitChecker = new SplitChecker(shared, splits, sizes)
     const loads = (this.loads = new LoadSplits(shared, splits))
     const leases = (this.leases = new StoreLeases(shared, markDirty))
     const handOver = (this.handOver = new HandOver(shared, turn))
     this.#jointExit = new JointExit(shared, turn, handOver)
-    const lifecycle = (this.lifecycle = new Lifecycle(shared, context, turn, changed))
+    const lifecycle = (this.lifecycle = new Lifecycle(shared, context, turn, {
+      onChanged: changed,
+      arrivingIn: wanted => this.snapshots.receiver.arrivingIn(wanted),
+      afterIngests,
+    }))
     const merges = (this.merges = new Merges({ shared, turn, lifecycle, handOver, changed }))
     const operators = new Operators(shared, { turn, splits, loads, handOver, merges, changed })
     const heartbeats = (this.heartbeats = new RegionHeartbeats(shared, sizes, {
@@ -116,16 +126,15 @@ export class StoreParts {
     }))
     const quarantine = (this.quarantine = new Quarantine(shared, {
       handOver: (peer, orAny) => handOver.handOverToAny(peer, orAny) !== undefined,
+      onBadRecord: suspect => this.checks.reportBadRecord(suspect),
     }))
 
     const reader = new ContainedReader(deps.env, shared.engine)
-    const source: ViewSource = { reader, shared, markDirty, failed: (id, error) => quarantine.readFailed(id, error) }
+    const source: ViewSource = { reader, shared, markDirty, failed: readFailed }
     const viewOf = (peer: Peer, request: RequestContext): RegionView =>
       new PeerView(source, peer, request, shared.ttlClock.nowMs())
     this.leaderReads = new LeaderReads(shared, turn, loads, leases, viewOf)
     this.replicaReads = new ReplicaReads(shared, turn, loads, viewOf)
-    shared.onReadFailed = source.failed
-    shared.onUnreadable = (regionId, reason) => quarantine.take(shared.peers.get(regionId), reason)
     this.writes = new WriteAdmission(shared, this.pressure, disk, loads)
 
     this.snapshots = createSnapshots({
@@ -136,6 +145,7 @@ export class StoreParts {
       quarantine,
       step: (peer, envelope) => this.router.step(peer, envelope),
       isDropping: range => this.clearedRanges.isDropping(range),
+      afterIngests,
       onInstalled: peer => this.#onInstalled(peer),
     })
     const ingests = (this.ingests = new Ingests({
@@ -146,6 +156,7 @@ export class StoreParts {
       mergeTargetOf: peer => merges.mergeTargetOf(peer),
       onIngested: peer => this.#onIngested(peer),
     }))
+    this.applyWatch = new ApplyWatch(shared, ingests.apply)
     this.router = new RaftRouter({ shared, turn, lifecycle, leases, heartbeats, ingests, disk })
     this.checks = new CheckPoints(shared, turn, quarantine)
     this.unsafeRecovery = new UnsafeRecovery({
@@ -156,9 +167,11 @@ export class StoreParts {
       context,
       installer: this.snapshots.installer,
       quarantine,
+      lacksFile: peer => ingests.apply.lacksFile(peer),
     })
     this.sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, { markDirty })
-    this.versions = deps.versions && new VersionCollector(shared, deps.versions, shared.foreground, deps.env.knobs)
+    this.versions =
+      deps.versions && new VersionCollector(this.#collectorPorts(), deps.versions, shared.foreground, deps.env.knobs)
   }
 
   #peerContext(): PeerContext {
@@ -179,6 +192,26 @@ export class StoreParts {
       onGrown: peer => this.splitChecker.note(peer),
       backlog,
       makeSnapshot: (peer, requestIndex, to) => this.snapshots.sender.make(peer, requestIndex, to),
+    }
+  }
+
+  #collectorPorts(): CollectorPorts {
+    const { engine, config, safePoint, pins, applier, onReadFailed, table, peers } = this.shared
+    return {
+      engine,
+      config,
+      safePoint,
+      pins,
+      applier,
+      onReadFailed,
+      guarded: run => this.shared.guarded(run),
+      later: (delayMs, run) => this.shared.later(delayMs, run),
+      stableReplicaAt: key => {
+        const region = table.at(key)
+        const peer = region && peers.get(region.regionId)
+        if (peer === undefined || !peer.hasRowsInPlace || this.ingests.apply.isIngesting(peer)) return undefined
+        return peer.state?.ingests.gcPauseTs === undefined ? peer.state : undefined
+      },
     }
   }
 
@@ -207,6 +240,9 @@ export class StoreParts {
         this.#jointExit.track(peer)
         if (peer.region !== undefined) this.shared.observers.members(peer.region)
       },
+      admits: (peer, entry) => this.ingests.apply.admits(peer, entry),
+      onIngest: peer => this.ingests.apply.onApplied(peer),
+      onCheckPoint: (region, entry) => this.checks.onApplied(region, entry),
       sourceOf: (peer, entry) => this.merges.sourceOf(peer, entry),
       onMerge: (peer, applied) => {
         const source = applied.kind === 'grown' ? this.shared.peers.get(applied.taken) : undefined

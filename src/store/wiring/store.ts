@@ -8,6 +8,7 @@ import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { knobValue } from '../../common/knobs.js'
+import type { TableReads } from '../../engine/api.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../../wire/messages.js'
 import type {
   PdTime,
@@ -51,6 +52,8 @@ class Store implements StoreApi {
   readonly #deletedRowsMax: number
   readonly #timers: StoreTimers
   #isStarted = false
+  /** The table reads up to the end of recovery, which may block the event loop. */
+  #startupReads: TableReads | undefined
   readonly checks: StoreParts['checks']
   readonly ingests: StoreParts['ingests']
   readonly unsafeRecovery: StoreParts['unsafeRecovery']
@@ -110,7 +113,7 @@ class Store implements StoreApi {
       entries: recovered.entriesReplayed,
       ms: Math.round(env.clock.monotonicMs() - startedMs),
     })
-    this.#shared.startupReads = this.#shared.engine.stats().tableReads
+    this.#startupReads = this.#shared.engine.stats().tableReads
     this.#timers.start()
   }
 
@@ -310,6 +313,6 @@ class Store implements StoreApi {
 
   metrics(): Readonly<Record<string, number>> {
     const behind = this.#lagWatch.metrics(this.#shared, peer => this.#parts.ingests.snapshots.hasLostEntries(peer))
-    return { ...storeMetrics(this.#parts), ...behind }
+    return { ...storeMetrics(this.#parts, this.#startupReads), ...behind }
   }
 }

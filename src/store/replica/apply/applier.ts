@@ -144,6 +144,8 @@ export interface ApplierPorts {
   readonly knobs?: Knobs | undefined
   /** Called before the rows of a range are deleted, while their size can still be measured. */
   readonly onClearing?: (range: Pick<Region, 'startKey' | 'endKey'>) => void
+  /** Called when `takeVisible` may have callbacks to return, or an entry that had to wait can be applied. */
+  readonly onVisible: () => void
   /** Wraps engine callbacks, so that an exception stops the store. */
   readonly guarded: (run: () => void) => void
 }
@@ -171,8 +173,6 @@ export class Applier {
   #counted = 0
   #rangesCleared = 0
   #isReplaying = true
-  /** Called when `takeVisible` may have callbacks to return, or an entry that had to wait can be applied. */
-  onVisible: () => void = () => {}
 
   constructor(ports: ApplierPorts) {
     this.#limits = knobValues(knobs, ports.knobs)
@@ -359,7 +359,7 @@ export class Applier {
   #show(runs: readonly (() => void)[]): void {
     if (this.#visible.length === 0 && runs.length > 0) this.#visible = runs as (() => void)[]
     else for (const run of runs) this.#visible.push(run)
-    this.onVisible()
+    this.#ports.onVisible()
   }
 
   #outcome(state: ReplicaState, entry: Entry, source: ReplicaState | undefined): Applied | undefined {
@@ -407,7 +407,7 @@ export class Applier {
   }
 
   readonly #wake = (): void => {
-    this.onVisible()
+    this.#ports.onVisible()
   }
 
   #setIngests(state: ReplicaState, ingests: IngestHistory): void {

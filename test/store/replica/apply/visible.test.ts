@@ -237,6 +237,7 @@ t.test('the engine applies batches before it confirms them, and the visible stat
   }
   const applier = new Applier({
     engine,
+    onVisible: () => {},
     guarded: (run: () => void) => {
       run()
     },
