@@ -30,13 +30,9 @@ import { Pins } from './pins.js'
 import { RegionTable } from './region-table.js'
 import { SafePoint } from './safe-point.js'
 import { Timetable } from './timetable.js'
-import type { Lateness } from './timetable.js'
 import { CompactionBacklog } from './compaction-backlog.js'
 import { GroupCommit } from './group-commit.js'
 import { WriteLedger } from '../replica/propose/write-ledger.js'
-
-/** A timer that is late by 0.4 ticks counts as one tick late. */
-const lagRounding = 0.6
 
 /** Counters since the process started, for /metrics. */
 export interface StoreCounters {
@@ -87,6 +83,8 @@ export interface StoreHooks extends Required<Pick<ApplierPorts, 'childAction' | 
   /** Schedules a turn for a peer whose writes were delayed. */
   readonly resume: (peer: Peer) => void
   readonly isOverloaded: () => boolean
+  /** The empty timetable got a peer, so ticks must resume. */
+  readonly onTicksNeeded: () => void
   /** The engine cannot read a region's data; see Quarantine. */
   readonly onUnreadable: (regionId: RegionId, reason: string) => void
   readonly onReadFailed: (regionId: RegionId, error: StorageError) => void
@@ -118,9 +116,7 @@ export class StoreShared {
   readonly log: RaftLog
   /** The store's peers, by region id. Add them with `adopt`. */
   readonly peers = new Map<RegionId, Peer>()
-  readonly timetable = new Timetable<Peer>(() => {
-    this.#onTicksNeeded()
-  })
+  readonly timetable: Timetable<Peer>
   /** The peers whose logs have grown since log GC last found them short. */
   readonly grown = new Set<Peer>()
   /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
@@ -189,7 +185,6 @@ export class StoreShared {
   /** The store is transferring its leaders before it stops. */
   isStopping = false
   isStopped = false
-  #onTicksNeeded: () => void = () => {}
   readonly #unreadable = new Set<RegionId>()
 
   constructor(
@@ -199,6 +194,7 @@ export class StoreShared {
     const { childAction, onClearing, onVisible, resume, isOverloaded } = hooks
     this.onUnreadable = hooks.onUnreadable
     this.onReadFailed = hooks.onReadFailed
+    this.timetable = new Timetable(hooks.onTicksNeeded)
     this.env = deps.env
     this.config = deps.config
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
@@ -280,36 +276,6 @@ export class StoreShared {
   warnUnreadable(region: RegionId, { message }: Error): void {
     if (!this.#unreadable.has(region)) this.env.log('warn', 'raft-log.unreadable', { region, error: message })
     this.#unreadable.add(region)
-  }
-
-  /**
-   * Runs ticks while any replica has a timer running.
-   * @param tick  returns true to request another tick regardless
-   */
-  tickWhileNeeded(tick: (lateness: Lateness, delayMs: number) => boolean): void {
-    const { clock } = this.env
-    const { tickMs } = this.timing
-    let isTicking = false
-    /** The time up to which ticks have been counted or reported as missed. */
-    let countedMs = 0
-    const next = (): void => {
-      const dueMs = clock.monotonicMs() + tickMs
-      this.later(tickMs, () => {
-        const nowMs = clock.monotonicMs()
-        const missed = Math.max(0, Math.floor((nowMs - countedMs) / tickMs) - 1)
-        const lag = Math.floor((nowMs - dueMs) / tickMs + lagRounding)
-        countedMs += (1 + missed) * tickMs
-        isTicking = tick({ missed, lag }, Math.max(0, nowMs - dueMs)) || !this.timetable.isEmpty
-        if (isTicking) next()
-      })
-    }
-    this.#onTicksNeeded = () => {
-      if (isTicking) return
-      isTicking = true
-      countedMs = clock.monotonicMs()
-      next()
-    }
-    this.#onTicksNeeded()
   }
 
   learnSafePoint(safePoint: Ts): void {

@@ -82,7 +82,7 @@ export class StoreParts {
   readonly versions: VersionCollector | undefined
   readonly #jointExit: JointExit
 
-  constructor(deps: StoreDependencies) {
+  constructor(deps: StoreDependencies, onTicksNeeded: () => void) {
     const markDirty = (peer: Peer): void => this.turn.markDirty(peer)
     const changed = (peer: Peer): void => this.heartbeats.changed(peer)
     const afterIngests = (run: () => void): void => this.ingests.apply.whenIdle(run)
@@ -93,6 +93,7 @@ export class StoreParts {
       onVisible: () => this.turn.onApplierProgress(),
       resume: markDirty,
       isOverloaded: () => this.writes.isBusy,
+      onTicksNeeded,
       onUnreadable: (id, reason) => this.quarantine.take(this.shared.peers.get(id), reason),
       onReadFailed: readFailed,
     }))

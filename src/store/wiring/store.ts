@@ -62,7 +62,7 @@ class Store implements StoreApi {
   constructor(deps: StoreDependencies) {
     const problems = validateStoreConfig(deps.config)
     if (problems.length > 0) throw new Error(`store configuration: ${problems.join('; ')}`)
-    const parts = (this.#parts = new StoreParts(deps))
+    const parts = (this.#parts = new StoreParts(deps, () => this.#timers.resumeTicks()))
     this.#shared = parts.shared
     this.#deletedRowsMax = knobValue(deletedRows, deps.env.knobs)
     this.checks = parts.checks

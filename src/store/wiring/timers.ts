@@ -9,12 +9,17 @@ import type { StoreParts } from './parts.js'
 import { PeerTicks } from './peer-ticks.js'
 import type { Lateness } from '../context/timetable.js'
 
+/** A timer that is late by 0.4 ticks counts as one tick late. */
+const lagRounding = 0.6
+
 /** Runs a store's periodic work: Raft ticks, health checks, heartbeats to PD, and the background jobs. */
 export class StoreTimers {
   readonly #parts: StoreParts
   readonly #ticks: PeerTicks
   readonly #logGc: LogGc
   readonly #health: HealthMonitor
+  /** Ticks pause while no replica has a timer running. False before `start`, so that nothing resumes them early. */
+  #areTicksPaused = false
 
   constructor(parts: StoreParts) {
     this.#parts = parts
@@ -32,7 +37,7 @@ export class StoreTimers {
     shared.voteGuard.start(run => {
       shared.guarded(run)
     })
-    shared.tickWhileNeeded((lateness, delayMs) => this.#tick(lateness, delayMs))
+    this.#scheduleTick(shared.env.clock.monotonicMs())
     this.#every('logGcTickMs', () => {
       this.#logGc.run()
     })
@@ -63,6 +68,28 @@ export class StoreTimers {
     })
     shared.guarded(() => {
       this.#sendStoreHeartbeat()
+    })
+  }
+
+  resumeTicks(): void {
+    if (!this.#areTicksPaused) return
+    this.#areTicksPaused = false
+    this.#scheduleTick(this.#parts.shared.env.clock.monotonicMs())
+  }
+
+  /** @param countedMs  the time up to which ticks have been counted or reported as missed */
+  #scheduleTick(countedMs: number): void {
+    const { shared } = this.#parts
+    const { clock } = shared.env
+    const { tickMs } = shared.timing
+    const dueMs = clock.monotonicMs() + tickMs
+    shared.later(tickMs, () => {
+      const nowMs = clock.monotonicMs()
+      const missed = Math.max(0, Math.floor((nowMs - countedMs) / tickMs) - 1)
+      const lag = Math.floor((nowMs - dueMs) / tickMs + lagRounding)
+      const isNeeded = this.#tick({ missed, lag }, Math.max(0, nowMs - dueMs)) || !shared.timetable.isEmpty
+      if (isNeeded) this.#scheduleTick(countedMs + (1 + missed) * tickMs)
+      else this.#areTicksPaused = true
     })
   }
 
