@@ -15,6 +15,7 @@ import { localTtlClock } from '../api.js'
 import type { Checksum, StoreConfig, StoreDependencies, TtlClock } from '../api.js'
 import { Applier } from '../replica/apply/applier.js'
 import type { ApplierPorts } from '../replica/apply/applier.js'
+import { StoreCounters } from './counters.js'
 import { Elections } from './elections.js'
 import { Flushes } from './flushes.js'
 import { LeaderChoice } from './leader-choice.js'
@@ -33,50 +34,6 @@ import { Timetable } from './timetable.js'
 import { CompactionBacklog } from './compaction-backlog.js'
 import { GroupCommit } from './group-commit.js'
 import { WriteLedger } from '../replica/propose/write-ledger.js'
-
-/** Counters since the process started, for /metrics. */
-export interface StoreCounters {
-  turns: number
-  /** Ticks of individual regions that had work due. */
-  regionTicks: number
-  appends: number
-  syncs: number
-  /** How long a log sync has been in progress without any completing. */
-  diskHungMs: number
-  writes: number
-  /** Reads and writes that got a routing error. While it grows, some clients still have stale routes. */
-  redirects: number
-  leaseReads: number
-  /** Reads that a round between stores has confirmed. */
-  roundReads: number
-  indexReads: number
-  /** Reads served by a replica other than the leader. */
-  replicaReads: number
-  messagesIn: number
-  /** Raft messages that failed validation. */
-  messagesRefused: number
-  messagesOut: number
-  /** Lease heartbeats and their responses, which `messagesOut` does not include. */
-  leaseMessagesOut: number
-  supportWithdrawals: number
-  splits: number
-  merges: number
-  /** Regions that unsafe recovery has created on this store. */
-  unsafeRecoveries: number
-  snapshotsSent: number
-  /** As the leader: snapshots that another replica sent instead, and those that it failed to send. */
-  snapshotsDelegated: number
-  snapshotFallbacks: number
-  snapshotsReceived: number
-  snapshotsFailed: number
-  elections: number
-  /** PD's leader transfers that were ignored because their target was not stable. */
-  transfersDeferred: number
-  /** Appends that were dropped because the disk is full. */
-  appendsRefused: number
-  followersDemoted: number
-  snapshotsRefused: number
-}
 
 /** The calls from the shared state up to components of higher layers. None may run during construction. */
 export interface StoreHooks extends Required<Pick<ApplierPorts, 'childAction' | 'onClearing' | 'onVisible'>> {
@@ -135,37 +92,7 @@ export class StoreShared {
   readonly applier: Applier
   readonly backlog: CompactionBacklog<Peer>
   readonly group: GroupCommit<Peer>
-  readonly counters: StoreCounters = {
-    turns: 0,
-    regionTicks: 0,
-    appends: 0,
-    syncs: 0,
-    writes: 0,
-    redirects: 0,
-    leaseReads: 0,
-    roundReads: 0,
-    indexReads: 0,
-    replicaReads: 0,
-    messagesIn: 0,
-    messagesRefused: 0,
-    messagesOut: 0,
-    leaseMessagesOut: 0,
-    supportWithdrawals: 0,
-    splits: 0,
-    merges: 0,
-    snapshotsSent: 0,
-    snapshotsReceived: 0,
-    snapshotsFailed: 0,
-    elections: 0,
-    unsafeRecoveries: 0,
-    diskHungMs: 0,
-    appendsRefused: 0,
-    snapshotsRefused: 0,
-    followersDemoted: 0,
-    transfersDeferred: 0,
-    snapshotsDelegated: 0,
-    snapshotFallbacks: 0,
-  }
+  readonly counters = new StoreCounters()
   /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
   readonly lost = new Map<RegionId, PeerId>()
   /** The leaders that had recent requests, and so have a `load`. */
