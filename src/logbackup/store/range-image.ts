@@ -19,7 +19,7 @@ import { engineKeyOfVersion, versionBound, versionKey } from '../../mvcc/keys.js
 import { decodeWrite, isBehindFence, isData, WriteType } from '../../mvcc/write.js'
 import { readLater } from '../../store/api.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
-import { readValues } from '../../txn/read/records.js'
+import { readValues } from '../../txn/records.js'
 import type { LoggedChange } from '../format/entries.js'
 
 export const imageKnobs = {

@@ -26,7 +26,7 @@ import { hasData } from '../../mvcc/lock-index.js'
 import type { RecordSource } from '../../mvcc/source.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
 import type { Requests } from '../../wire/messages.js'
-import { readRecords } from '../read/records.js'
+import { readRecords } from '../records.js'
 import type { Scheduler } from '../scheduler.js'
 import { readNewer } from '../stream/stored-changes.js'
 

@@ -5,7 +5,7 @@ import { versionKey } from '../../mvcc/keys.js'
 import { missingValue } from '../../mvcc/reader.js'
 import { readFailure } from '../../store/api.js'
 import type { RegionView } from '../../store/api.js'
-import { readValues } from './records.js'
+import { readValues } from '../records.js'
 
 const pageBytes = 1 << 20
 

@@ -43,7 +43,7 @@ import { checkBounds, checkedRangesMax, checkKeys } from '../limits.js'
 import type { ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import { readNewer } from '../stream/stored-changes.js'
 import { bulkWriteConflict } from './bulk-writes.js'
-import { readPacked } from './records.js'
+import { readPacked } from '../records.js'
 
 type Request = Requests['KvCheckReads']
 type Respond = (result: RpcResult<'KvCheckReads'>) => void

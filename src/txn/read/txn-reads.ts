@@ -31,9 +31,9 @@ import type { ReadTimes, RegionStore, RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import { isAhead } from '../actions/key-errors.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
-import type { ReplicaRead } from './leader-queries.js'
+import type { ReplicaRead } from '../leader-queries.js'
 import { checkBounds, checkKeys, checkRows, versionsBytesMax, versionsMax } from '../limits.js'
-import { readRecords, serveRows, serveScan } from './records.js'
+import { readRecords, serveRows, serveScan } from '../records.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 

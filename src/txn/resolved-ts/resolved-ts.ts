@@ -18,7 +18,7 @@ import { lockScanKnobs, scanLocks } from '../../mvcc/lock-scan.js'
 import type { RecordSource } from '../../mvcc/source.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
-import { readRecords } from '../read/records.js'
+import { readRecords } from '../records.js'
 
 /** The lock state of a region during one leadership. */
 export interface LedRegion {

@@ -9,7 +9,7 @@ import { err } from '../../common/result.js'
 import type { RegionStore } from '../../store/api.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RegionRoute, Requests, Responses, RpcResult } from '../../wire/messages.js'
-import type { ChannelTo } from '../read/leader-queries.js'
+import type { ChannelTo } from '../leader-queries.js'
 
 const timeoutMs = 5_000
 

@@ -5,7 +5,7 @@ import type { Change } from '../../mvcc/changes.js'
 import { packedNewer, packedValues } from '../../mvcc/packed-changes.js'
 import type { ChangeValues, NewerPage, NewerScan } from '../../mvcc/packed-changes.js'
 import type { RegionView } from '../../store/api.js'
-import { readPacked, readRecords } from '../read/records.js'
+import { readPacked, readRecords } from '../records.js'
 
 export function readNewer(
   view: RegionView,

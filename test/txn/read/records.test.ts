@@ -19,7 +19,7 @@ import { parseRead } from '../../../src/mvcc/read-text.js'
 import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import type { RegionView } from '../../../src/store/api.js'
 import { Pins } from '../../../src/store/context/pins.js'
-import { readPacked, readRecords, serveRows, serveScan } from '../../../src/txn/read/records.js'
+import { readPacked, readRecords, serveRows, serveScan } from '../../../src/txn/records.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { TestEnv } from '../../world.js'
 
