@@ -7,7 +7,7 @@ import { floorTo, minutesKeptMs, stepMs, stepsKeptMs } from '../pd/core/heat/hea
 import { heatMatrix } from '../pd/core/heat/heat-matrix.js'
 import { afterAllKeys, keyBytes, keyText } from '../pd/core/key-text.js'
 import type { Leadership } from '../pd/leadership.js'
-import { explain } from '../pd/scheduling/schedule-views.js'
+import { explain } from '../pd/schedule-requests/schedule-views.js'
 import type { Explained, HeatMap, RegionMap } from './api.js'
 import { isAvailable } from './availability.js'
 import { borderLabel, rangeLabel } from './key-label.js'

@@ -1,7 +1,7 @@
 import { lagMetrics } from '../pd/lag-metrics.js'
 import type { Leadership } from '../pd/leadership.js'
 import type { PdNode } from '../pd/pd-node.js'
-import { scheduleMetrics } from '../pd/scheduling/schedule-views.js'
+import { scheduleMetrics } from '../pd/schedule-requests/schedule-views.js'
 import { viewCluster, viewStatus } from '../pd/status-views.js'
 import type { SocketLibraryStatus } from '../transport/sockets/server-library.js'
 import type { NodeMetrics } from '../metrics/metrics.js'

@@ -2,7 +2,7 @@
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import type { PdConfig } from '../../src/pd/config.js'
 import type { PdVoter } from '../../src/pd/core/member-hosts.js'
-import { scheduleHandlers } from '../../src/pd/scheduling/schedule-handlers.js'
+import { scheduleHandlers } from '../../src/pd/schedule-requests/schedule-handlers.js'
 import type { ModelMove } from '../../src/sim/pd-model/model-groups.js'
 import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
 import { PdModel } from '../../src/sim/pd-model/model.js'

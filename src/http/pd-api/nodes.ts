@@ -4,7 +4,7 @@ import { nodeStatuses } from '../../pd/core/stores/node-status.js'
 import type { NodeStatus } from '../../pd/core/stores/node-status.js'
 import { noNodeText } from '../../pd/core/stores/nodes.js'
 import type { NodeView } from '../../pd/core/stores/nodes.js'
-import { schedulingStatus } from '../../pd/scheduling/schedule-views.js'
+import { schedulingStatus } from '../../pd/schedule-requests/schedule-views.js'
 import type { Call, Handler } from './call.js'
 
 function named(call: Call): NodeView {

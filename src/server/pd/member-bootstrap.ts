@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { ok } from '../../common/result.js'
 import { memberIdOf } from '../../pd/config.js'
-import type { JoinResponse } from '../../pd/group/membership.js'
+import type { JoinResponse } from '../../pd/members/membership.js'
 import { withoutScheme } from '../../runtime/network/advertise.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'

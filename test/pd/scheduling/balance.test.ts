@@ -1,7 +1,7 @@
 /** balance-leader and balance-region, in the model: PD is real, stores are numbers, time is simulated. */
 import t from 'tap'
 import { moveReplica } from '../../../src/pd/core/schedule/moves.js'
-import { scheduleMetrics } from '../../../src/pd/scheduling/schedule-views.js'
+import { scheduleMetrics } from '../../../src/pd/schedule-requests/schedule-views.js'
 import { evenly, spreadOf } from '../../../src/sim/pd-model/model.js'
 import { mib, minute, Model, rangeOf, regionsIn } from '../model-kit.js'
 import { rounds } from '../../long.js'

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { regionId, storeId } from '../../../src/common/ids.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
-import { scheduleMetrics } from '../../../src/pd/scheduling/schedule-views.js'
+import { scheduleMetrics } from '../../../src/pd/schedule-requests/schedule-views.js'
 import { keyOf } from '../../../src/sim/pd-model/model-region.js'
 import type { ModelRegion } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'

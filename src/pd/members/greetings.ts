@@ -8,7 +8,7 @@ import { anyMember, expecting } from '../../transport/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { MemberNode } from '../member-node.js'
-import { roundTripMsMax } from './raft-group.js'
+import { roundTripMsMax } from '../group/raft-group.js'
 
 const greetMs = 1_000
 /** How long a member counts as reachable after a store's search. A store stops searching once it has a tunnel to the leader. */

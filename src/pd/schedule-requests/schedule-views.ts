@@ -14,7 +14,7 @@ import type {
   SchedulingStatus,
   StoreStatus,
 } from '../../wire/schedule-messages.js'
-import type { Coordinator } from './coordinator.js'
+import type { Coordinator } from '../scheduling/coordinator.js'
 import { problemOf, stopBars } from '../core/findings.js'
 import type { Finding } from '../core/findings.js'
 import { pdQuorumObstacles, votersOnHostOf } from '../core/member-hosts.js'
