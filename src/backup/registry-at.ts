@@ -10,8 +10,8 @@ import { backupFolders, manifestPath } from './catalog.js'
 import type { Backup } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
 import type { Manifest } from './format.js'
-import { logFoldersOf } from './log/intervals.js'
-import type { Point } from './log/intervals.js'
+import { logFoldersOf } from './points/intervals.js'
+import type { Point } from './points/intervals.js'
 import type { LogFolder } from './log/log-folder.js'
 
 export interface RegistryAt {

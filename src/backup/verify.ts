@@ -4,8 +4,16 @@ import { logFolders } from '../logbackup/format/continuous.js'
 import { chainOf, listBackups, problemsMax, summaryOf, verifyChain } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
-import { isRestorable, isUnlisted, logAt, logCheckFolder, logFoldersOf, readLogs, timeText } from './log/intervals.js'
-import type { Log, RestorableLog } from './log/intervals.js'
+import {
+  isRestorable,
+  isUnlisted,
+  logAt,
+  logCheckFolder,
+  logFoldersOf,
+  readLogs,
+  timeText,
+} from './points/intervals.js'
+import type { Log, RestorableLog } from './points/intervals.js'
 import { storesAtOnce } from './log/log-folder.js'
 import { plainBytesOf } from './log/replay.js'
 import { piecesOf, totalOf } from './pieces.js'

@@ -1,7 +1,7 @@
 /** A restore without a time and a name takes the newest point, or fails. */
 import t from 'tap'
 import { nameOf } from '../../src/backup/catalog.js'
-import { isNewestInLog } from '../../src/backup/log/default-point.js'
+import { isNewestInLog } from '../../src/backup/points/default-point.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { LogMaker } from './log-kit.js'
 import { at, backUp, MemoryStorage } from './memory-location.js'

@@ -6,7 +6,7 @@ import { chainOf, listBackups, manifestPath, nameOf } from '../../src/backup/cat
 import { createContinuous, stopTask, taskStatus } from '../../src/backup/continuous.js'
 import { createBackup } from '../../src/backup/create.js'
 import { BackupFolder } from '../../src/backup/format.js'
-import { readLogs, summarizeLog } from '../../src/backup/log/intervals.js'
+import { readLogs, summarizeLog } from '../../src/backup/points/intervals.js'
 import { writePiece, sectionFolder } from '../../src/backup/pieces.js'
 import { prune } from '../../src/backup/prune.js'
 import { RestoreState } from '../../src/backup/restore-state.js'

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream'
 import t from 'tap'
 import { nameOf } from '../../src/backup/catalog.js'
-import { readLogs } from '../../src/backup/log/intervals.js'
+import { readLogs } from '../../src/backup/points/intervals.js'
 import { joinLog } from '../../src/backup/log/running-log.js'
 import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'

@@ -1,7 +1,7 @@
 /** What the replay of one keyspace adds to the target's own log. Its requests have 4 rows here, so that a region's history overflows. */
 import t from 'tap'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
-import { writeRound } from '../../src/backup/log/write-round.js'
+import { writeRound } from '../../src/backup/keyspace/write-round.js'
 import { Tasks } from '../../src/backup/tasks.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { decodeMetadata } from '../../src/logbackup/format/metadata.js'

@@ -1,6 +1,6 @@
 /** Reads the argument of `restore --to`. */
 import { InvalidArgumentError } from 'commander'
-import type { WantedPoint } from '../../backup/log/intervals.js'
+import type { WantedPoint } from '../../backup/points/intervals.js'
 import { composeTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsMax } from '../../common/keys/ts-codec.js'

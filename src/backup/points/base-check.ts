@@ -11,8 +11,8 @@ import { checkFiles, checkQuickly, piecesOf, totalOf } from '../pieces.js'
 import type { BackupStorage } from '../storage/api.js'
 import { chooseAmong } from './choose-point.js'
 import { damageText, isRestorable, readLogs } from './intervals.js'
-import { restorableOf } from './restorable.js'
-import { definitionOf } from './running-log.js'
+import { restorableOf } from '../log/restorable.js'
+import { definitionOf } from '../log/running-log.js'
 
 /** All are absent if the latest point has its files, or if there is no base to check. */
 export interface BaseCheck {

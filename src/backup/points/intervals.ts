@@ -10,9 +10,9 @@ import { isoTimeOf, nameOf } from '../catalog.js'
 import type { Summary } from '../catalog.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage } from '../storage/api.js'
-import { LogFolder } from './log-folder.js'
-import { restorableOf } from './restorable.js'
-import type { Interval } from './restorable.js'
+import { LogFolder } from '../log/log-folder.js'
+import { restorableOf } from '../log/restorable.js'
+import type { Interval } from '../log/restorable.js'
 
 export interface Base {
   readonly name: string

@@ -11,7 +11,7 @@ import type { Ts } from '../../common/ids.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { batchBytesMax, batchRowsMax, writeRows } from '../ingest-file.js'
 import type { Tasks } from '../tasks.js'
-import { inLanes } from './log-folder.js'
+import { inLanes } from '../log/log-folder.js'
 
 export interface RoundPorts {
   readonly link: ClusterLink

@@ -1,14 +1,14 @@
 /** Placement rules name key ranges, and so a keyspace's number. A keyspace that is restored under another number gets copies of them. */
-import { toHex } from '../../common/encoding/bytes.js'
-import { keyspaceRanges, keyspacesOf } from '../../meta/keyspaces.js'
-import { Registry } from '../../meta/registry.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
-import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
-import { isFenceRefusal } from '../cluster-link.js'
-import type { ClusterLink } from '../cluster-link.js'
-import type { Manifest } from '../format.js'
-import type { RegistryAt } from '../registry-at.js'
+import { toHex } from '../common/encoding/bytes.js'
+import { keyspaceRanges, keyspacesOf } from '../meta/keyspaces.js'
+import { Registry } from '../meta/registry.js'
+import { PdRefusedError } from '../pd/api.js'
+import type { PdClient } from '../pd/api.js'
+import type { BundleJson, RuleJson } from '../pd/core/rules/placement-json.js'
+import { isFenceRefusal } from './cluster-link.js'
+import type { ClusterLink } from './cluster-link.js'
+import type { Manifest } from './format.js'
+import type { RegistryAt } from './registry-at.js'
 
 const suffixOf = (id: number): string => `-keyspace-${id}`
 const hexRanges = (id: number): (readonly [string, string])[] =>
