@@ -7,7 +7,7 @@ import { wirePrefixBytes } from '../rawkv/codec.js'
 import { checkBoolean, checkRangeShape, toWireRange } from './arguments.js'
 import type { Bytes, KeyRangeInput } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
-import { lockKeys } from './lock/records.js'
+import { lockKeys } from './fencing/records.js'
 import { familyOf, familyOfRange } from './values/value-keys.js'
 
 /** `{ prefix }`, `{ start, end }` or `{ all: true }`. No bound may be empty. One alone needs `unbounded: true`, or a key with a codec. */

@@ -14,7 +14,7 @@ import { outcomeError } from './raw-scan.js'
 import type { Router } from './routing/router.js'
 import { resolveDependentLocks, survivorsOf } from './txn/dependent-locks.js'
 import { toTxnRange } from './txn/keys.js'
-import type { TxnClient } from './txn/txn-client.js'
+import type { TxnClient } from './txn-client.js'
 
 export interface DestroyOptions {
   /** Delete only this kind of keys. Default: both. */

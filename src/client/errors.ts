@@ -1,7 +1,7 @@
 import { fromUtf8, toHex } from '../common/encoding/bytes.js'
 import { errorJson } from '../common/error-json.js'
 import { shareClasses } from './copies.js'
-import { typedKeyText } from './values/tuple-encoding.js'
+import { typedKeyText } from './tuple-encoding.js'
 
 /**
  * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:

@@ -30,7 +30,7 @@ import type { Build, CallKind, CallSettings, Outcome } from './routing/region-ca
 import type { Router } from './routing/router.js'
 import { hasSurplus, limitArguments } from './surplus-arguments.js'
 import { withBytes } from './flow/store-window.js'
-import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './values/typed-values.js'
+import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './typed/typed-values.js'
 import { familyOf, familyOfRange } from './values/value-keys.js'
 import type { Erased, Input, Plain, SomeTyped, ValueKey, ValueRange, ValueRow, ValuesOf } from './values/value-keys.js'
 import { optionNames, Warnings, writeOptionNames } from './warnings.js'

@@ -1,5 +1,5 @@
 /** Locks, counters and watches with their default options: bursts of callers, short-lived processes, crashes and quiet times. */
-import { entryText, lockKeys, lockLimits } from '../../src/client/lock/records.js'
+import { entryText, lockKeys, lockLimits } from '../../src/client/fencing/records.js'
 import { dropTable } from '../../src/client/table/index.js'
 import type { Change, KarstClient, Transaction } from '../../src/index.js'
 import { rounds } from '../long.js'

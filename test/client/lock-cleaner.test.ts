@@ -1,5 +1,5 @@
 import t from 'tap'
-import { takeStretchAt } from '../../src/client/txn/lock-cleaner.js'
+import { takeStretchAt } from '../../src/client/lock-cleaner.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 
 t.test('clean stretches that overlap or leave gaps are passed once', async t => {

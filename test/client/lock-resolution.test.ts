@@ -1,5 +1,5 @@
 /** Every mix of locks that a dead client can leave, met by every resolver: the outcome is the transaction's, and no lock remains. */
-import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
+import { LockCleaner } from '../../src/client/lock-cleaner.js'
 import { sha256 } from '../../src/runtime/process/sha256.js'
 import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'

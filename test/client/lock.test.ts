@@ -1,6 +1,6 @@
 /** Locks and elections: order, expiry, the holder's signal, unknown outcomes, and what is left afterwards. */
 import { getEventListeners } from 'node:events'
-import { holderKey, lockKeys, lockLimits } from '../../src/client/lock/records.js'
+import { holderKey, lockKeys, lockLimits } from '../../src/client/fencing/records.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import type { KarstClient, Lock } from '../../src/index.js'
 import type { SimNode } from '../../src/sim/sim-env.js'

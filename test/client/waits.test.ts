@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Waits } from '../../src/client/txn/waits.js'
+import { Waits } from '../../src/client/flow/waits.js'
 import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
 import { TestEnv } from '../world.js'
 

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import type { Test } from 'tap'
-import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
+import { LockCleaner } from '../../src/client/lock-cleaner.js'
 import { composeTs, physicalOf } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'

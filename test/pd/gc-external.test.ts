@@ -1,6 +1,6 @@
 /** Safe points that clients move, holds without a time limit, and GC after a clock jump. Real nodes in virtual time. */
 import t from 'tap'
-import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
+import { LockCleaner } from '../../src/client/lock-cleaner.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { composeTs, physicalOf } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'

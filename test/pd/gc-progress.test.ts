@@ -1,5 +1,5 @@
 /** GC when the stores do not respond to its survey, so that it scans every region. Real nodes in virtual time. */
-import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
+import { LockCleaner } from '../../src/client/lock-cleaner.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsMax } from '../../src/common/keys/ts-codec.js'
 import { err } from '../../src/common/result.js'

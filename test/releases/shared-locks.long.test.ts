@@ -1,7 +1,7 @@
 /** The real client of the previous release and this tree's share locks and tables. */
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
-import { entryText, holderKey, holderText, lockKeys, toEntry } from '../../src/client/lock/records.js'
+import { entryText, holderKey, holderText, lockKeys, toEntry } from '../../src/client/fencing/records.js'
 import { connect, openTable, startCluster } from '../../src/index.js'
 import type { KarstClient } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'

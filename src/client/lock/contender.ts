@@ -8,11 +8,11 @@ import type { Timer } from '../../common/env.js'
 import { ClosedError, KeyspaceReplacedError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import type { Transaction } from '../txn/transaction.js'
-import { LockLostError } from './errors.js'
-import { lossOf } from './fence-check.js'
+import { LockLostError } from '../fencing/errors.js'
+import { lossOf } from '../txn/fence-check.js'
 import { isTransient } from './queue.js'
 import type { LockQueue } from './queue.js'
-import { entryText, holderKey, holderText, lockKeys } from './records.js'
+import { entryText, holderKey, holderText, lockKeys } from '../fencing/records.js'
 
 /** The part of the TTL after which an entry is renewed. */
 const renewShare = 0.25

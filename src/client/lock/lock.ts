@@ -1,6 +1,6 @@
 import { limitArguments } from '../surplus-arguments.js'
 import type { Contender } from './contender.js'
-import type { Fence } from './fence.js'
+import type { Fence } from '../fencing/fence.js'
 
 /**
  * A distributed lock that this process has acquired. The client renews it until `release`.

@@ -6,10 +6,10 @@ import type { TxnServices } from '../txn/transaction.js'
 import type { WatchFeeds } from '../txn/watch.js'
 import { optionNames } from '../warnings.js'
 import { Contender } from './contender.js'
-import { LockBusyError } from './errors.js'
+import { LockBusyError } from '../fencing/errors.js'
 import { Lock } from './lock.js'
 import { LockQueue } from './queue.js'
-import { checkName, isTtl, lockLimits } from './records.js'
+import { checkName, isTtl, lockLimits } from '../fencing/records.js'
 
 export interface TryLockOptions {
   /** How long the lock outlives a holder that has died, from 1 s to 1 h. Default 10 s. The client renews it four times as often. */

@@ -6,7 +6,7 @@
  * process from delaying another process by more than these few grants.
  */
 import type { Env } from '../../common/env.js'
-import { checkPlace, lockLimits } from './records.js'
+import { checkPlace, lockLimits } from '../fencing/records.js'
 
 export class Places {
   readonly #env: Env

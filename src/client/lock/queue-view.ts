@@ -8,7 +8,7 @@
  * has seen no renewal, and a client that reads the record counts on from there.
  */
 import { physicalOf, ts as toTs, tsLogicalBits } from '../../common/ids.js'
-import type { Entry, Holder } from './records.js'
+import type { Entry, Holder } from '../fencing/records.js'
 
 /** A lock's records in one snapshot. */
 export interface QueueState {

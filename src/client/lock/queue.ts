@@ -17,8 +17,8 @@ import type { WatchEvent } from '../txn/watch-transactions.js'
 import { Places } from './places.js'
 import { QueueView } from './queue-view.js'
 import type { QueueState } from './queue-view.js'
-import { checkPlace, entryText, holderKey, holderTicket, lockKeys, toEntry, toHolder } from './records.js'
-import type { Holder } from './records.js'
+import { checkPlace, entryText, holderKey, holderTicket, lockKeys, toEntry, toHolder } from '../fencing/records.js'
+import type { Holder } from '../fencing/records.js'
 
 /** The watch outlives its last user by this long, so that a busy lock does not start one for each waiter. */
 const lingerMs = 1_000

@@ -33,7 +33,7 @@ import type { History } from '../history.js'
 import type { Router } from '../routing/router.js'
 import { tracePromise } from '../tracing.js'
 import { ScanHolds } from './scan-holds.js'
-import { Waits } from './waits.js'
+import { Waits } from '../flow/waits.js'
 import { WatchBarrier } from './watch-barrier.js'
 
 export type TxnRpc = keyof TxnRequests

@@ -1,4 +1,4 @@
-import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import type { LockCleaner } from '../../client/lock-cleaner.js'
 import type { Ts } from '../../common/ids.js'
 import { err } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'

@@ -1,6 +1,6 @@
 import { createPdClient } from '../../client/pd-client.js'
 import { addressOf } from '../../client/pd-leader.js'
-import { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import { LockCleaner } from '../../client/lock-cleaner.js'
 import type { Env, Network } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import { LogCoordinator } from '../../logbackup/pd/coordinator.js'

@@ -1,5 +1,5 @@
 import { createPdClient } from '../../client/pd-client.js'
-import { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import { LockCleaner } from '../../client/lock-cleaner.js'
 import type { RaftLog } from '../../engine/api.js'
 import { defaultPdConfig } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'

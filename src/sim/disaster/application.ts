@@ -1,7 +1,7 @@
 /** One tenant's application. It keeps its fencing tokens and its copy of the orders outside the cluster, so no disaster takes them back. */
 import type { KarstClient } from '../../client/client.js'
 import { MissedIngestError } from '../../client/errors.js'
-import { LockLostError } from '../../client/lock/errors.js'
+import { LockLostError } from '../../client/fencing/errors.js'
 import { openTable } from '../../client/table/table.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { OracleFailure } from '../failure.js'

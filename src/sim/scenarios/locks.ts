@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { KarstError } from '../../client/errors.js'
-import type { Fence } from '../../client/lock/fence.js'
-import { holderKey, lockKeys, toHolder } from '../../client/lock/records.js'
+import type { Fence } from '../../client/fencing/fence.js'
+import { holderKey, lockKeys, toHolder } from '../../client/fencing/records.js'
 import type { TransactOptions } from '../../client/txn/txn-options.js'
 import { equalBytes, fromUtf8, startsWith } from '../../common/encoding/bytes.js'
 import { faultNames } from '../program/options.js'

@@ -4,11 +4,11 @@ import { InvalidArgumentError } from '../errors.js'
 import { limitArguments } from '../surplus-arguments.js'
 import { text } from './key-elements.js'
 import type { KeyElement } from './key-elements.js'
-import type { KeyCursor } from './tuple-encoding.js'
-import { checkCodec } from './value-codecs.js'
-import type { ValueCodec } from './value-codecs.js'
-import { ValueFamily } from './value-keys.js'
-import type { ValueKey } from './value-keys.js'
+import type { KeyCursor } from '../tuple-encoding.js'
+import { checkCodec } from '../values/value-codecs.js'
+import type { ValueCodec } from '../values/value-codecs.js'
+import { ValueFamily } from '../values/value-keys.js'
+import type { ValueKey } from '../values/value-keys.js'
 
 type Elements<T extends readonly unknown[]> = { readonly [at in keyof T]: KeyElement<T[at]> }
 /** A prefix of the tuple `T`, possibly empty. */

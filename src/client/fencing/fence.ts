@@ -1,4 +1,4 @@
-/** The option `fence` of transactions. fence-check.ts enforces it. */
+/** The option `fence` of transactions. txn/fence-check.ts enforces it. */
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { Warnings } from '../warnings.js'
 import { checkName, isTimestampText, lockLimits } from './records.js'

@@ -8,14 +8,14 @@
  */
 import type { Ts } from '../../common/ids.js'
 import type { History } from '../history.js'
-import type { Deadline } from '../txn/calls.js'
-import { toTxnKey } from '../txn/keys.js'
-import type { TxnContext } from '../txn/snapshot.js'
-import { SnapshotReads } from '../txn/snapshot-reads.js'
-import type { CommitCheck } from '../txn/snapshot-reads.js'
-import { LockLostError } from './errors.js'
-import type { CheckedFence, FenceOption } from './fence.js'
-import { holderKey, toHolder } from './records.js'
+import type { Deadline } from './calls.js'
+import { toTxnKey } from './keys.js'
+import type { TxnContext } from './snapshot.js'
+import { SnapshotReads } from './snapshot-reads.js'
+import type { CommitCheck } from './snapshot-reads.js'
+import { LockLostError } from '../fencing/errors.js'
+import type { CheckedFence, FenceOption } from '../fencing/fence.js'
+import { holderKey, toHolder } from '../fencing/records.js'
 
 /** The check for a transaction's commit, which throws LockLostError. @param fence  from `withFences` */
 export const fenceCheck =

@@ -1,5 +1,5 @@
 /** The elements of typed keys as bytes, in the encoding of FoundationDB's tuple layer. */
-import { fromUtf8, toHex } from '../../common/encoding/bytes.js'
+import { fromUtf8, toHex } from '../common/encoding/bytes.js'
 
 export interface KeyCursor {
   readonly bytes: Uint8Array

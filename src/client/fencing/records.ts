@@ -8,8 +8,8 @@
  */
 import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError, InvalidValueError, LimitExceededError } from '../errors.js'
-import { bigInteger, text } from '../values/key-elements.js'
-import { txnKeys } from '../values/typed-keys.js'
+import { bigInteger, text } from '../typed/key-elements.js'
+import { txnKeys } from '../typed/typed-keys.js'
 
 export const lockLimits = {
   nameBytesMax: 1_024,
