@@ -1,8 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { isUnreadable } from '../../common/errors.js'
 import type { StorageError } from '../../common/errors.js'
-import { Histogram } from '../../common/metrics/histogram.js'
-import type { PeerId, RegionId, Ts } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
 import { ConditionTracker } from '../../meta/condition-tracker.js'
 import { TrafficMeter } from '../../common/cluster/traffic.js'
 import { guardRecordIn } from '../../engine/api.js'
@@ -93,8 +92,6 @@ export class StoreShared {
   readonly backlog: CompactionBacklog<Peer>
   readonly group: GroupCommit<Peer>
   readonly counters = new StoreCounters()
-  /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
-  readonly lost = new Map<RegionId, PeerId>()
   /** The leaders that had recent requests, and so have a `load`. */
   readonly activeLeaders = new Set<Peer>()
   /** Regions whose old entries were cached for a leader transfer to this store; see LogWarming. */
@@ -106,7 +103,6 @@ export class StoreShared {
   readonly disks: DiskStates
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
-  readonly snapshotTimes = new Histogram()
   readonly onUnreadable: StoreHooks['onUnreadable']
   readonly onReadFailed: StoreHooks['onReadFailed']
   /** The store is transferring its leaders before it stops. */

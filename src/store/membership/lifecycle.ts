@@ -1,6 +1,6 @@
 import { assert } from '../../common/assert.js'
 import { copyBytes, emptyBytes } from '../../common/encoding/bytes.js'
-import type { RegionId } from '../../common/ids.js'
+import type { PeerId, RegionId } from '../../common/ids.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { isJoint, peerOnStore } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
@@ -34,7 +34,6 @@ type Shared = Pick<
   | 'leaving'
   | 'ledger'
   | 'log'
-  | 'lost'
   | 'observers'
   | 'peers'
   | 'pins'
@@ -69,6 +68,8 @@ export class Lifecycle {
   readonly #context: PeerContext
   readonly #turn: Turn
   readonly #ports: LifecyclePorts
+  /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
+  readonly lost = new Map<RegionId, PeerId>()
   /** Buffered vote requests for regions whose split is not applied here yet. */
   readonly #parked = new Map<RegionId, { readonly envelope: RaftEnvelope; readonly atMs: number }[]>()
   #parkedCount = 0
@@ -115,7 +116,7 @@ export class Lifecycle {
       if (peer !== undefined) this.#onTombstone(peer, envelope)
       return undefined
     }
-    if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
+    if (this.lost.has(regionId)) return this.#succeedLost(envelope)
     if (peer === undefined)
       return leaving.has(regionId) ? this.#expediteDestruction(envelope) : this.#createUninitialized(envelope, isFree)
     if (!peer.runsRaft) return undefined
@@ -135,10 +136,10 @@ export class Lifecycle {
 
   /** If the message is for a newer peer, destroys the remains of the replica with unreadable metadata, so that it can be replaced. */
   #succeedLost({ regionId, to }: RaftEnvelope): undefined {
-    const { lost, leaving } = this.#shared
-    const peerId = lost.get(regionId)!
+    const { leaving } = this.#shared
+    const peerId = this.lost.get(regionId)!
     if (to.peerId <= peerId) return
-    lost.delete(regionId)
+    this.lost.delete(regionId)
     leaving.add(regionId)
     this.tombstone({ regionId, peerId, region: undefined })
   }

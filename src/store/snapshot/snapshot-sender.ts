@@ -4,6 +4,7 @@ import { PackedKeys } from '../../common/encoding/packed-keys.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, StoreId } from '../../common/ids.js'
+import { Histogram } from '../../common/metrics/histogram.js'
 import { decodeIngestHistory } from '../../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
@@ -64,7 +65,6 @@ type Shared = Pick<
   | 'peers'
   | 'pins'
   | 'safePoint'
-  | 'snapshotTimes'
 >
 
 const chunkOptions = { timeoutMs: storeLimits.snapshotStallMs, limitMs: Infinity, isBulk: true }
@@ -99,6 +99,7 @@ export class SnapshotSender {
   readonly #overlaps = new Backoffs<PeerId>(...storeLimits.snapshotOverlapBackoffMs)
   readonly #pace: SnapshotPace
   readonly delegate: SnapshotDelegate
+  readonly sendTimes = new Histogram()
   #counter = 0
 
   constructor(shared: Shared, onEnd: (peer: Peer) => void) {
@@ -218,8 +219,7 @@ export class SnapshotSender {
       this.#pace,
       reason => {
         this.#onOutcome(to, job, reason)
-        if (reason === undefined)
-          this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
+        if (reason === undefined) this.sendTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
         this.#ended(job, peer, message.to, reason)
       },
     )

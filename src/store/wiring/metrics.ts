@@ -89,7 +89,7 @@ export function storeMetrics(parts: StoreParts, startupReads?: TableReads): Read
     store_disk_capacity_bytes: disk.reported.capacityBytes,
     store_written_bytes_total: shared.traffic.totals.writtenBytes,
     store_read_bytes_total: shared.traffic.totals.readBytes,
-    ...shared.snapshotTimes.metrics('snapshot_send_seconds'),
+    ...sender.sendTimes.metrics('snapshot_send_seconds'),
     'memory_budget_bytes{of="store_write_bytes_pending"}': shared.config.writesPendingBytesMax,
     'memory_budget_bytes{of="store_apply_bytes_pending"}': shared.config.applyPendingBytesMax,
     'memory_budget_bytes{of="engine_memtable_bytes"}': shared.config.memtableBytesMax,

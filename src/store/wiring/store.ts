@@ -88,7 +88,7 @@ class Store implements StoreApi {
       if (region !== undefined) table.set(region)
     }
     for (const { regionId, peerId } of recovered.lost) {
-      this.#shared.lost.set(regionId, peerId)
+      this.#parts.lifecycle.lost.set(regionId, peerId)
       env.log('error', 'peer.lost', {
         region: regionId,
         peer: peerId,
