@@ -5489,10 +5489,10 @@ declare class StoreWindow {
     /** Whether the lane's window follows only its writes. Quick reads between them would hide their wait. */
     ignoresReads(lane: Lane): boolean;
     /**
-     * Records a raw read's time in the store. @returns the shortest so far, which stands for the round trip between replicas that each
-     * of them waits for. That wait is no sign of load.
+     * Records a raw read's time in the store. @returns the shortest recent one, which stands for the round trip between replicas that
+     * each of them waits for. That wait is no sign of load.
      */
-    roundMsAfter(serverMs: number): number;
+    roundMsAfter(serverMs: number, nowMs: number): number;
     /** Records what a slow request has waited for. */
     onSlow(lane: Lane, cause: WaitCause, nowMs: number): void;
     onRefusal(lane: Lane, reason: string, nowMs: number): void;
