@@ -211,11 +211,11 @@ export class Timestamps implements PdTime, RegionObserver {
   }
 
   /**
-   * Records a client's statement that PD has issued a timestamp, once the store has accepted it. The statements of tenants and of TiKV's
-   * clients do not count.
+   * Records a client's statement that PD has issued a timestamp, once the store has accepted it. The statements of tenants, read-only
+   * certificates and TiKV's clients do not count.
    */
   vouch(issued: Ts, { identity, protocol }: RpcHandlerContext): void {
-    if (protocol === 'kvproto' || identity?.standing === 'tenant') return
+    if (protocol === 'kvproto' || identity?.role === 'read-only') return
     if (issued > this.#vouched && issued <= this.#accepted) this.#vouched = issued
   }
 

@@ -5,6 +5,7 @@ import { regionId, term } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import type { Region } from '../../src/common/cluster/region.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
+import { Identity } from '../../src/common/roles.js'
 import { ConcurrencyManager } from '../../src/mvcc/concurrency-manager.js'
 import { Timestamps } from '../../src/txn/timestamps.js'
 import type { RpcHandlerContext } from '../../src/transport/api.js'
@@ -53,7 +54,7 @@ t.test("after an idle hour, PD's current timestamp is accepted, and one of next 
   t.end()
 })
 
-t.test("neither a tenant nor one of TiKV's clients can vouch for a timestamp", t => {
+t.test("neither a tenant, a reader nor one of TiKV's clients can vouch for a timestamp", t => {
   const setup = new Setup()
   const { timestamps } = setup
   timestamps.confirm(tsZero, () => {})
@@ -64,7 +65,8 @@ t.test("neither a tenant nor one of TiKV's clients can vouch for a timestamp", t
     timestamps.vouch(setup.pdNow, rpc as RpcHandlerContext)
     return timestamps.isReached(setup.pdNow)
   }
-  t.same([{ identity: { standing: 'tenant' } }, { protocol: 'kvproto' }, {}].map(counts), [false, false, true])
+  const from = (standing: Identity['standing']): object => ({ identity: new Identity('app', standing, () => {}) })
+  t.same([from('tenant'), from('read-only'), { protocol: 'kvproto' }, {}].map(counts), [false, false, false, true])
   t.end()
 })
 
