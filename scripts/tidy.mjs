@@ -141,7 +141,7 @@ function checkModuleCycles(table) {
   const allowed = new Map(modules.map(name => [name, modules.filter(other => other !== name && (other === 'common' || table.get(name)(other)))]))
   for (const cycle of findCycles(allowed)) find(join(root, 'ARCHITECTURE.md'), 1, `the import table allows a cycle of modules: ${cycle.join(' → ')}`)
   checkFolderCycles(join(root, 'src'), 'modules')
-  for (const name of ['backup', 'client', 'pd', 'server', 'txn']) {
+  for (const name of ['backup', 'client', 'pd', 'server', 'store', 'txn']) {
     if (existsSync(join(root, 'src', name))) checkFolderCycles(join(root, 'src', name), `${name}'s folders`)
   }
 }

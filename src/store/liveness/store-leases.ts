@@ -151,7 +151,7 @@ export class StoreLeases {
     this.#shared.guarded(this.#startRound)
   }
 
-  /** While the store competes for cores, reads wait for each other as writes do (write/group-commit.ts): a round's cost is its messages. */
+  /** While the store competes for cores, reads wait for each other as writes do (context/group-commit.ts): messages are a round's cost. */
   readonly #startRound = (): void => {
     const { config, deps, env } = this.#shared
     if (this.#rounds.expectsMore && config.groupCommitMs > 0 && env.clock.competesForCores?.() === true)
