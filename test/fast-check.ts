@@ -1,5 +1,5 @@
 /** fast-check with the suite's seed. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { seed } from './seed.js'
 
 fc.configureGlobal({ seed })

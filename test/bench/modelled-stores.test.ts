@@ -37,7 +37,7 @@ function fieldsOf(value: unknown, path = ''): string[] {
 /** A real report also has two spans for the keys outside the task, which are not counted. */
 function spansIn({ packedSpans = new Uint8Array() }: Requests['SyncLogBackup']): number {
   let count = 0
-  for (const reader = new SpanReader(packedSpans); reader.next(); ) count += Number(reader.ts !== tsMax)
+  for (const reader = new SpanReader(packedSpans); reader.next();) count += Number(reader.ts !== tsMax)
   return count
 }
 
@@ -188,7 +188,7 @@ t.test("the modelled digests for GC lead to the same verdicts as a real store's"
   })
   const keysIn = ({ start, end }: { start: number; end: number }) => ({ start: keyOf(start), end: keyOf(end) })
   const verdicts = new Set<boolean>()
-  fc.assert(
+  await fc.assert(
     fc.property(ranges, ranges, fc.nat(12), (parts, all, missing) => {
       const [spans, led] = [parts.map(keysIn), all.filter((_region, at) => at !== missing)]
       const [real, modelled] = [new CoverDigests(spans, 7n, sha256), new CoverDigests(spans, 7n, sha256)]

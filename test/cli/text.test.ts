@@ -41,7 +41,7 @@ t.test('a key that is printed reads back as the same key, and has no control cha
   const tricky = fc
     .constantFrom("x'00'", "X''", ' a', '\ufeffa', 'a\nb', '\u009b', '\u202e', 'Zürich')
     .map(text => Buffer.from(text))
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(fc.uint8Array({ maxLength: 4 }), tricky),
       key => Buffer.from(keyArgument(showKey(key), false)).equals(key) && !/\p{C}/u.test(showKey(key)),

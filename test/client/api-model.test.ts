@@ -30,14 +30,24 @@ const isShrunk = process.argv.includes('--shrink')
 
 /** @returns the first failure, if any */
 async function failureOf(numRuns: number, ownSeed: number): Promise<string | undefined> {
-  const property = fc.asyncProperty(programs, program => runProgram(program, coverage))
-  const { failed, errorInstance, counterexample } = await fc.check(property, {
+  const property = fc.property(programs, program => runProgram(program, coverage))
+  let failure: string | undefined
+  await fc.assert(property, {
     numRuns,
     seed: ownSeed,
-    unbiased: true,
     endOnFailure: !isShrunk,
+    // The default reporter would print the whole program, even if it was not shrunk.
+    noDefaultPlugins: true,
+    plugins: [
+      fc.unbiased(),
+      () => ({
+        onAllRunsComplete: ({ failed, errorInstance, counterexample }) => {
+          if (failed) failure = `${String(errorInstance)}${isShrunk ? `\n${JSON.stringify(counterexample)}` : ''}`
+        },
+      }),
+    ],
   })
-  return failed ? `${String(errorInstance)}${isShrunk ? `\n${JSON.stringify(counterexample)}` : ''}` : undefined
+  return failure
 }
 
 void t.test('random programs', async t => {

@@ -240,7 +240,7 @@ t.test('regions are merged during a scan, behind any row', async t => {
 t.test('a scan in random regions equals a sorted list', async t => {
   const bound = fc.option(fc.constantFrom(...letters), { nil: undefined })
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uniqueArray(fc.constantFrom(...letters), { maxLength: 6 }),
       bound,
       bound,
@@ -322,7 +322,7 @@ t.test('scans pass region boundaries that are not valid keys, which older server
     Uint8Array.of(0x73, 1),
   ]
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.subarray(odd, { minLength: 1 }),
       fc.boolean(),
       fc.integer({ min: 1, max: 9 }),

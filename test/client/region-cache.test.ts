@@ -104,7 +104,7 @@ const command = fc.oneof(
 )
 
 t.test('the cache agrees with the naive list, whatever arrives', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 40 }), commands => {
       const clever = new RegionCache()
       const naive = new NaiveCache()

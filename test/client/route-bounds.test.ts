@@ -9,7 +9,7 @@ const bytes = (minLength: number): fc.Arbitrary<Uint8Array> =>
   fc.array(fc.constantFrom(0, 0, 0, 1, 0xf7, 0xff), { minLength, maxLength: 19 }).map(list => Uint8Array.from(list))
 
 t.test('a route holds a wire key exactly if its region contains the engine key', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(bytes(1), bytes(0), fc.nat(30), fc.nat(3), (key, other, cut, form) => {
       const near = encodeBytes(key).subarray(0, cut)
       const bound = [other, encodeBytes(other), near, Uint8Array.of(...near, ...other)][form]!

@@ -175,11 +175,11 @@ const records = fc.record(
 )
 
 /** @param expected  gives the value that reads must return @returns how many of the drawn values were accepted */
-function checkRoundTrips(
+async function checkRoundTrips(
   codec: ValueCodec<unknown, never>,
   withDate: boolean,
   expected: (value: unknown) => unknown,
-): number {
+): Promise<number> {
   const { write, read } = storeOf(codec)
   let accepted = 0
   const property = fc.property(withDate ? fc.oneof(anything(true), records) : anything(false), value => {
@@ -194,7 +194,7 @@ function checkRoundTrips(
     const wanted = normal(expected(value))
     for (const found of [read(bytes), read(bytes), read(write(read(bytes)))]) assert.deepEqual(normal(found), wanted)
   })
-  fc.assert(property, { numRuns: rounds(200, 2_000) })
+  await fc.assert(property, { numRuns: rounds(200, 2_000) })
   return accepted
 }
 
@@ -202,7 +202,7 @@ t.test('each drawn value is refused, or reads back the same every time', async t
   const { text, integer, bigInteger } = codecs
   // Without a schema, JSON stores a Date as its text.
   for (const codec of [text, integer, bigInteger, codecs.json()])
-    t.ok(checkRoundTrips(codec, false, value => value) > 0)
+    t.ok((await checkRoundTrips(codec, false, value => value)) > 0)
   const withSchemas: [string, ValueCodec<unknown, never>, StandardSchema][] = [
     ['text', text, z.string().toLowerCase()],
     ['integer', integer, z.number().transform(Math.abs)],
@@ -219,6 +219,6 @@ t.test('each drawn value is refused, or reads back the same every time', async t
       return result
     }
     const recording = codecs.validated(codec as ValueCodec<unknown>, { '~standard': { version: 1, validate } })
-    t.equal(checkRoundTrips(recording, true, value => outputs.get(value)) > 0, name !== 'retyping', name)
+    t.equal((await checkRoundTrips(recording, true, value => outputs.get(value))) > 0, name !== 'retyping', name)
   }
 })

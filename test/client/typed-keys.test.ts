@@ -42,7 +42,7 @@ t.test('keys are in the order of their elements, and give them back', async t =>
     fc.boolean(),
     fc.uint8Array({ maxLength: 4 }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(values, values, (left, right) => {
       assert.deepEqual(keys.parse(keys.key(...left)), left)
       // Equal beginnings, so that later elements decide often enough.

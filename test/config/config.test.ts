@@ -185,7 +185,7 @@ t.test('flags win over the file, programs over both; labels of a table are one v
 t.test('the modules accept whatever the schema accepts', async t => {
   const numRuns = rounds(300, 2_000)
   const ticks = fc.integer({ min: 1, max: 40 })
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 400 }),
       ticks,
@@ -209,7 +209,7 @@ t.test('the modules accept whatever the schema accepts', async t => {
     { numRuns },
   )
   const ms = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max })
-  fc.assert(
+  await fc.assert(
     fc.property(ms(2_000), ms(20_000), ms(5_000), (tick, election, lease) => {
       const loaded = loadConfig(pdSchema, {
         flags: {},
@@ -248,8 +248,8 @@ t.test('units', async t => {
   t.equal(parseBytes('1.5KB'), 1_536)
   t.equal(parseBytes(7), 7)
   t.equal(parseBytes(-7), undefined)
-  fc.assert(fc.property(fc.integer({ min: 0, max: 10 ** 9 }), ms => parseDurationMs(formatDuration(ms)) === ms))
-  fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 45 }), bytes => parseBytes(formatBytes(bytes)) === bytes))
+  await fc.assert(fc.property(fc.integer({ min: 0, max: 10 ** 9 }), ms => parseDurationMs(formatDuration(ms)) === ms))
+  await fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 45 }), bytes => parseBytes(formatBytes(bytes)) === bytes))
 })
 
 t.test('did you mean', async t => {

@@ -154,7 +154,7 @@ void t.test('decimal encodings', async t => {
   for (const hex of ['0502807b', '0205807b2d', '0502807bff'])
     t.throws(() => decodeDecimal(Buffer.from(hex, 'hex')), DecodeError)
   const view = new DataView(new ArrayBuffer(40))
-  t.doesNotThrow(() =>
+  await t.resolves(
     fc.assert(
       fc.property(
         decimals.filter(value => value.limited() === value),
@@ -171,7 +171,7 @@ void t.test('decimal encodings', async t => {
 
 void t.test('equal decimals have one hash key, and others differ', async t => {
   const [compare, keyOf] = [comparatorOf(types.decimal), hashKeyOf(types.decimal)]
-  t.doesNotThrow(() =>
+  await t.resolves(
     fc.assert(
       fc.property(decimals, fc.nat(20), (value, zeros) => {
         const padded = value.round(value.scale + zeros)

@@ -46,7 +46,7 @@ t.test("keys are decoded: raw, transactional, TiDB's rows and indexes, in both v
   const texts = fc
     .array(fc.oneof(fc.nat(0xff), fc.integer({ min: 0x2000, max: 0x206f })))
     .map(codes => utf8(String.fromCodePoint(...codes)))
-  t.doesNotThrow(() =>
+  await t.resolves(
     fc.assert(
       fc.property(heads, fc.oneof(fc.uint8Array(), texts), (head, rest) =>
         [keyLabel(concatBytes(head, rest)), borderLabel(keyText(rest))].every(({ text }) => !/\p{C}/u.test(text)),

@@ -107,7 +107,7 @@ await t.test('a repaired boundary can be decoded, and has the same transactional
   const key = fc
     .array(fc.constantFrom(0, 1, 0x6d, 0xf7, 0xf8, 0xff), { maxLength: 20 })
     .map(list => Uint8Array.from(list))
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(key, key.map(encodeBytes)),
       key.filter(one => one.length > 0),

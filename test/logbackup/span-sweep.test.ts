@@ -41,7 +41,7 @@ t.test('the result is that of one pass, and never higher for reports that are no
     .tuple(fc.nat(4), fc.integer({ min: 1, max: 3 }), fc.integer({ min: 1, max: 9 }))
     .map(([from, length, at]) => spanOf(from, from + length, 5, at))
   let covered = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(span, { maxLength: 5 }), { maxLength: 4 }), reports => {
       const expected = coveredTs(reports.flat(), allKeys)
       const sorted = reports.map(spans => spans.toSorted((left, right) => compareBytes(left.start, right.start)))
@@ -61,7 +61,7 @@ t.test(
       .map(([length, tail]) => Uint8Array.from([...Array<number>(length).fill(255), ...tail]))
     const time = fc.oneof(fc.constant(1n << 60n), fc.bigInt(1n, (1n << 63n) - 1n)).map(ts)
     let covered = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(key, time, fc.nat(2), fc.nat(20))), fc.nat(), (rows, cut) => {
         const borders = [new Uint8Array(), ...rows.map(([border]) => border).sort(compareBytes)]
         const reports: CheckpointSpan[][] = [[], [], []]
@@ -90,7 +90,7 @@ t.test('any bytes are a report that ends, and few bytes cannot unpack to more th
   const packed = packSpans([spanOf(0, 1, 3, 7), spanOf(1, 2, 3, 8), spanOf(2, 3, 3, 8)])
   const byte = fc.oneof(fc.nat(9), fc.nat(255))
   const results = new Set<bigint | undefined>()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(packed.length - 1), byte), { maxLength: 3 }), changes => {
       const damaged = packed.slice()
       for (const [at, value] of changes) damaged[at] = value
@@ -105,7 +105,7 @@ t.test('any bytes are a report that ends, and few bytes cannot unpack to more th
   for (const length of [0, keyBytes, 8]) writer.uint(0).bytes(new Uint8Array(length))
   for (let span = 0; span < 2_000; span++) for (const shared of [0, keyBytes, 8]) writer.uint(shared).uint(0)
   let spans = 0
-  for (const reader = new SpanReader(writer.finish()); reader.next(); ) spans++
+  for (const reader = new SpanReader(writer.finish()); reader.next();) spans++
   t.equal(spans, Math.floor(unpackedBytesMax / (keyBytes + 8)))
 })
 
@@ -186,7 +186,7 @@ async function reported(
   }
   const advancer = new Advancer(ports as unknown as AdvancerPorts, task as unknown as TaskRecord)
   const found = { reports: 0, lagMs: 0, problems: [] as string[] }
-  for (let last: Responses['SyncLogBackup'] | undefined; (nowMs += 1_000) < 122_000; ) {
+  for (let last: Responses['SyncLogBackup'] | undefined; (nowMs += 1_000) < 122_000;) {
     if (sliced?.atMs === nowMs) while (sliced.job());
     if (isWaitedFor) advancer.want(composeTs(nowMs, 0))
     const flush = Math.floor(nowMs / 2_000)

@@ -21,7 +21,7 @@ t.test('a duration is counted under the first bound that it does not exceed', as
     [-1, 0, 1e12, ...bucketBoundsMs, ...bucketBoundsMs.map(ms => ms + 0.0001)].filter(ms => !isRight(ms)),
     [],
   )
-  fc.assert(fc.property(fc.integer({ min: -900, max: 2_000 }), power => isRight(2 ** (power / 100))))
+  await fc.assert(fc.property(fc.integer({ min: -900, max: 2_000 }), power => isRight(2 ** (power / 100))))
 })
 
 t.test('quantiles of what came between two readings', async t => {

@@ -90,7 +90,7 @@ t.test('keys use the standard memcomparable encoding', async t => {
 })
 
 t.test('timestamps and numbers round-trip, and newer timestamps sort first', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(anyTs, anyTs, fc.integer({ min: 0, max: 9 }), (left, right, at) => {
       const bytes = new Uint8Array(20)
       writeTs(bytes, at, left)
@@ -110,7 +110,7 @@ t.test('the neighbours of a timestamp stop at both ends', async t => {
 })
 
 t.test('versions of a key stand together, newest first, before the next key', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(key, key, anyTs, anyTs, (left, right, one, two) => {
       const order = Buffer.compare(left, right)
       const [a, b] = [encodeBytes(left), encodeBytes(right)]
@@ -126,7 +126,7 @@ t.test('versions of a key stand together, newest first, before the next key', as
 })
 
 t.test('locks round-trip through their encoding', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(anyLock, lock => {
       t.same(describeLock(decodeLock(encodeLock(lock))), describeLock(lock))
     }),
@@ -135,7 +135,7 @@ t.test('locks round-trip through their encoding', async t => {
 })
 
 t.test('writes round-trip through their encoding', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(anyWrite, write => {
       t.same(describeWrite(decodeWrite(encodeWrite(write))), describeWrite(write))
     }),
@@ -144,7 +144,7 @@ t.test('writes round-trip through their encoding', async t => {
 })
 
 t.test('bytes that are not a record are reported as a bad record', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(anyLock, anyWrite, fc.nat(), fc.nat(255), (lock, write, at, byte) => {
       for (const [encoded, decode] of [
         [encodeLock(lock), decodeLock],
@@ -169,10 +169,10 @@ t.test('the text form of bytes is readable where possible, and always round-trip
   t.equal(bytesText(Buffer.from('row/1')), 'row/1')
   t.equal(bytesText(Buffer.from('0x')), '0x3078')
   t.equal(bytesText(emptyBytes), '0x')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 5 }), bytes => compareBytes(parseBytes(bytesText(bytes)), bytes) === 0),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.string({ maxLength: 5 }),
       text => toHex(parseBytes(bytesText(Buffer.from(text)))) === Buffer.from(text).toString('hex'),

@@ -49,7 +49,7 @@ const anyCommand: fc.Arbitrary<PdCommand> = fc.oneof(
 )
 
 t.test('commands round-trip, and a state from a snapshot behaves like a replayed one', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyCommand, { maxLength: 40 }), fc.nat(40), (commands, cut) => {
       const replayed = new ClusterState()
       let restored = new ClusterState()
@@ -85,7 +85,7 @@ t.test('malformed bytes are reported as corruption', async t => {
 })
 
 t.test('keys as text keep every byte and the order of bytes', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 40 }), (left, right) => {
       if (!equalBytes(keyBytes(keyText(left)), left)) throw new Error('bytes lost')
       const order = Buffer.compare(left, right)

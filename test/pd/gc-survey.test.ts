@@ -107,7 +107,7 @@ t.test('a digest shows a span as covered if ranges tile it, and never if a key i
         [5, 6],
       ]).includes(false),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pair, { maxLength: 6 }), pairs =>
         [0, 1, 2, 3, 4, 5].every(
           key =>

@@ -65,7 +65,7 @@ function fallback(seed: number, steps: number, Oracle = TsoOracle): string | und
 }
 
 t.test('timestamps grow over clock jumps, kills and lost saves, and stay below the durable bound', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), seed => {
       const found = fallback(seed, 400)
       if (found !== undefined) throw new Error(found)
@@ -223,7 +223,7 @@ t.test(
 )
 
 t.test('physical never runs faster than twice the time from what was believable, and never stands still', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), seed => {
       const random = seededRandom(seed)
       const oracle = new TsoOracle(config)

@@ -62,7 +62,7 @@ function stateOf(membership: Membership): ConfState {
 }
 
 t.test('changes one by one and the same changes through a joint state end in one configuration', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(setup, changes, fc.boolean(), (setting, list, autoLeave) => {
       const from = start(setting)
       const simple = oneByOne(from, list)
@@ -93,7 +93,7 @@ t.test('the invariants hold after every change, accepted or refused, and a refus
     fc.constant((from: Changer) => from.leaveJoint()),
   )
   let accepted = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 20 }), steps => {
       let membership = start([])
       for (const change of steps) {
@@ -116,7 +116,7 @@ t.test('the invariants hold after every change, accepted or refused, and a refus
 })
 
 t.test('what is restored from a ConfState gives that ConfState', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(setup, changes, fc.boolean(), fc.boolean(), (setting, list, joint, autoLeave) => {
       const from = start(setting)
       const membership = joint ? must(changer(from).enterJoint(autoLeave, list)) : oneByOne(from, list)
@@ -133,7 +133,7 @@ t.test('what is restored from a ConfState gives that ConfState', async t => {
 })
 
 t.test('a simple change never touches two voters', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(setup, fc.array(single, { maxLength: 5 }), (setting, list) => {
       const from = start(setting)
       const result = changer(from).simple(list)
@@ -148,7 +148,7 @@ t.test('encoding and text of changes are reversible', async t => {
   const bytes = fc.uint8Array({ maxLength: 40 })
   const big = fc.record({ type: fc.constantFrom(...kinds), nodeId: fc.maxSafeNat().map(asNode) })
   const transition = fc.constantFrom('auto', 'implicit', 'explicit')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(big, { maxLength: 20 }), transition, bytes, (list, mode, context) => {
       const change = { changes: list, transition: mode, context }
       const decoded = decodeConfChange(EntryType.ConfChangeV2, encodeConfChangeV2(change))
@@ -165,7 +165,7 @@ t.test('encoding and text of changes are reversible', async t => {
 })
 
 t.test('bytes that nobody encoded decode to nothing or to a change, and never throw', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.constantFrom(1 as const, 2 as const), (data, kind) => {
       const decoded = decodeConfChange(kind, data)
       return decoded === undefined || decoded.changes.every(one => Number.isSafeInteger(one.nodeId))

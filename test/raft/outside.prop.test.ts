@@ -106,7 +106,7 @@ const steps = fc.array(
 
 t.test('no incoming message crashes a node, or leaves a state that it cannot restart from', async t => {
   const seen = { refused: 0, taken: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.boolean(), (all, isVoter) => {
       const conf = isVoter ? { voters: [1, 2, 3] } : { voters: [2, 3], learners: [1] }
       const { storage, options } = new TestNode(1, {

@@ -24,7 +24,7 @@ function naiveCommitted(voters: readonly number[], given: Record<string, number>
 }
 
 t.test('the committed index of a majority is the highest that a majority has', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(
       ids,
       acked,
@@ -36,7 +36,7 @@ t.test('the committed index of a majority is the highest that a majority has', a
 })
 
 t.test('the committed index of a joint quorum is the smaller one, whatever the order of the halves', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(ids, ids, acked, (left, right, given) => {
       const naive = Math.min(naiveCommitted(left, given), naiveCommitted(right, given))
       const incoming = IdSet.of(left)
@@ -58,7 +58,7 @@ t.test('a vote is won when yes is a quorum, lost when it cannot become one', asy
     const open = voters.filter(id => given[id] === undefined).length
     return isQuorum(yes, voters.length) ? 'won' : isQuorum(yes + open, voters.length) ? 'pending' : 'lost'
   }
-  fc.assert(
+  await fc.assert(
     fc.property(ids, ids, votes, (left, right, given) => {
       const halves = [naive(left, given), naive(right, given)]
       const joint = halves.includes('lost') ? 'lost' : halves.includes('pending') ? 'pending' : 'won'
@@ -73,7 +73,7 @@ t.test('a vote is won when yes is a quorum, lost when it cannot become one', asy
 })
 
 t.test('two quorums of one configuration always share a voter', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(
       ids.filter(list => list.length > 0),
       votes,
@@ -90,7 +90,7 @@ t.test('two quorums of one configuration always share a voter', async t => {
 })
 
 t.test('an id set is a set', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 9 })), fc.integer({ min: 1, max: 9 }), (list, id) => {
       const set = IdSet.of(list)
       const plain = [...new Set(list)].sort((a, b) => a - b)

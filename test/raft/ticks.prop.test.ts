@@ -84,13 +84,13 @@ t.test(
   'a node that is called only when something is due does the same in the same ticks as one that is called in each',
   async t => {
     const seen = { calls: 0, spared: 0, led: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(steps, all => {
         const voters = [new Voter(false), new Voter(true)] as const
         for (const step of all) {
           for (const voter of voters) {
             const { node } = voter
-            if (step.kind === 'ticks') for (let i = 0; i < step.ticks; i++) voter.tick(), voter.work()
+            if (step.kind === 'ticks') for (let i = 0; i < step.ticks; i++) (voter.tick(), voter.work())
             else if (step.kind === 'message') {
               const { from, ahead, index, commit } = step
               node.receive(message({ type: step.type, from, to: 1, term: node.term + ahead, index, commit }))

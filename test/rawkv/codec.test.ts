@@ -36,7 +36,7 @@ t.test('a wire key is `r`, three bytes of keyspace, the user key', async t => {
 })
 
 t.test('text keys are their UTF-8', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme', maxLength: 30 }), text =>
       equalBytes(wireKeyOfText(7, text), wireKey(7, utf8(text))),
     ),
@@ -45,7 +45,7 @@ t.test('text keys are their UTF-8', async t => {
 })
 
 t.test('laws of the key codec', async t => {
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, fc.nat({ max: keyspaceMax }), (key, keyspace) => {
       const wire = wireKey(keyspace, key)
       const engine = engineKeyOf(wire)
@@ -59,7 +59,7 @@ t.test('laws of the key codec', async t => {
     }),
   )
   t.pass('decode is the inverse of encode, and both are memcomparable')
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, (left, right) => {
       const [a, b] = [engineKeyOf(wireKey(1, left)), engineKeyOf(wireKey(1, right))]
       const after = afterKey(a)
@@ -71,7 +71,7 @@ t.test('laws of the key codec', async t => {
     }),
   )
   t.pass('engine order is user order, and nothing lies between a key and just after it')
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, fc.nat({ max: keyspaceMax }), fc.nat({ max: keyspaceMax }), (key, one, other) => {
       const { start, end } = keyspaceBounds(one)
       const wire = wireKey(other, key)
@@ -86,7 +86,7 @@ t.test('laws of the key codec', async t => {
 t.test('stored values carry their expiry behind the value', async t => {
   t.equal(toHex(storedValue(utf8('v'), 0)), '7600')
   t.equal(toHex(storedValue(utf8('v'), 0x123456789)), '76000000012345678901')
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, fc.nat({ max: 2 ** 31 - 1 }), fc.nat(), (value, ttl, now) => {
       const expiry = expiryAt(now, ttl)
       const stored = storedValue(value, expiry)
@@ -139,7 +139,7 @@ t.test('any bytes may be a boundary: the first key behind it is found', async t 
   const keys = fc
     .array(fc.constantFrom(0, 1, 0x66, 0xff), { minLength: 1, maxLength: 24 })
     .map(all => Uint8Array.from(all))
-  fc.assert(
+  await fc.assert(
     fc.property(few, keys, (boundary, key) => {
       const first = ceilWireKey(boundary)
       return (
@@ -149,7 +149,7 @@ t.test('any bytes may be a boundary: the first key behind it is found', async t 
     }),
     { numRuns: rounds(2_000, 20_000) },
   )
-  fc.assert(fc.property(bytes, key => equalBytes(ceilWireKey(encodeBytes(key)), key)))
+  await fc.assert(fc.property(bytes, key => equalBytes(ceilWireKey(encodeBytes(key)), key)))
   t.pass()
 })
 

@@ -68,7 +68,7 @@ t.test('an operand that does not parse is corruption, never a guess', async t =>
 
 t.test('a chain of operations agrees with a plain variable', async t => {
   const value = fc.option(fc.constantFrom('', 'a', 'b'), { nil: undefined })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(value, value), { maxLength: 20 }), steps => {
       let model: string | undefined
       let disk: Uint8Array | undefined

@@ -62,7 +62,7 @@ const put = (valueBytes: number, id: number): Uint8Array =>
     ttlSeconds: 0,
   })
 
-t.test('messages of many frames, cut anywhere by the sender and the kernel, with pings between', t => {
+t.test('messages of many frames, cut anywhere by the sender and the kernel, with pings between', async () => {
   const size = fc.oneof(fc.nat(300), fc.nat(300), fc.nat(40 * kib), fc.nat(200 * kib))
   const cuts = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 3 })
   const message = fc.record({ sizes: fc.array(size, { minLength: 1, maxLength: 6 }), cuts, isPinged: fc.boolean() })
@@ -70,7 +70,7 @@ t.test('messages of many frames, cut anywhere by the sender and the kernel, with
     minLength: 1,
     maxLength: 5,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { minLength: 1, maxLength: 5 }), reads, (messages, sizes) => {
       const heard = new Heard()
       const all: Uint8Array[] = []
@@ -92,7 +92,6 @@ t.test('messages of many frames, cut anywhere by the sender and the kernel, with
     }),
     { numRuns: 40 },
   )
-  t.end()
 })
 
 t.test('a small answer that is kept keeps nothing else, and of large ones none keeps more than 128 KiB', t => {

@@ -37,7 +37,7 @@ const ingested = (history: IngestHistory, name: string, oldestTs: number, at: nu
 const stops = (history: IngestHistory, name: string, position: number): boolean =>
   ingestsIn(history, spanOf(name)).some(one => isMissed(one, ts(BigInt(position)), tsZero))
 
-t.test('coalescing, splits and merges keep the limits and forget no ingest', t => {
+t.test('coalescing, splits and merges keep the limits and forget no ingest', async t => {
   const ingest = fc.record({ key: fc.nat(999), oldestTs: fc.integer({ min: 1, max: 99 }), isLong: fc.nat(9) })
   const property = fc.property(fc.array(ingest, { minLength: 70, maxLength: 150 }), fc.nat(999), (drawn, cut) => {
     const all = drawn.map(one => ({ ...one, name: `${one.key}`.padEnd(one.isLong === 0 ? 4_000 : 0, '-') }))
@@ -54,10 +54,7 @@ t.test('coalescing, splits and merges keep the limits and forget no ingest', t =
         all.every(({ name, oldestTs }, at) => stops(history, name, oldestTs) && stops(history, name, 99 + at)),
     )
   })
-  t.doesNotThrow(() => {
-    fc.assert(property, { numRuns: 20 })
-  })
-  t.end()
+  await t.resolves(fc.assert(property, { numRuns: 20 }))
 })
 
 t.test('the destructions that a log backup admits stay exact, whatever is ingested later', t => {
@@ -98,55 +95,57 @@ t.test('the oldest ranges are coalesced first, so a recent watch between them co
   t.end()
 })
 
-t.test('a record keeps which ranges are stamped, and a release that sorts or drops ranges never adds the flag', t => {
-  const ingest = fc.record({ key: fc.nat(9), isStamped: fc.boolean(), isKept: fc.boolean() })
-  const property = fc.property(
-    fc.array(ingest, { maxLength: 12 }),
-    fc.integer({ min: 1, max: 12 }),
-    (all, rangesMax) => {
-      const history = all.reduce((before, { key, isStamped }, at) => {
-        const note = {
-          kind: 'open',
-          ...spanOf(`${key}`),
-          oldestTs: ts(BigInt((isStamped ? 200 : 100) + at)),
-          isStamped,
-        } as const
-        const opened = withNote(before, decodeIngestNote(encodeIngestNote(note)), rangesMax)
-        return withNote(opened, { kind: 'close', ingestedTs: ts(BigInt(300 + at)), safePoint: tsZero })
-      }, noIngests)
-      const bytes = encodeIngestHistory(history)
-      assert.deepEqual(encodeIngestHistory(decodeIngestHistory(bytes)), bytes)
-      const flagsOf = ({ ranges }: IngestHistory): unknown[] =>
-        ranges.map(one => [one.oldestTs, one.isStamped === true])
-      assert.deepEqual(
-        flagsOf(decodeIngestHistory(bytes)),
-        history.ranges.map(one => [one.oldestTs, one.oldestTs >= 200]),
-      )
-      // The ranges as release 0.5.0 read them, and may have stored them again.
-      const reader = new ByteReader(bytes.subarray(17), 'ranges', 'wide')
-      const plain = Array.from({ length: reader.uint() }, () => ({
-        start: reader.bytes(),
-        end: reader.bytes(),
-        oldestTs: ts(reader.u64()),
-        ingestedTs: ts(reader.u64()),
-      }))
-      const rewritten = (ranges: typeof plain): IngestHistory =>
-        decodeIngestHistory(encodeIngestHistory({ ranges, floorTs: tsZero }))
-      assert.ok(
-        rewritten(plain.filter((_, at) => all[at]?.isKept)).ranges.every(one => !one.isStamped || one.oldestTs >= 200),
-      )
-      assert.ok(
-        rewritten(plain.toSorted((left, right) => compareBytes(left.start, right.start))).ranges.every(
-          one => !one.isStamped,
-        ),
-      )
-    },
-  )
-  t.doesNotThrow(() => {
-    fc.assert(property, { numRuns: 200 })
-  })
-  t.end()
-})
+t.test(
+  'a record keeps which ranges are stamped, and a release that sorts or drops ranges never adds the flag',
+  async t => {
+    const ingest = fc.record({ key: fc.nat(9), isStamped: fc.boolean(), isKept: fc.boolean() })
+    const property = fc.property(
+      fc.array(ingest, { maxLength: 12 }),
+      fc.integer({ min: 1, max: 12 }),
+      (all, rangesMax) => {
+        const history = all.reduce((before, { key, isStamped }, at) => {
+          const note = {
+            kind: 'open',
+            ...spanOf(`${key}`),
+            oldestTs: ts(BigInt((isStamped ? 200 : 100) + at)),
+            isStamped,
+          } as const
+          const opened = withNote(before, decodeIngestNote(encodeIngestNote(note)), rangesMax)
+          return withNote(opened, { kind: 'close', ingestedTs: ts(BigInt(300 + at)), safePoint: tsZero })
+        }, noIngests)
+        const bytes = encodeIngestHistory(history)
+        assert.deepEqual(encodeIngestHistory(decodeIngestHistory(bytes)), bytes)
+        const flagsOf = ({ ranges }: IngestHistory): unknown[] =>
+          ranges.map(one => [one.oldestTs, one.isStamped === true])
+        assert.deepEqual(
+          flagsOf(decodeIngestHistory(bytes)),
+          history.ranges.map(one => [one.oldestTs, one.oldestTs >= 200]),
+        )
+        // The ranges as release 0.5.0 read them, and may have stored them again.
+        const reader = new ByteReader(bytes.subarray(17), 'ranges', 'wide')
+        const plain = Array.from({ length: reader.uint() }, () => ({
+          start: reader.bytes(),
+          end: reader.bytes(),
+          oldestTs: ts(reader.u64()),
+          ingestedTs: ts(reader.u64()),
+        }))
+        const rewritten = (ranges: typeof plain): IngestHistory =>
+          decodeIngestHistory(encodeIngestHistory({ ranges, floorTs: tsZero }))
+        assert.ok(
+          rewritten(plain.filter((_, at) => all[at]?.isKept)).ranges.every(
+            one => !one.isStamped || one.oldestTs >= 200,
+          ),
+        )
+        assert.ok(
+          rewritten(plain.toSorted((left, right) => compareBytes(left.start, right.start))).ranges.every(
+            one => !one.isStamped,
+          ),
+        )
+      },
+    )
+    await t.resolves(fc.assert(property, { numRuns: 200 }))
+  },
+)
 
 t.test('raised floors follow splits and merges, never fall, and leave no trace once they are dropped', async t => {
   const floorsOf = (pairs: [number, number][]) =>

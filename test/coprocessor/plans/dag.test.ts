@@ -180,7 +180,7 @@ t.test('an invalid plan is refused before any row is read', t => {
   t.end()
 })
 
-t.test('a damaged request gives a response or a typed error', t => {
+t.test('a damaged request gives a response or a typed error', async t => {
   const name = column(1, types.text)
   const steps: Step[] = [
     filter(call('InInt', types.int, a, int(1), int(null)), call('LikeSig', types.int, name, text('a%'), int(92))),
@@ -195,7 +195,7 @@ t.test('a damaged request gives a response or a typed error', t => {
   const valid = dagRequest([types.int, types.text], steps, [0, 1, 2]).int(8, 1).finish()
   const edits = fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { minLength: 1, maxLength: 3 })
   let refused = 0
-  fc.assert(
+  await fc.assert(
     fc.property(edits, fc.constantFrom(103, 103, 104, 105), (changes, type) => {
       const request = valid.slice()
       for (const [at, byte] of changes) request[at] = byte
@@ -209,5 +209,4 @@ t.test('a damaged request gives a response or a typed error', t => {
     { numRuns: rounds(3_000, 200_000) },
   )
   t.ok(refused > 1_000)
-  t.end()
 })

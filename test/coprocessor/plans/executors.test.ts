@@ -33,7 +33,7 @@ function pages(
   const plan: Plan = { session: selectSession, scan, steps, outputOffsets: [] }
   const outputOffsets = [...new Pipeline(plan, environment).executors.at(-1)!.schema.keys()]
   const result: Row[][] = []
-  for (let isComplete = false; !isComplete; ) {
+  for (let isComplete = false; !isComplete;) {
     const page: Row[] = []
     isComplete = finish(
       new Pipeline({ ...plan, outputOffsets }, environment).run(({ batch, selection }) => {
@@ -228,7 +228,7 @@ t.test('a condition is not evaluated for rows that an earlier one dropped, or pa
   t.end()
 })
 
-t.test('executors agree with a model for any batch size', t => {
+t.test('executors agree with a model for any batch size', async t => {
   const cell = fc.option(fc.integer({ min: -2, max: 2 }), { freq: 4 })
   const order = (left: number | null, right: number | null): number => (left ?? -9) - (right ?? -9)
   const inputs = [
@@ -237,7 +237,7 @@ t.test('executors agree with a model for any batch size', t => {
     fc.constantFrom(1, 7, 1024),
     fc.boolean(),
   ] as const
-  fc.assert(
+  await fc.assert(
     fc.property(...inputs, (cells, n, batchRows, descending) => {
       const rows = cells.map(([x, y], id) => [x, y, id] as const)
       const same = (input: readonly Row[], step: Step, expected: unknown, pagingSize = 0): void => {
@@ -292,7 +292,6 @@ t.test('executors agree with a model for any batch size', t => {
     { numRuns: rounds(100, 5_000) },
   )
   t.pass()
-  t.end()
 })
 
 t.test('top-n holds only its candidates, whatever the order of its input', t => {

@@ -127,7 +127,7 @@ t.test('the steps above an aggregation or a top-n get batches that fit their vec
   t.end()
 })
 
-t.test('a list of tuples selects the same rows as its general form', t => {
+t.test('a list of tuples selects the same rows as its general form', async t => {
   const caseless = { ...types.text, collation: -45 }
   const [numbers, names] = [fc.constantFrom(0, 1, 11, -1, 2n ** 60n), fc.constantFrom('a', 'A', 'a ', 'b', '', '1')]
   const rows = fc.array(fc.tuple(fc.option(numbers), fc.option(names)), { minLength: 20, maxLength: 40 })
@@ -136,7 +136,7 @@ t.test('a list of tuples selects the same rows as its general form', t => {
     maxLength: 20,
   })
   let selected = 0
-  fc.assert(
+  await fc.assert(
     fc.property(rows, terms, fc.constantFrom(-45, -46, -63), (input, list, collation) => {
       const condition = balanced(
         'LogicalOr',
@@ -157,5 +157,4 @@ t.test('a list of tuples selects the same rows as its general form', t => {
     { numRuns: rounds(60, 5_000) },
   )
   t.ok(selected > 100)
-  t.end()
 })

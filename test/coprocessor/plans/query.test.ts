@@ -56,11 +56,11 @@ void t.test('an invalid plan is rejected before any row is read', t => {
   t.end()
 })
 
-void t.test('a damaged plan gives a result or a PlanError', t => {
+void t.test('a damaged plan gives a result or a PlanError', async t => {
   const plan = planOf(step('filter', [column, constant('1'), call('GTInt', 2)]), sum('sum'), step('topN', [column]))
   t.match(run(plan), { chunks: [{ rows: 1, columns: { length: 2 } }] })
   let rejected = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(plan.length - 1), fc.nat(255)), { minLength: 1, maxLength: 3 }), edits => {
       const damaged = plan.slice()
       for (const [at, byte] of edits) damaged[at] = byte
@@ -74,5 +74,4 @@ void t.test('a damaged plan gives a result or a PlanError', t => {
     { numRuns: rounds(1_000, 100_000) },
   )
   t.ok(rejected > 0)
-  t.end()
 })

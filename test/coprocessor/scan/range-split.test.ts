@@ -41,10 +41,10 @@ void t.test('consecutive integer keys are divided evenly, and only into parts th
   t.end()
 })
 
-void t.test('split keys are whole engine keys, ascending and inside the range, whatever the estimates say', t => {
+void t.test('split keys are whole engine keys, ascending and inside the range, whatever the estimates say', async t => {
   const suffix = fc.uint8Array({ maxLength: 30 })
   const estimates = fc.array(fc.nat(20), { minLength: 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(suffix, suffix, estimates, fc.integer({ min: 2, max: 8 }), (one, other, sizes, partsMax) => {
       const [start, end] = [keyOf(one), keyOf(other)].sort(compareBytes) as [Uint8Array, Uint8Array]
       let calls = 0
@@ -62,5 +62,4 @@ void t.test('split keys are whole engine keys, ascending and inside the range, w
     { numRuns: rounds(50, 5_000) },
   )
   t.pass()
-  t.end()
 })

@@ -74,9 +74,9 @@ function decode(decoder: typeof decodeTableColumns, scan: Scan, rows: PackedRows
 }
 
 t.test('rows and index entries of typed tables decode as in the addon', async t => {
-  const cases = fc.sample(
+  const cases = await fc.sample(
     fc.tuple(fc.boolean(), fc.array(row, { maxLength: 8 }), fc.integer({ min: 1, max: 9 })),
-    rounds(200, 5_000),
+    { numRuns: rounds(200, 5_000) },
   )
   const results = (decoder: typeof decodeTableColumns) =>
     cases.map(([isIndex, rows, rowsMax]) =>
@@ -91,10 +91,9 @@ t.test('rows and index entries of typed tables decode as in the addon', async t 
 t.test('a changed or shortened row fails, or decodes as in the addon', async t => {
   const change = fc.record({ isKey: fc.boolean(), at: fc.nat(), byte: fc.option(fc.nat(255)) })
   const seen = { failed: 0, decoded: 0, different: [] as unknown[] }
-  for (const [isIndex, cells, { isKey, at, byte }] of fc.sample(
-    fc.tuple(fc.boolean(), row, change),
-    rounds(1_000, 50_000),
-  )) {
+  for (const [isIndex, cells, { isKey, at, byte }] of await fc.sample(fc.tuple(fc.boolean(), row, change), {
+    numRuns: rounds(1_000, 50_000),
+  })) {
     const pair = stored(isIndex, cells)
     const part = isKey ? 'key' : 'value'
     if (byte === null) pair[part] = pair[part].subarray(0, at % pair[part].length)

@@ -33,7 +33,7 @@ t.test('no count is lost or doubled: by overlaps, by any rows, by coarsening, on
   const span = fc
     .tuple(fc.uniqueArray(key, { minLength: 2, maxLength: 2 }), counts)
     .map(([keys, of]) => ({ start: keys.sort()[0]!, end: keys[1]!, counts: of }))
-  t.doesNotThrow(() =>
+  await t.resolves(
     fc.assert(
       fc.property(
         fc.array(span, { maxLength: 60, size: 'max' }),
@@ -63,7 +63,7 @@ t.test('no count is lost or doubled: by overlaps, by any rows, by coarsening, on
 t.test('a sample of a report is bounded and has its totals', async t => {
   const total = (rows: readonly number[], field: number): number =>
     sum(rows.filter((_, at) => at % rowLength === field))
-  t.doesNotThrow(() =>
+  await t.resolves(
     fc.assert(
       fc.property(fc.array(counts, { maxLength: 200, size: 'max' }), fc.nat(), fc.nat(60), (all, sequence, more) => {
         const rows = all.flatMap((one, at) => [at, ...one])
@@ -80,7 +80,7 @@ t.test('a sample of a report is bounded and has its totals', async t => {
 
 t.test('a summary of a report is bounded, and has its totals and its busiest rows', async t => {
   let shortened = 0
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(counts, { maxLength: 100, size: 'max' }),
       fc.nat(),
@@ -120,7 +120,7 @@ t.test('the sum of columns is the column of all their spans', async t => {
   const keys = fc.uniqueArray(fc.constantFrom('', ...'abcdefg', afterAllKeys), { minLength: 2, maxLength: 2 })
   const span = fc.tuple(keys, counts).map(([pair, of]) => ({ start: pair.sort()[0]!, end: pair[1]!, counts: of }))
   const column = fc.array(span, { maxLength: 4 }).map(spans => HeatColumn.of(step(0), spans))
-  t.doesNotThrow(() =>
+  await t.resolves(
     fc.assert(
       fc.property(fc.array(column, { maxLength: 6 }), columns => {
         const found = HeatColumn.sum(step(0), columns)
@@ -193,7 +193,7 @@ t.test('a sample of regions is what a walk would find', async t => {
       fc.nat(15).map(at => at * 2 ** 26),
     )
     .map(at => keyText(keyOf(at)))
-  t.doesNotThrow(() =>
+  await t.resolves(
     fc.assert(
       fc.property(fc.uniqueArray(key, { minLength: 2, maxLength: 2 }), fc.nat(600), (keys, more) => {
         const [start, end] = keys.sort() as [string, string]
@@ -346,7 +346,7 @@ t.test('a member that comes late, at any moment, gets the same minutes', async t
   for (let at = 2; at < 50; at += at === 20 ? 7 : 1) {
     leader.add(HeatColumn.of(step(at), [{ start: 'a', end: 'b', counts: [at, 0, 0, 0] }]))
     const follower = new HeatHistory()
-    for (let next = leader.after(0); next !== undefined && follower.add(next); ) next = leader.after(follower.untilMs)
+    for (let next = leader.after(0); next !== undefined && follower.add(next);) next = leader.after(follower.untilMs)
     t.same(minutes(follower), minutes(leader))
   }
 })

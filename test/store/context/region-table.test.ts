@@ -28,7 +28,7 @@ t.test('after any inserts and removals, lookups agree with a sorted list', async
     }),
     { maxLength: 120 },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(changes, fc.nat(66), fc.nat(20), fc.nat(5), (all, start, width, count) => {
       const table = new RegionTable()
       const list = new Map<number, Region>()

@@ -130,9 +130,9 @@ t.test("backlogs are shortened to fit the store's budget, and all stay usable", 
   t.end()
 })
 
-t.test('the range index finds exactly the ranges that contain a key', t => {
+t.test('the range index finds exactly the ranges that contain a key', async t => {
   const bytes = fc.uint8Array({ max: 2, maxLength: 3 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.record({ start: bytes, end: bytes })), bytes, (ranges, found) => {
       const index = new RangeIndex<(typeof ranges)[number]>()
       for (const range of ranges) index.add(range)
@@ -145,5 +145,4 @@ t.test('the range index finds exactly the ranges that contain a key', t => {
     }),
   )
   t.pass('for random ranges and keys')
-  t.end()
 })
