@@ -479,6 +479,8 @@ export interface StoreDependencies {
   readonly storeId: StoreId
   readonly engine: Engine
   readonly raftLog: RaftLog
+  /** The same log, without the count of its syncs. A store that forgets a safe point has broken no promise. Default: `raftLog`. */
+  readonly safePointLog?: RaftLog
   readonly links: RaftLinks
   /** A bulk connection to another store (snapshots), undefined while its address is unknown. */
   readonly bulkChannel: (to: StoreId) => RpcChannel | undefined

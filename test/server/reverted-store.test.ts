@@ -259,6 +259,19 @@ test('an idle store is checked although its connections last', async (t, site) =
   t.match(site.reverted.refusal?.message, refused)
 })
 
+void t.test('a new GC safe point does not count, so an idle store has nothing new to report', async t => {
+  const cluster = await SimCluster.start({ pd: { gcLifeTimeMs: 1_000 } })
+  await cluster.run(async () => {
+    const { log } = cluster.world.storeHosts[0]!.disk
+    const stored = () => [LogStateKind.SafePoint, LogStateKind.SyncCount].map(kind => log.state(regionId(0), kind))
+    await cluster.pause(10_000)
+    const [safePoint, count] = stored()
+    await cluster.pause(10_000)
+    t.strictNotSame(stored()[0], safePoint)
+    t.strictSame(stored()[1], count)
+  })
+})
+
 test('a power loss during writes refuses nobody', async (t, site) => {
   for (let round = 0; round < 3; round++) {
     const writes = site.write(`round ${round}`)

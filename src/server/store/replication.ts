@@ -184,6 +184,7 @@ function openStore(
     storeId,
     engine,
     raftLog: guard.log,
+    safePointLog: place.raftLog,
     links: worsen?.(links) ?? links,
     pd: adapter,
     topology,

@@ -163,7 +163,7 @@ export class StoreShared {
           this.guarded(run)
         }),
     })
-    this.safePoint = new SafePoint(this.log)
+    this.safePoint = new SafePoint(deps.safePointLog ?? this.log)
     this.applier = new Applier({
       knobs: deps.env.knobs,
       engine,
