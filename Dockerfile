@@ -2,15 +2,16 @@
 FROM mambaorg/micromamba:2 AS micromamba
 
 FROM debian:bookworm-slim AS build
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates g++ make python3
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates binutils make python3
 COPY --from=micromamba /bin/micromamba /usr/local/bin/
+RUN micromamba create --yes --quiet --prefix /gcc --override-channels --channel conda-forge gxx=16
 WORKDIR /src
 # Each step copies only what it reads, so that an edit to anything else leaves it cached.
 COPY packaging/runtime.txt packaging/
 # The builds are pinned for x86-64. Another architecture gets the same versions of Node and RocksDB.
 RUN if [ "$(uname -m)" = x86_64 ]; then pins='^\w.*'; else pins='^(nodejs|rocksdb)=[^=]+'; fi \
     && micromamba create --yes --quiet --prefix /runtime --override-channels --channel conda-forge $(grep -oE "$pins" packaging/runtime.txt)
-ENV KARST_RUNTIME=/runtime PATH=$PATH:/runtime/bin
+ENV KARST_RUNTIME=/runtime PATH=$PATH:/runtime/bin:/gcc/bin
 COPY package.json package-lock.json .npmrc binding.gyp ./
 COPY scripts/bootstrap.mjs scripts/
 COPY scripts/install scripts/install
@@ -21,7 +22,7 @@ COPY . .
 RUN npm run pack:deb -- /out
 
 # Only compose.yaml's optional TiDB service builds the next two stages.
-FROM golang:1.26-bookworm AS tidb-build
+FROM golang:1.27-bookworm AS tidb-build
 WORKDIR /src
 COPY packaging/tidb .
 # The version is that of scripts/install/tidb.mjs.

@@ -5,7 +5,7 @@ import { commandPath, SetupError } from '../scripts/install/first-use.mjs'
 import { continueOn, requiredNode } from '../scripts/install/pinned-node.mjs'
 
 const node = requiredNode()
-if (node !== undefined) await continueOn(node, process.argv.slice(1))
+if (node !== undefined) continueOn(node, process.argv.slice(1))
 
 try {
   await import(pathToFileURL(commandPath(process.argv.slice(2))).href)

@@ -150,7 +150,7 @@ async function setUpDist() {
 }
 
 await runScript(async () => {
-  if (Number(process.versions.node.split('.')[0]) < 20) fail(`Node 20 or newer is needed, this is ${process.version}`)
+  if (Number(process.versions.node.split('.')[0]) < 26) fail(`Node 26 or newer is needed, this is ${process.version}`)
   if (!has('--dist')) {
     requireLinux()
     if (!isSetUp()) await withLock(lockPath, setUp)

@@ -74,7 +74,7 @@ async function transpile(paths) {
     outbase: '.',
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     sourcemap: 'linked',
     sourcesContent: false,
     logLevel: 'warning',

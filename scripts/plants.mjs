@@ -126,7 +126,7 @@ const simulator = 'export { runSeed, runTwice } from "./src/sim/run.ts"; export 
 export async function buildPlanted(plant, outfile, sourcemap = false, contents = simulator) {
   const texts = plantedFiles(plant)
   await build({
-    absWorkingDir: root, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node', target: 'node20',
+    absWorkingDir: root, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node', target: 'node26',
     sourcemap, logLevel: 'silent', external: ['#first-use'],
     stdin: { contents, resolveDir: root },
     plugins: [{

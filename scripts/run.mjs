@@ -15,7 +15,7 @@ if (status !== 0) process.exit(status ?? 1)
 
 // The test runner chooses the Node of its own children, and a program that is set up with --dist loads no addon.
 const node = path === programs.test.usual.path || setUp.includes('--dist') ? undefined : requiredNode()
-if (node !== undefined) await continueOn(node, [join(packageRoot, path), ...args])
+if (node !== undefined) continueOn(node, [join(packageRoot, path), ...args])
 
 // The program runs in this process, so that it receives the signals that npm forwards.
 process.argv.splice(1, Infinity, join(packageRoot, path), ...args)

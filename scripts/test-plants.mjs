@@ -54,7 +54,7 @@ export function copyBuild(plant, folder) {
     const path = join(folder, file.replace(/\.ts$/, '.js'))
     // Writing through the link would put the bug into the real build.
     rmSync(path)
-    writeFileSync(path, transformSync(text, { loader: 'ts', target: 'node20' }).code)
+    writeFileSync(path, transformSync(text, { loader: 'ts', target: 'node26' }).code)
   }
 }
 

@@ -148,7 +148,7 @@ if (files.length === 0 && !isRerun) {
 for (const [ending, flag] of [['.browser.test.js', '--browser'], ['/flatbuffers.test.js', '--flatc']]) {
   if (files.some(file => file.endsWith(ending))) spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), flag], { stdio: 'inherit' })
 }
-const environment = testEnvironment(node.version, node.path === process.execPath ? undefined : buildStartupSnapshot(node))
+const environment = testEnvironment(node.path === process.execPath ? undefined : buildStartupSnapshot(node))
 // The build wrote the command's code cache only for its own Node, and the tests start that command thousands of times.
 // V8 accepts the cache only in a process that has started from the same snapshot. Its functions have no counters for coverage.
 if (node.path !== process.execPath && process.env.KARST_COVERAGE === undefined) {

@@ -37,7 +37,7 @@ export async function shrinkSteps<Step, Plan extends { readonly steps: readonly 
     failure = found
     return true
   }
-  for (let before; before !== steps; ) {
+  for (let before; before !== steps;) {
     before = steps
     for (const groupOf of groupings)
       for (const group of new Set(steps.map(groupOf))) await tryPlan(steps.filter(step => groupOf(step) !== group))

@@ -13,8 +13,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
-      # Debian 12 with Node 20, on which karst is developed.
-      image: node:20-bookworm
+      image: gcc:16
       # The tests of full disks mount small file systems, and those of killed processes need an init that reaps orphans.
       options: --init --privileged
     steps:
@@ -24,7 +23,7 @@ jobs:
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v5
         with:
-          go-version: stable
+          go-version: '1.27'
           cache-dependency-path: test/compat/client-go/go.sum
       # For the second tier, which runs on the pinned runtime.
       - uses: mamba-org/setup-micromamba@v2
@@ -33,5 +32,5 @@ jobs:
           generate-run-shell: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: .ci/run

@@ -20,7 +20,7 @@ async function timeGets(
   })
   const microseconds: number[] = []
   const getting = async (): Promise<void> => {
-    for (const untilMs = performance.now() + 1_000 * seconds; performance.now() < untilMs && !isOver; ) {
+    for (const untilMs = performance.now() + 1_000 * seconds; performance.now() < untilMs && !isOver;) {
       const [id, startMs] = [(microseconds.length * 7_919) % rows, performance.now()]
       if ((await store.sales.get(snapshot, { id }, patient))?.id !== id) throw new BenchError(`row ${id} is missing`)
       microseconds.push(1_000 * (performance.now() - startMs))

@@ -117,7 +117,7 @@ async function main(): Promise<void> {
   const { chosen, tikvDir } = readOptions(process.argv.slice(2))
   const node = isCheckout() ? pinnedNode() : undefined
   if (node === undefined) throw new BenchError('this needs a clone with the pinned runtime: npm run bench -- figures')
-  if (node !== process.execPath) await continueOn(node, process.argv.slice(1))
+  if (node !== process.execPath) continueOn(node, process.argv.slice(1))
   const results = new Results(packageRoot, await readSetting())
   const lines: string[] = []
   for (const figure of chosen) {

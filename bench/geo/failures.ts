@@ -131,7 +131,7 @@ export async function flapping(trial: Trial): Promise<Outcome> {
   const leaders = await Promise.all(groups.map(leader => leader()))
   let returns = 0
   const watch = async (): Promise<void> => {
-    for (const untilMs = performance.now() + phaseMs; performance.now() < untilMs; ) {
+    for (const untilMs = performance.now() + phaseMs; performance.now() < untilMs;) {
       await trial.pause(Math.min(lookMs, untilMs - performance.now()))
       for (const [at, now] of (await Promise.all(groups.map(leader => leader()))).entries()) {
         if (now.zone === undefined) continue

@@ -98,7 +98,7 @@ export async function untilQuiet(
   { coreShareMax, msMax }: { readonly coreShareMax: number; readonly msMax: number },
   signal: AbortSignal,
 ): Promise<boolean> {
-  for (const untilMs = performance.now() + msMax; performance.now() < untilMs; ) {
+  for (const untilMs = performance.now() + msMax; performance.now() < untilMs;) {
     const before = cpuSecondsOf(pids)
     await pause(1_000)
     signal.throwIfAborted()

@@ -66,7 +66,7 @@ async function runSeries(result: RowResult, schedule: Schedule): Promise<void> {
   }
   if (result.rounds.length === 0 && (client !== 'Go' || schedule.rounds > 1))
     await rig.overload(client, (await coldCapacity()).perSecond, rehearsalSeconds)
-  for (let before: Capacity | undefined; validRounds(result).length < goal && needsRound(result, schedule); ) {
+  for (let before: Capacity | undefined; validRounds(result).length < goal && needsRound(result, schedule);) {
     if (before === undefined || before.perSecond === 0) before = await coldCapacity()
     // One stall of a store lowers a measurement, and must not make the next round an easy one.
     const usual = median([before.perSecond, ...result.rounds.map(({ capacities }) => capacities[0])])

@@ -105,7 +105,7 @@ async function scans(
     if (rows.length !== rowCount) throw new BenchError(`a scan of ${range} found ${rows.length} rows, not ${rowCount}`)
     await pause(restMs)
   }
-  for (const end = performance.now() + seconds * 1_000; performance.now() < end; ) {
+  for (const end = performance.now() + seconds * 1_000; performance.now() < end;) {
     await scan('clean', taken.clean)
     await scan(name, taken.disturbed)
   }

@@ -98,7 +98,7 @@ async function besideWatchers(
   const cpu = cpuSecondsOf(pids) - cpuBefore
   clearInterval(writer)
   await Promise.all(under)
-  for (const untilMs = performance.now() + 5_000; events < writes * count && performance.now() < untilMs; )
+  for (const untilMs = performance.now() + 5_000; events < writes * count && performance.now() < untilMs;)
     await pause(5)
   stop.abort()
   await watching

@@ -92,7 +92,7 @@ async function catchUp(cluster: KarstCluster, node: NodeProcess, before: readonl
 
 /** The size of all stores' log files, under ten writes a second. It stops waiting once that is `enoughBytes` or less. */
 async function settledLogs(cluster: KarstCluster, enoughBytes = Infinity): Promise<{ bytes: number; ms: number }> {
-  for (const startMs = performance.now(); ; ) {
+  for (const startMs = performance.now(); ;) {
     for (let count = 0; count < 50; count++, await pause(100))
       await cluster.client.raw.put(keyOf(0), 'trickle', patient)
     const [bytes, ms] = [await cluster.sumOf('raft_log_disk_bytes'), performance.now() - startMs]

@@ -72,7 +72,7 @@ async function measure(
     over.abort()
   })
   const sample = async (): Promise<void> => {
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       let part: Omit<Interval, 'phase' | 'usage'> | undefined
       const usage = await watchUsage(processes, async () => {
         await sleep(1_000 * seconds, undefined, { signal: over.signal }).catch((error: unknown) => {

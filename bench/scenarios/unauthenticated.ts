@@ -143,7 +143,7 @@ async function run(cluster: KarstCluster, lane: (typeof lanes)[number], seconds:
   }
   const latencies: number[] = []
   let failed = 0
-  for (const end = performance.now() + seconds * 1_000; performance.now() < end; ) {
+  for (const end = performance.now() + seconds * 1_000; performance.now() < end;) {
     const startedAt = performance.now()
     if (!(await once(latencies.length).catch(() => false))) failed++
     latencies.push(performance.now() - startedAt)

@@ -82,7 +82,7 @@ async function ingest(engine: Engine, selection: Selection, { commitTs, signal, 
     await before
     signal.throwIfAborted()
   }
-  for (let index = first; index < end; ) {
+  for (let index = first; index < end;) {
     for (const border = Math.min(end, index + rows.layout.regionRows); index < border; index++) {
       if (!has(index)) continue
       if (at + recordBytes > buffer.length) await add()

@@ -39,7 +39,7 @@ export function tablesOf(folder: string): Table[] {
 
 function* recordsOf(log: Buffer): Generator<Buffer> {
   let fragments: Buffer[] = []
-  for (let at = 0; at + headerBytes <= log.length; ) {
+  for (let at = 0; at + headerBytes <= log.length;) {
     const end = at + headerBytes + log.readUInt16LE(at + 4)
     fragments.push(log.subarray(at + headerBytes, end))
     if (lastFragments.has(log[at + 6]!)) {

@@ -67,7 +67,7 @@ process.on('message', (message: ClientJob | 'stop' | 'close') => {
   if (message === 'stop') stop.abort()
   else if (message === 'close') {
     close()
-    process.disconnect()
+    process.disconnect?.()
   } else
     work(message).catch((error: unknown) => {
       say({ kind: 'failed', reason: String(error) })

@@ -16,7 +16,7 @@ export function valueMaker(valueBytes: number, stamp: string, seed: number): () 
   return () => {
     const value = Buffer.allocUnsafe(valueBytes)
     const from = rng.below(Math.max(1, poolBytes - valueBytes))
-    for (let at = 0; at < valueBytes; ) at += pool.copy(value, at, from, from + valueBytes - at)
+    for (let at = 0; at < valueBytes;) at += pool.copy(value, at, from, from + valueBytes - at)
     head.copy(value, 0, 0, stampBytes)
     return value
   }

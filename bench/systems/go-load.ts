@@ -21,7 +21,7 @@ const operationsPerSecondMax = 60_000
 
 /** Builds a program of the module: minutes from an empty cache, a second afterwards. @returns its path */
 export async function buildGoProgram(name: 'load' | 'geo' | 'feed' | 'overload', signal: AbortSignal): Promise<string> {
-  if (!hasCommand('go')) throw new BenchError('client-go needs Go 1.23 or later: https://go.dev/dl')
+  if (!hasCommand('go')) throw new BenchError('client-go needs Go 1.27 or later: https://go.dev/dl')
   await run(
     'go',
     ['build', '-C', moduleFolder, '-buildvcs=false', '-o', goProgramPath(name), `./${name}`],

@@ -138,7 +138,7 @@ export class KarstSystem implements System {
 
   async #removeTxnRecords(): Promise<void> {
     const { client } = this.cluster.connection
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       await client.transact(async txn => {
         const rows = await txn.scan({ prefix: 'user' }, { limit: preloadBatchKeys, keysOnly: true }).toArray()
         for (const { key } of rows) txn.delete(key)

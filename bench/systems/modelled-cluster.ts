@@ -138,7 +138,7 @@ export class ModelledCluster {
   /** Sends a heartbeat for each region that the store leads, one request at a time. */
   async reportAll({ model, pd }: ModelledStore): Promise<void> {
     model.changed.clear()
-    for (let [led, failures] = [[...model.led], 0]; led.length > 0; ) {
+    for (let [led, failures] = [[...model.led], 0]; led.length > 0;) {
       try {
         await pd.regionHeartbeat(led.slice(0, beatsPerRequest).map(region => this.groups.heartbeatOf(region)))
         led = led.slice(beatsPerRequest)

@@ -14,7 +14,7 @@ type Range = Pick<ModelRegion, 'start' | 'end'>
 /** The index of the first part that ends after the key. */
 function partAt(parts: readonly Range[], key: number): number {
   let first = 0
-  for (let behind = parts.length; first < behind; ) {
+  for (let behind = parts.length; first < behind;) {
     const middle = (first + behind) >>> 1
     if (key < parts[middle]!.end) behind = middle
     else first = middle + 1

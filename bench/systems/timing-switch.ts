@@ -31,7 +31,7 @@ async function reload({ cluster }: KarstSystem, file: string, isTimed: boolean):
   await Promise.all(
     cluster.processes.stores.map(async ({ child, statusAddress }) => {
       child?.kill('SIGHUP')
-      for (const untilMs = performance.now() + reloadMsMax; performance.now() < untilMs; ) {
+      for (const untilMs = performance.now() + reloadMsMax; performance.now() < untilMs;) {
         await pause(10)
         const config = (await (await fetch(`http://${statusAddress}/config`)).json()) as Record<string, unknown>
         if (config['server.time-requests'] === isTimed) return

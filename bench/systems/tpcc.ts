@@ -38,7 +38,7 @@ export interface NewOrders {
 }
 
 export async function buildGoTpc(signal: AbortSignal): Promise<void> {
-  if (!hasCommand('go')) throw new BenchError('TPC-C needs Go 1.24 or later: https://go.dev/dl')
+  if (!hasCommand('go')) throw new BenchError('TPC-C needs Go 1.27 or later: https://go.dev/dl')
   await run(
     'go',
     ['build', '-C', moduleFolder, '-o', programPath(), 'github.com/pingcap/go-tpc/cmd/go-tpc'],

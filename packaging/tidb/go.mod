@@ -1,6 +1,6 @@
 module karst.test/tidb
 
-go 1.24
+go 1.27
 
 tool (
 	github.com/pingcap/tidb/br/cmd/br

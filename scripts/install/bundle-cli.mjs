@@ -48,7 +48,7 @@ export async function bundleCli() {
   for (const path of [outdir, checkoutCache]) rmSync(path, { recursive: true, force: true })
   await build({
     absWorkingDir: packageRoot, entryPoints: ['./src/cli/program.ts'], outdir, bundle: true, format: 'cjs', platform: 'node',
-    target: 'node20', sourcemap: 'linked', sourcesContent: false, plugins: [asScript], logLevel: 'warning',
+    target: 'node26', sourcemap: 'linked', sourcesContent: false, plugins: [asScript], logLevel: 'warning',
     banner: { js: `(function (module, require, bundleUrl, importModule) { 'use strict';` }, footer: { js: '})' },
   })
   escapeToAscii(join(outdir, 'program.js'))

@@ -14,8 +14,7 @@ import { unityUnits } from './unity-units.mjs'
 
 /** Every further unit parses the headers again and takes its own compiler's memory. */
 const unitsMax = 4
-/** For C++20. */
-const gccMajorMin = 11
+const gccMajorMin = 16
 
 /** A compiler that CXX names is not checked. */
 function refuseOldCompiler() {

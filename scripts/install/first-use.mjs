@@ -127,9 +127,5 @@ export function commandPath(args) {
 
 /** @param {keyof typeof entryPoints} entry @throws SetupError */
 export function requireEntry(entry) {
-  if (!process.features.require_module) {
-    throw new SetupError(`the library cannot be loaded from a git install of karst on Node ${process.versions.node}. `
-      + 'Use Node 20.19, 22.12 or newer, or install a tarball made by `npm pack`')
-  }
   return require(entryPath(entry))
 }

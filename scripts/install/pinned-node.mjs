@@ -2,8 +2,6 @@
 // A clone can have two addons: build/Release has the one for the system's RocksDB, and build/pinned the one for the pinned runtime
 // (pinned-runtime.mjs). The pinned RocksDB needs a newer C++ library than another Node would already have loaded, so that addon loads
 // only in the runtime's own Node, to which build/pinned/node links. The executable of a process therefore chooses its addon.
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { packageRoot } from './package-root.mjs'
@@ -33,21 +31,10 @@ export function requiredNode() {
 }
 
 /**
- * Runs a script on another Node, in place of this process. Before Node 22.15, which cannot replace a process, it runs as a child.
+ * Runs a script on another Node, in place of this process.
  * @param {string} node
  * @param {readonly string[]} args  the script and its arguments
- * @returns {Promise<never>}
  */
-export async function continueOn(node, args) {
-  const words = [...process.execArgv, ...args]
-  const { execve } = /** @type {{ execve?: (file: string, args: string[], env: NodeJS.ProcessEnv) => never }} */ (process)
-  execve?.(node, [node, ...words], process.env)
-  const child = spawn(node, words, { stdio: 'inherit' })
-  for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGURG'])) {
-    // A terminal sends Ctrl-C to the child too, and a node takes a second one as a request to exit at once.
-    process.on(signal, () => { if (signal !== 'SIGINT' || !process.stdin.isTTY) child.kill(signal) })
-  }
-  const [code, signal] = await once(child, 'exit')
-  if (signal !== null) process.removeAllListeners(signal).kill(process.pid, signal)
-  process.exit(code ?? 1)
+export function continueOn(node, args) {
+  process.execve?.(node, [node, ...process.execArgv, ...args], process.env)
 }

@@ -57,11 +57,16 @@ export async function installRuntime() {
     throw new SetupError(`KARST_RUNTIME names ${prefix}, which lacks ${missingPackages(prefix).join(', ')}. `
       + 'Install the packages of packaging/runtime.txt there, or unset the variable')
   }
-  const conda = condaCommand()
-  if (conda === undefined) throw new SetupError('installing the pinned Node and RocksDB needs micromamba or conda, and PATH has neither')
-  rmSync(prefix, { recursive: true, force: true })
-  const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge', ...pinnedPackages()]
-  await withProgress('installing the pinned Node and RocksDB from conda-forge', () => run('the installation', conda, args, packageRoot))
+  await installFromConda('the pinned Node and RocksDB', prefix, pinnedPackages())
   writeFileSync(markerPath, marker())
   return prefix
+}
+
+/** @param {string} what @param {string} prefix  is replaced @param {readonly string[]} packages @throws SetupError */
+export async function installFromConda(what, prefix, packages) {
+  const conda = condaCommand()
+  if (conda === undefined) throw new SetupError(`installing ${what} needs micromamba or conda, and PATH has neither`)
+  rmSync(prefix, { recursive: true, force: true })
+  const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge', ...packages]
+  await withProgress(`installing ${what} from conda-forge`, () => run('the installation', conda, args, packageRoot))
 }

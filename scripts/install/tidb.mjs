@@ -53,7 +53,7 @@ export async function installTidb(program = 'tidb-server') {
   const cached = findCached(name)
   if (cached !== undefined) return cached
   if (!hasCommand('go')) {
-    throw new SetupError(`building ${program} needs Go 1.24 or later (https://go.dev/dl). To use a program that you have, pass --tidb PATH`)
+    throw new SetupError(`building ${program} needs Go 1.27 or later (https://go.dev/dl). To use a program that you have, pass --tidb PATH`)
   }
   const path = join(writableCache(), name)
   const unfinished = `${path}.${process.pid}.tmp`

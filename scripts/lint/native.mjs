@@ -16,22 +16,23 @@ import { nativeInputsHash } from '../testing/native-inputs.mjs'
 import { SharedCache } from '../testing/shared-cache.mjs'
 import { exempt } from './exempt.mjs'
 
+const program = 'clang-tidy-22'
 const words = process.argv.slice(2)
 const files = filesBelow('native').filter(path => /\.(cc|h)$/.test(path) && !exempt.includes(basename(path))
   && (words.length === 0 || words.some(word => path.includes(word))))
 const includes = [
   dirname(createRequire(import.meta.url).resolve('node-addon-api')), join(process.execPath, '../../include/node'), '/usr/include/node',
 ]
-const flags = ['-x', 'c++', '-std=c++20', '-DNAPI_VERSION=8', '-DNAPI_DISABLE_CPP_EXCEPTIONS',
+const flags = ['-x', 'c++', '-std=c++23', '-DNAPI_VERSION=8', '-DNAPI_DISABLE_CPP_EXCEPTIONS',
   ...includes.flatMap(folder => ['-isystem', folder]),
   // The analyzer's budget for one function. With the default of 225,000 it takes minutes.
   '-Xclang', '-analyzer-config', '-Xclang', 'max-nodes=50000']
 
-if (!hasCommand('clang-tidy')) {
-  console.error('clang-tidy is not installed. Run this as root: apt-get install clang-tidy')
+if (!hasCommand(program)) {
+  console.error(`${program} is not installed. Run this as root: apt-get install ${program}`)
   process.exit(1)
 }
-const [version = ''] = /version .*/.exec(execFileSync('clang-tidy', ['--version'], { encoding: 'utf8' })) ?? []
+const [version = ''] = /version .*/.exec(execFileSync(program, ['--version'], { encoding: 'utf8' })) ?? []
 const inputsHash = () => nativeInputsHash(['.clang-tidy', 'scripts/lint/native.mjs'], version, ...files)
 const cache = new SharedCache('clang-tidy')
 const key = inputsHash()
@@ -56,7 +57,7 @@ const options = ['--quiet', '--config-file=.clang-tidy', `--header-filter=/(${fi
 let hasFailed = false
 await Promise.all(Array.from({ length: availableParallelism() }, async () => {
   for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
-    const [status] = await once(spawn('clang-tidy', [...options, file, '--', ...flags], { cwd: packageRoot, stdio: 'inherit' }), 'exit')
+    const [status] = await once(spawn(program, [...options, file, '--', ...flags], { cwd: packageRoot, stdio: 'inherit' }), 'exit')
     hasFailed ||= status !== 0
   }
 }))

@@ -128,7 +128,7 @@ function checkClientPackage(folder, pd) {
   assert.deepEqual(readdirSync(join(folder, 'node_modules'), { recursive: true }).filter(path => /\.(node|gyp|cc)$/.test(String(path))), [])
   must(userShell(folder), process.execPath, 'connect.cjs', 'karst-client', pd)
   checkTypes(folder, 'client-types.mts', 'client-calls.mts')
-  const bundle = { absWorkingDir: folder, entryPoints: ['client-calls.mts'], bundle: true, target: 'node20', outfile: 'calls.cjs' }
+  const bundle = { absWorkingDir: folder, entryPoints: ['client-calls.mts'], bundle: true, target: 'node26', outfile: 'calls.cjs' }
   assert.deepEqual(buildSync({ ...bundle, platform: 'node', format: 'cjs' }).warnings, [])
   rmSync(join(folder, 'node_modules'), { recursive: true })
   assert.equal(must(userShell(folder), process.execPath, 'calls.cjs', pd), 'ok values\nok locks\nok watches\nok tables')

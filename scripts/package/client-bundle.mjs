@@ -17,7 +17,7 @@ const banner = "import { createRequire as karstCreateRequire } from 'node:module
 export async function bundleClient() {
   const { metafile, outputFiles } = await build({
     absWorkingDir: packageRoot, entryPoints: [`${entryPoints.client}.ts`], bundle: true, banner: { js: banner },
-    format: 'esm', platform: 'node', target: 'node20', keepNames: true, metafile: true, write: false, logLevel: 'warning',
+    format: 'esm', platform: 'node', target: 'node26', keepNames: true, metafile: true, write: false, logLevel: 'warning',
   })
   /** @type {Set<string>} */
   const packageFolders = new Set()

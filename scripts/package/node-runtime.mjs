@@ -5,7 +5,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync,
 import { basename, dirname, join, relative } from 'node:path'
 import { SetupError } from '../install/setup-error.mjs'
 
-export const shippedMajor = 24
+export const shippedMajor = 26
 /** conda's builds of GCC's libraries have only the text of the exception to this licence. */
 const gplText = '/usr/share/common-licenses/GPL-3'
 

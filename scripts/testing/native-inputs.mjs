@@ -26,7 +26,7 @@ export const nativeInputsHash = (files, ...extra) => nativeInputsHashIn(undefine
 export function nativeInputsHashIn(prefix, files, ...extra) {
   const unit = addonSources().filter(path => path.startsWith('native/')).map(path => `#include "${path}"\n`).join('')
   const includes = `-Inode_modules/node-addon-api -I'${prefix ?? nodeHeaders() ?? '/usr'}/include/node'${prefix ? ` -isystem '${prefix}/include'` : ''}`
-  const { status, stdout } = shell(`${compiler} $CPPFLAGS $CXXFLAGS -M -x c++ -std=c++20 -DNAPI_DISABLE_CPP_EXCEPTIONS ${includes} -`, unit)
+  const { status, stdout } = shell(`${compiler} $CPPFLAGS $CXXFLAGS -M -x c++ -std=c++23 -DNAPI_DISABLE_CPP_EXCEPTIONS ${includes} -`, unit)
   if (status !== 0) return undefined
   const headers = createHash('sha256')
   for (const path of stdout.replaceAll('\\\n', '').trim().split(/(?<!\\)\s+/).slice(1)) {

@@ -10,11 +10,11 @@ const v8Flags = ['--initial-old-space-size=512', '--retain-maps-for-n-gc=1000', 
   '--no-parallel-scavenge', '--max-inlined-bytecode-size=100', '--max-inlined-bytecode-size-cumulative=120', '--no-turbo-loop-peeling']
 
 /**
- * For a process that runs test files. Node exits on a flag that its V8 lacks, so only the versions on which they were measured get them.
+ * For a process that runs test files. Node exits on a flag that its V8 lacks, so only the version on which they were tried gets them.
  * @param {string} version  of Node
  */
 export const testFlags = version =>
-  ['--max-semi-space-size=32', '--min-semi-space-size=16', ...([20, 24].includes(parseInt(version)) ? v8Flags : [])]
+  ['--max-semi-space-size=32', '--min-semi-space-size=16', ...(parseInt(version) === 26 ? v8Flags : [])]
 
 /**
  * conda-forge builds Node without its startup snapshot, so every process and worker thread compiles Node's own modules again. The
@@ -43,22 +43,21 @@ export function buildStartupSnapshot({ path, version }) {
 
 /**
  * For a process that runs test files, and for its children.
- * @param {string} version  of Node
  * @param {string} [snapshot]  from `buildStartupSnapshot`
  * @returns {NodeJS.ProcessEnv}
  */
-export function testEnvironment(version, snapshot) {
+export function testEnvironment(snapshot) {
   const { NODE_OPTIONS: given = '', KARST_COVERAGE: coverage, KARST_TEST_LONG: long } = process.env
   const options = snapshot === undefined ? given : `--snapshot-blob=${JSON.stringify(snapshot)} ${given}`
   return {
     KARST_FAST_START: '1',
-    // Node 22 and later keep the bytecode of modules here. Such bytecode has no counters for coverage.
+    // Node keeps the bytecode of modules here. Such bytecode has no counters for coverage.
     ...(coverage === undefined && { NODE_COMPILE_CACHE: join(packageRoot, 'dist/compile-cache') }),
     ...process.env,
     // Node parses these certificates at every start, for 80 ms, and the tests connect only to loopback.
     NODE_EXTRA_CA_CERTS: undefined,
     KARST_JOB_QUEUE: undefined,
     // Otherwise each store starts Node a second time, to set this default. e2e/memory-options tests that restart.
-    ...(parseInt(version) === 24 && long !== '1' && { NODE_OPTIONS: `--max-semi-space-size=16 ${options}` }),
+    ...(long !== '1' && { NODE_OPTIONS: `--max-semi-space-size=16 ${options}` }),
   }
 }

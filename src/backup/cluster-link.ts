@@ -297,7 +297,7 @@ export class ClusterLink {
 
   /** The regions of a range, in key order. */
   async *regionPages({ start, end }: KeyRange): AsyncGenerator<LedRegion[], void> {
-    for (let from = start; isBeforeEnd(from, end); ) {
+    for (let from = start; isBeforeEnd(from, end);) {
       const page = await this.pd.scanRegions(from, end, 0)
       yield page.map(({ region: { startKey, endKey }, leader }) => ({
         startKey,
@@ -330,7 +330,7 @@ export class ClusterLink {
     { keysOnly = false, needCommitTs = false } = {},
   ): AsyncGenerator<Page, void> {
     const read = this.#reader(ts, needCommitTs)
-    for (let from = start; compareBytes(from, end) < 0; ) {
+    for (let from = start; compareBytes(from, end) < 0;) {
       const scan = { start: from, end, isReverse: false, rowsMax: pageRows, keysOnly, sampleStep: 0 }
       const {
         value: { rows, commitTs, resume },
@@ -344,7 +344,7 @@ export class ClusterLink {
   /** The transactional rows that exist among ascending wire keys. A store ends a page at `responseBytesMax`, or after one larger row. */
   async *txnRows(keys: readonly Uint8Array[], ts: ReadTs): AsyncGenerator<Page, void> {
     const read = this.#reader(ts, true)
-    for (let from = 0; from < keys.length; ) {
+    for (let from = 0; from < keys.length;) {
       const wanted = keys.slice(from, from + pageRows)
       const below = (end: Uint8Array): Uint8Array[] => wanted.filter(key => isBeforeEnd(encodeBytes(key), end))
       const {
@@ -370,7 +370,7 @@ export class ClusterLink {
     const fixed: Passes | undefined = ts === 'latest' ? undefined : { ts, resolved: [], committed: [] }
     return async send => {
       const passes: Passes = fixed ?? { ts: await this.pd.tso(1), resolved: [], committed: [] }
-      for (const [deadline, backoff] = [this.#deadline(), this.#calls.backoff()]; ; ) {
+      for (const [deadline, backoff] = [this.#deadline(), this.#calls.backoff()]; ;) {
         const { resolved: resolvedLocks, committed: committedLocks } = passes
         const sent = await send({
           ts: passes.ts,
@@ -399,7 +399,7 @@ export class ClusterLink {
 
   /** The live raw rows in their stored form, with wire keys. A page may be empty. */
   async *rawPages({ start, end }: KeyRange): AsyncGenerator<Page, void> {
-    for (let from = start; compareBytes(from, end) < 0; ) {
+    for (let from = start; compareBytes(from, end) < 0;) {
       const page = { start: from, end }
       const {
         value: { rows, resume },

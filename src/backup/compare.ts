@@ -72,7 +72,7 @@ async function digestsOf(
   const [send, asKeyspace] = [link.exporter('latest'), file.piece.move?.fromId]
   const spec = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs, asKeyspace }
   let [keys, rows] = [emptyDigest(), emptyDigest()]
-  for (let from = start; compareBytes(from, end) < 0; ) {
+  for (let from = start; compareBytes(from, end) < 0;) {
     const { value, route } = await send(undefined, { ...spec, start: from })
     const [keyDigest, , rowDigest] = value.digests
     if (rowDigest === undefined) return undefined

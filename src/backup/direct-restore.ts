@@ -41,7 +41,7 @@ export async function ingestDirectly(direct: DirectRestore, file: DataFile, comm
   }))
   let start = encodeBytes(Buffer.from(file.firstKey, 'hex'))
   // The time limit starts at a region's first failure, because one download can take longer.
-  for (let untilMs: number | undefined; ; ) {
+  for (let untilMs: number | undefined; ;) {
     const leader = await link.leaderOf(start)
     const range = {
       fileId: randomBytes(16),

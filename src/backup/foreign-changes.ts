@@ -73,7 +73,7 @@ async function unchangedKeys(link: ClusterLink, { start, end }: KeyRange, sinceT
   const send = link.exporter('latest')
   const spec = { isRaw: false, end, sinceTs, fileBytes: 2 * sstFileBytes, commitTs: tsZero }
   let keys = 0
-  for (let from = start; compareBytes(from, end) < 0; ) {
+  for (let from = start; compareBytes(from, end) < 0;) {
     const done = await send(undefined, { ...spec, start: from }).catch((error: unknown) => {
       if (!(error instanceof UnsupportedError)) throw error
     })

@@ -86,7 +86,7 @@ export async function ingestFile(
   const sorted = new SortedRows(packed)
   // The time limit starts at a region's first failure, because a rate limit can make one attempt take longer.
   let untilMs: number | undefined
-  for (let first = 0; first < packed.length; ) {
+  for (let first = 0; first < packed.length;) {
     try {
       const { fileId, end } = await stageRegion(ingest, kind, sorted, first)
       await attempts.ingest(sorted.engineKey(first), fileId)
@@ -155,7 +155,7 @@ async function stageRegion(
 /** Repeats the request only after a refusal for overload, which leaves the staged file as it was. @throws KarstError */
 async function stagePart(link: ClusterLink, storeId: StoreId, request: Requests['StageRows']): Promise<void> {
   const { router, timeoutMs } = link
-  for (const untilMs = router.nowMs + timeoutMs; ; ) {
+  for (const untilMs = router.nowMs + timeoutMs; ;) {
     const result = await link.callStoreById(storeId, 'StageRows', request)
     if (result === undefined) throw new StartAgain(storeId, 'it did not respond')
     if (result.ok) return

@@ -46,7 +46,7 @@ export async function hasLateIndexRows(
 ): Promise<boolean> {
   if (!files.some(({ kind, firstKey }) => kind === 'put' && mayPrecedeIndex(Buffer.from(firstKey, 'hex')))) return false
   let passedTs: Ts | undefined
-  for (let from = start; compareBytes(from, end) < 0; ) {
+  for (let from = start; compareBytes(from, end) < 0;) {
     // No commit lies between two equal timestamps, so only an ingest or a range destruction can conflict.
     const { value, route } = await link.call('KvCheckReads', 'read', from, (context, { region }) => ({
       context,

@@ -109,7 +109,7 @@ export async function presplit(
 async function split({ router }: ClusterLink, keys: readonly Uint8Array[]): Promise<RegionId[]> {
   const settings = { kind: 'idempotentWrite', timeoutMs: 30_000, signal: undefined } as const
   const regionIds: RegionId[] = []
-  for (let at = 0; at < keys.length; ) {
+  for (let at = 0; at < keys.length;) {
     const next = keys.slice(at, at + splitKeysMax)
     let covered = 1
     const outcome = await router.call(

@@ -52,12 +52,9 @@ const isByteArray = (input: unknown): input is Uint8Array =>
 
 function checkText(text: string, what: string): void {
   // TextEncoder writes U+FFFD for a lone surrogate, so two different strings would become the same key.
-  if (!isWellFormed(text))
+  if (!text.isWellFormed())
     throw new InvalidArgumentError(`${what} contains half of a surrogate pair, which UTF-8 cannot encode`)
 }
-
-/** `isWellFormed` exists since Node 20, but not in this project's TypeScript lib. It costs nothing for one-byte strings. */
-const isWellFormed = (text: string): boolean => (text as string & { isWellFormed(): boolean }).isWellFormed()
 
 /**
  * @returns owned bytes, because a request may be encoded or re-encoded long after the call has returned

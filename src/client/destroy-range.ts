@@ -160,7 +160,7 @@ async function destroy(router: Router, pd: PdClient, ranges: readonly KeyRange[]
 /** The region boundaries inside the range, according to PD. */
 async function boundariesIn(pd: PdClient, { start, end }: KeyRange): Promise<readonly Uint8Array[]> {
   const cuts: Uint8Array[] = []
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const page = await pd.scanRegions(from, end, 0)
     cuts.push(...page.map(({ region }) => region.startKey).filter(key => compareBytes(key, start) > 0))
     const last = page.at(-1)?.region.endKey
@@ -175,7 +175,7 @@ async function destroyPart(
   { start, end }: KeyRange,
   progress: Progress,
 ): Promise<KarstError | undefined> {
-  for (let from = start; isBeforeEnd(from, end); ) {
+  for (let from = start; isBeforeEnd(from, end);) {
     const leftMs = Math.ceil(progress.deadlineMs - router.nowMs)
     if (leftMs <= 0) return new TimeoutError(progress.timeoutMs, 'regions remain to be deleted')
     const at = from

@@ -31,7 +31,7 @@ export async function checkKeyspaceNumber(pd: PdClient, name: string, id: number
 
 /** All keyspaces from a number on, page by page. */
 export async function* keyspacePages(pd: PdClient, startId = 0): AsyncGenerator<readonly KeyspaceInfo[], void> {
-  for (let next: number | undefined = startId; next !== undefined; ) {
+  for (let next: number | undefined = startId; next !== undefined;) {
     const page = await pd.listKeyspaces({ startId: next })
     yield page.keyspaces
     next = page.nextId

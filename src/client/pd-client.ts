@@ -177,7 +177,7 @@ class RemotePdClient extends PdWrites implements PdClient {
     let wasBusy = false
     // A leader that is far from its quorum needs one round trip to it for a read, and two for a write.
     let attemptMs = this.#attemptMs + this.#leader.lastResponseMs + extraMs
-    for (let failures = 0; !this.#isClosed; ) {
+    for (let failures = 0; !this.#isClosed;) {
       const leader = this.#leader.address
       const attempt: Attempt<N> =
         leader === undefined
@@ -327,7 +327,7 @@ class RemotePdClient extends PdWrites implements PdClient {
     this.#tsoGathering = undefined
     const waiting = this.#tsoWaiting
     this.#tsoWaiting = []
-    for (let at = 0; at < waiting.length; ) {
+    for (let at = 0; at < waiting.length;) {
       const batch: TsoWaiter[] = []
       let count = 0
       while (at < waiting.length && count + waiting[at]!.count <= tsoBatchMax) {

@@ -66,7 +66,7 @@ export class Tenant {
   #first(test: (space: GrantedSpace) => boolean): number {
     const spaces = this.#spaces
     let low = 0
-    for (let high = spaces.length; low < high; ) {
+    for (let high = spaces.length; low < high;) {
       const middle = (low + high) >>> 1
       if (test(spaces[middle]!)) high = middle
       else low = middle + 1

@@ -139,7 +139,7 @@ export async function discover(
   let [copy, live] = [undefined as HostCopy | undefined, undefined as Membership | undefined]
   let described = known
   const hostOf = (address: string): Host => bareHost(address, described.find(host => host.address === address)?.ssh)
-  for (let next = seeds; next.length > 0 && tried.size <= 2 * hostsMax; ) {
+  for (let next = seeds; next.length > 0 && tried.size <= 2 * hostsMax;) {
     for (const address of next) tried.add(address)
     const found: ReadHost[] = []
     await forAll(

@@ -108,7 +108,7 @@ export function putsOf(cf: Cf, rows: PackedRows): { readonly batch: Uint8Array; 
   batch.set(rows.bytes, from)
   let keyAt = 0
   let keyBytes = 0
-  for (let to = 0; from < batch.length; ) {
+  for (let to = 0; from < batch.length;) {
     keyAt = to + batchRecordHeaderBytes
     keyBytes = view.getUint32(from, true)
     const rowBytes = rowHeaderBytes + keyBytes + view.getUint32(from + 4, true)
@@ -127,7 +127,7 @@ export function splitBatch(
 ): Uint8Array[] {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.length)
   const parts: Uint8Array[] = []
-  for (let at = 0; at < batch.length; ) {
+  for (let at = 0; at < batch.length;) {
     const start = at
     for (let rows = 0, bytes = 0; at < batch.length && rows < rowsMax; rows++) {
       const rowBytes = view.getUint32(at + 4, true) + view.getUint32(at + 8, true)

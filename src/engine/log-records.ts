@@ -133,7 +133,7 @@ function readU64(view: DataView, at: number): number {
 export function decodeEntries(bytes: Uint8Array): Entry[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const entries: Entry[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = view.getUint32(at + 4, true)
     assert(bytes[at + 12] === Kind.Entry, 'the index points at entries')
     entries.push({

@@ -205,7 +205,7 @@ export class MemLogSpace {
   }
 
   #collect(): void {
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       while (this.#oldest < this.#active && this.#segments.get(this.#oldest)!.live === 0)
         this.#segments.delete(this.#oldest++)
       moved = this.#segments.size > youngSegments && this.#moveStragglers()

@@ -613,7 +613,7 @@ export class RocksSnapshot implements EngineSnapshot {
 function lengthPrefixed(bytes: Uint8Array): Uint8Array[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const found: Uint8Array[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 4 + view.getUint32(at, true)
     found.push(bytes.subarray(at + 4, end))
     at = end

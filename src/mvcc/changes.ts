@@ -74,7 +74,7 @@ export function changeOf(key: Uint8Array, record: Uint8Array): Change | undefine
 // Hot path: measure changes with bench feed.
 export function commitsIn(records: Uint8Array): Change[] {
   const changes: Change[] = []
-  for (let at = 0; at < records.length; ) {
+  for (let at = 0; at < records.length;) {
     const keyAt = at + batchRecordHeaderBytes
     const keyBytes = readU32(records, at + 4)
     const end = keyAt + keyBytes + readU32(records, at + 8)

@@ -115,7 +115,7 @@ export class LockIndex {
   // Hot path: measure changes with bench put, bench txn.
   apply(records: Uint8Array): boolean {
     let isTxn = false
-    for (let at = 0; at < records.length; ) {
+    for (let at = 0; at < records.length;) {
       const keyAt = at + recordHeaderBytes
       const valueAt = keyAt + readU32(records, at + 4)
       const end = valueAt + readU32(records, at + 8)

@@ -57,7 +57,7 @@ export function scanLocks(source: RecordSource, scan: LockScan, { pageRows, scan
   const isWanted = lockFilter(scan)
   const locks: FoundLock[] = []
   let [scanned, bytes] = [0, 0]
-  for (let start = scan.start; ; ) {
+  for (let start = scan.start; ;) {
     const page = source.scan({ cf: Cf.Lock, start, end: scan.end, rowsMax: pageRows, bytesMax: pageBytes })
     for (const row of page.rows) {
       if (scanned++ === scannedMax) return { locks, resume: row.key }

@@ -132,7 +132,7 @@ export const packedValues = (
   decode: decodeValues,
   reference: source => {
     const found: (ChangeValues | undefined)[] = []
-    for (let bytes = 0; found.length < changes.length && (found.length === 0 || bytes < bytesMax); ) {
+    for (let bytes = 0; found.length < changes.length && (found.length === 0 || bytes < bytesMax);) {
       const change = changes[found.length]!
       const values = valuesOf(source, change, wantsOldValues)
       found.push(values)

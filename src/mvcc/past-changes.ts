@@ -94,7 +94,7 @@ export class Backlog {
   after(cursor: Cursor, bytesMax: number): Part {
     const entries = this.#entries
     let at = 0
-    for (let high = entries.length; at < high; ) {
+    for (let high = entries.length; at < high;) {
       const middle = (at + high) >>> 1
       if (isAfter(changeAt(entries[middle]!), cursor)) high = middle
       else at = middle + 1

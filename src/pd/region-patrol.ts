@@ -105,7 +105,7 @@ export class RegionPatrol {
   #examineSome(): boolean {
     const { tree, scheduler, health } = this.#port
     const views: Views = new Lazy(() => scheduler.storeViews())
-    for (let left = regionsPerSlice; left > 0; ) {
+    for (let left = regionsPerSlice; left > 0;) {
       const changed = this.#changed.shift()
       const id = changed ?? this.#nextOfStores()
       if (id === undefined) return this.#walk(left, views)

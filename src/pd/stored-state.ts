@@ -17,7 +17,7 @@ export function loadStoredState(raftLog: RaftLog): ClusterState {
   const record = loadStateRecord(raftLog)
   const state = record === undefined ? new ClusterState() : ClusterState.decode(record.data)
   const end = logIndex((raftLog.region(pdRegionId)?.lastIndex ?? 0) + 1)
-  for (let next = logIndex((record?.index ?? 0) + 1); next < end && !hasFloor(state.features); ) {
+  for (let next = logIndex((record?.index ?? 0) + 1); next < end && !hasFloor(state.features);) {
     for (const { index, type, data } of raftLog.entries(pdRegionId, next, end, batchBytesMax)) {
       next = logIndex(index + 1)
       if (type !== EntryType.Normal || data.length === 0) continue

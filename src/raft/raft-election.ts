@@ -73,7 +73,7 @@ export function renewTerm(raft: Raft): void {
 /** A node that has not applied a committed configuration change must not campaign: it could win with an obsolete majority. */
 function hasUnappliedConfChange(raft: Raft): boolean {
   const pageBytes = Math.max(1 << 20, raft.config.maxSizePerMessage)
-  for (let low = raft.log.applied + 1; low <= raft.log.committed; ) {
+  for (let low = raft.log.applied + 1; low <= raft.log.committed;) {
     const page = raft.log.slice(low, raft.log.committed + 1, pageBytes)
     assert(
       page !== 'compacted' && page.length > 0,

@@ -46,7 +46,7 @@ export async function surveyStores(
   const silent = new Map<string, string>()
   const surveyed = new Set<string>()
   const pool = new RegionPool()
-  for (let left = [...addresses]; left.length > 0; ) {
+  for (let left = [...addresses]; left.length > 0;) {
     for (const address of left) surveyed.add(address)
     const responses = await mapLimited(left, surveysAtOnce, address => surveyOne(open(address), generation, pool))
     responses.forEach((response, at) => {

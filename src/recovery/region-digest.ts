@@ -85,7 +85,7 @@ class PinReader {
 
   async *pages(cf: Cf): AsyncGenerator<readonly Row[]> {
     const { startKey, endKey: end } = this.pin.region
-    for (let start = startKey; ; ) {
+    for (let start = startKey; ;) {
       const { rows, more, resume } = await this.#read<ScanPage>(done =>
         this.pin.scanLater({ cf, start, end, ...this.#limits, isOnce: true }, done),
       )

@@ -100,7 +100,7 @@ export class FrameJoiner {
   /** Continues the incomplete frame. @returns how many bytes of the message belonged to it */
   #goOn(message: Uint8Array, nowMs: number): number {
     if (this.#isCounted) this.#all.advance(this.#owner, message.length, nowMs)
-    for (let at = 0; at < message.length; ) {
+    for (let at = 0; at < message.length;) {
       const part = message.subarray(at, at + this.#dueBytes - this.#length)
       this.#append(part)
       at += part.length
@@ -147,7 +147,7 @@ export class FrameJoiner {
 
 /** The end of a message's complete frames, by their length fields alone. This runs for every message; the reader validates them later. */
 export function endOfFrames(message: Uint8Array, from: number): number {
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const bytes = frameBytesAt(message, at)
     if (bytes === 0 || at + bytes > message.length) return at
     at += bytes

@@ -25,7 +25,7 @@ export function boundsOf({ bytes, length }: PackedRows): readonly Uint8Array[] |
     return { kind: 'LimitExceeded', limit: 'batchKeysMax', actual: length, max: limits.batchKeysMax }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let [start, end] = [0, 0]
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const keyAt = at + rowHeaderBytes
     const keyEnd = keyAt + view.getUint32(at, true)
     if (!isIngestKey(keyEnd - keyAt, bytes[keyAt])) return checkIngestKeys([bytes.subarray(keyAt, keyEnd)])!
@@ -49,7 +49,7 @@ function isBelow(bytes: Uint8Array, left: number, leftEnd: number, right: number
 export function recordsOf({ bytes }: PackedRows, commitTs: Ts, isDelete = emptyBytes): Uint8Array {
   const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let size = 0
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const keyBytes = rows.getUint32(at, true)
     const valueBytes = rows.getUint32(at + 4, true)
     const count = valueBytes > shortValueBytesMax ? 2 : 1

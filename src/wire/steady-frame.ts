@@ -96,7 +96,7 @@ function readRecords({ bytes, view, bodyStart, bodyEnd }: FrameReader, sender: S
   if (bodyEnd - bodyStart < bodyHeaderBytes) throw new BodyDamage('store')
   const receiver = numberAt(view, bodyStart) as StoreId
   const envelopes: RaftEnvelope[] = []
-  for (let at = bodyStart + bodyHeaderBytes; bodyEnd - at > paddingBytesMax; ) {
+  for (let at = bodyStart + bodyHeaderBytes; bodyEnd - at > paddingBytesMax;) {
     if (bodyEnd - at < recordBytes) throw new BodyDamage('record')
     const count = view.getInt32(at, true)
     const regionId = numberAt(view, at + 4) as RegionId

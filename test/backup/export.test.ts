@@ -108,7 +108,7 @@ async function rowsOf(files: readonly File[], cf: string): Promise<string[][]> {
   const rows: string[][] = []
   for (const { name } of files.filter(file => file.cf === cf)) {
     const packed = await sstRows(readFileSync(join(location, name)), 1 << 30)
-    for (let at = 0; at < packed.length; ) {
+    for (let at = 0; at < packed.length;) {
       const valueAt = at + 8 + packed.readUInt32LE(at)
       const end = valueAt + packed.readUInt32LE(at + 4)
       rows.push([packed.toString('hex', at + 8, valueAt), packed.toString('hex', valueAt, (at = end))])

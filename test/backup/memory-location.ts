@@ -25,7 +25,7 @@ class Objects extends Map<string, Uint8Array> {
     const sorted = (this.#sorted ??= [...this.keys()].sort())
     const indexOf = (path: string): number => {
       let low = 0
-      for (let high = sorted.length; low < high; ) {
+      for (let high = sorted.length; low < high;) {
         const middle = (low + high) >> 1
         if (sorted[middle]! < path) low = middle + 1
         else high = middle

@@ -340,7 +340,7 @@ await t.test('prune keeps what the period needs, wherever it is interrupted', as
   t.same(planned.backups, [firstBase], 'an incremental base keeps the backup that it builds on')
   t.same(filesIn(location), all)
   const pruned = copy('pruned')
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     let left = 1
     const failing = Object.assign(new DirectoryStorage(join(root, 'pruned')), {
       delete: async (paths: readonly string[]) => {

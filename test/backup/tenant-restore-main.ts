@@ -48,7 +48,7 @@ interface SiteCheck {
   readonly versions: Versions
 }
 const given = process.send === undefined ? undefined : ((await once(process, 'message'))[0] as SiteCheck)
-if (given !== undefined) process.disconnect()
+if (given !== undefined) process.disconnect?.()
 
 const root = mkdtempSync(join(tmpdir(), 'karst-tenant-restore-'))
 const location = given?.location ?? join(root, 'location')

@@ -47,7 +47,7 @@ test("processes that each stay for half of the TTL get a dead holder's lock, and
   holder.crash()
   const errors: unknown[] = []
   let stayedMs = 0
-  for (let isHeld = false; !isHeld && errors.length < 4; ) {
+  for (let isHeld = false; !isHeld && errors.length < 4;) {
     await pause(10_100)
     const startMs = cluster.nowMs
     const job = new ObservedClient(cluster)

@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { context, SpanStatusCode } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
-import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
+import type { ReadableSpan } from '@opentelemetry/sdk-trace'
 import t from 'tap'
 import type { Test } from 'tap'
 import { packageRoot } from '#package'
@@ -103,7 +103,7 @@ t.test('using closes a client, and rolls back a transaction', async t => {
 /** Collects the messages of a channel as they end, until the test is over. */
 function listen<Message extends object>(t: Test, name: string): { ended: Message[]; events: string[] } {
   const [ended, events] = [[] as Message[], [] as string[]]
-  const channel = tracingChannel<unknown, Message>(name)
+  const channel = tracingChannel<Message>(name)
   const note = (event: string) => (): void => void events.push(event)
   const asyncEnd = (message: Message): void => void ended.push({ ...message })
   const subscriber = {
@@ -167,7 +167,7 @@ t.test('examples/opentelemetry.mjs makes the requests of a transaction children 
   const example = pathToFileURL(join(packageRoot, 'examples/opentelemetry.mjs')).href
   const { traceKarst } = (await import(example)) as { traceKarst: (tracer: object) => () => void }
   const exporter = new InMemorySpanExporter()
-  const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
   const tracer = provider.getTracer('test')
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   t.teardown(() => context.disable())

@@ -145,7 +145,7 @@ export class LockLister {
   async list(): Promise<LockInfo[]> {
     const locks: LockInfo[] = []
     const maxTs = await this.#pd.tso(1)
-    for (let start = emptyBytes; ; ) {
+    for (let start = emptyBytes; ;) {
       const from = start
       const outcome = await this.#router.call(
         'KvScanLock',

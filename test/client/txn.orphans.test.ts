@@ -160,7 +160,7 @@ const deaths: readonly (readonly [string, 'old' | 'new', (txn: Orphan) => Promis
 
 /** Leaders grant an async commit once they know what others have read. */
 async function untilGranted(name: string): Promise<void> {
-  for (let minCommitTs = tsZero; minCommitTs === tsZero; ) {
+  for (let minCommitTs = tsZero; minCommitTs === tsZero;) {
     const startTs = await wire.now()
     minCommitTs = (await wire.prewrite(startTs, [put(name, 'x')], { secondaries: [] })).minCommitTs
     await wire.ask('KvBatchRollback', key(name), { keys: [key(name)], startTs })

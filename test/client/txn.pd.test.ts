@@ -88,7 +88,7 @@ test('a slow scan whose versions may be collected fails instead of returning few
     for (const key of keys) txn.delete(key)
   })
   await client.pd.raiseSafePoint(await client.pd.tso(1))
-  for (let isOld = false; !isOld; ) {
+  for (let isOld = false; !isOld;) {
     await pause(50)
     isOld = await snapshot.get('slow/0').then(
       () => false,

@@ -84,7 +84,7 @@ test('a large transaction that stays open delays other changes by seconds, and i
   const large = world.client().beginLarge({ flushBytes: 100 })
   const [own, others]: [string[], string[]] = [[], []]
   let slowestMs = 0
-  for (const sinceMs = cluster.nowMs; cluster.nowMs - sinceMs < 20_000; ) {
+  for (const sinceMs = cluster.nowMs; cluster.nowMs - sinceMs < 20_000;) {
     for (const side of 'az') await large.put(own[own.push(`large/${side}${own.length}`) - 1]!, 'v'.repeat(100))
     if (others.length === 4) await world.moveLeader('large/x')
     const name = `large/x${others.length}`

@@ -73,7 +73,7 @@ test('a part of a region is watched, with locks just outside of it, while it is 
     await event()
     await pause(400)
   }
-  for (const untilMs = cluster.nowMs + 60_000; (held <= 5 || written.length <= 50) && cluster.nowMs < untilMs; )
+  for (const untilMs = cluster.nowMs + 60_000; (held <= 5 || written.length <= 50) && cluster.nowMs < untilMs;)
     await pause(50)
   isOver = true
   await Promise.all(work)

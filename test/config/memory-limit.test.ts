@@ -50,7 +50,7 @@ void t.test("the event loop's young generation gets what the workers' leave of a
     store({ 'coprocessor.workers': workers }, { machine: { ...machine, memoryLimitBytes: memoryMib * mib } }).number(
       semiSpace,
     ) / mib
-  t.same(workerNodeFlags(16 * mib, { version: 'v24.0.0', execArgv: [], env: {} }), ['--max-semi-space-size=2'])
+  t.same(workerNodeFlags(16 * mib, { execArgv: [], env: {} }), ['--max-semi-space-size=2'])
   // Eight workers and two for short tasks take 10 × 3 × 2 MiB.
   t.same(
     [2_048, 864, 863, 640, 256].map(memory => sizeOf(memory, 8)),
@@ -123,16 +123,15 @@ void t.test('a new node uses a host of 64 cores and 256 GiB, and an existing one
 })
 
 void t.test("Node gets the flag unless it needs none, or has the operator's", async t => {
-  const flags = (bytes: number, version: string, execArgv: string[] = [], options = ''): string[] =>
-    missingNodeFlags(bytes, { version, execArgv, env: { NODE_OPTIONS: options } })
-  t.same(flags(16 * mib, 'v24.0.0'), ['--max-semi-space-size=16'])
-  t.same(flags(4 * mib, 'v20.19.0'), ['--max-semi-space-size=4'])
+  const flags = (bytes: number, execArgv: string[] = [], options = ''): string[] =>
+    missingNodeFlags(bytes, { execArgv, env: { NODE_OPTIONS: options } })
+  t.same(flags(16 * mib), ['--max-semi-space-size=16'])
+  t.same(flags(4 * mib), ['--max-semi-space-size=4'])
   t.same(
     [
-      flags(16 * mib, 'v20.19.0'),
-      flags(0, 'v24.0.0'),
-      flags(4 * mib, 'v24.0.0', ['--max_semi_space_size=64']),
-      flags(4 * mib, 'v24.0.0', [], '--no-warnings --max-semi-space-size=64'),
+      flags(0),
+      flags(4 * mib, ['--max_semi_space_size=64']),
+      flags(4 * mib, [], '--no-warnings --max-semi-space-size=64'),
     ].flat(),
     [],
   )

@@ -31,7 +31,7 @@ export function numbersOf(response: { readonly data: Uint8Array; readonly otherE
   if (response.data.length === 0) throw new Error(`there is no result: ${inspect(response, { depth: 4 })}`)
   const datums = Buffer.concat(new Fields(response.data).messages(3).flatMap(chunk => chunk.bytes(3)))
   const numbers: number[] = []
-  for (let at = 0; at < datums.length; ) {
+  for (let at = 0; at < datums.length;) {
     if (datums[at++] === 3) {
       numbers.push(Number(datums.readBigUInt64BE(at) - 2n ** 63n))
       at += 8

@@ -65,7 +65,7 @@ async function paged(
   onLock?: (response: Response) => Promise<void>,
 ): Promise<Response[]> {
   const [pages, startTs] = [[] as Response[], await timestamp()]
-  for (let { start } = whole; ; ) {
+  for (let { start } = whole; ;) {
     const page = await send({ startTs, ...fields, ranges: [{ start, end: whole.end }] })
     if (page.locked !== undefined) {
       await onLock!(page)

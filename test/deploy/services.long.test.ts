@@ -11,7 +11,7 @@ t.test(
       model.edit(text => text.replace('# config.log', 'config.log').replace('# retention', 'retention'))
     for (const isChange of [false, true]) {
       let effects = 0
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         const model = isChange ? await deployed(t) : blank(t)
         if (isChange) change(model)
         model.scriptsLeft = ++effects

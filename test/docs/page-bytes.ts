@@ -33,7 +33,7 @@ export function frame(kind: number, requestId: number, body: Uint8Array): Uint8A
 /** The frames of one message. @throws on everything that the page calls damage of a header */
 export function framesOf(message: Uint8Array): Frame[] {
   const frames: Frame[] = []
-  for (let at = 0; at < message.length; ) {
+  for (let at = 0; at < message.length;) {
     if (message.length - at < 24) throw new Error('cut header')
     const view = new DataView(message.buffer, message.byteOffset + at, message.length - at)
     if (view.getUint16(0, true) !== 0x614b || view.getUint8(2) !== 1) throw new Error('magic or version')

@@ -91,7 +91,7 @@ export class PageSocket {
         if (!head.startsWith('HTTP/1.1 101') || !head.includes(accept)) return reject(new Error(`no upgrade: ${head}`))
         this.#buffer = this.#buffer.subarray(end + 4)
         this.#socket.off('data', onData)
-        this.#socket.on('data', more => {
+        this.#socket.on('data', (more: Buffer) => {
           this.#buffer = Buffer.concat([this.#buffer, more])
           this.#takeMessages()
         })

@@ -11,7 +11,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { program } from '../cli/kit.js'
 import { NodeCluster } from './node-kit.js'
 
-// On Node 24, the runner sets the flag that these stores must add by themselves.
+// The runner sets the flag that these stores must add by themselves.
 process.env.NODE_OPTIONS = process.env.NODE_OPTIONS?.replace(/--max-semi-space-size=\d+/, '') ?? ''
 
 const mib = 1 << 20
@@ -42,11 +42,7 @@ void t.test('real processes', async t => {
 
   await t.test('karst pd limits its young generation too', async t => {
     const urls = ['--client-urls', 'http://127.0.0.1:0', '--peer-urls', 'http://127.0.0.1:0']
-    // On Node 20 the limit is the default, and PD would not need the flag.
-    const asNode24 = cluster.path('node-24.cjs')
-    writeFileSync(asNode24, "Object.defineProperty(process, 'version', { value: 'v24.0.0' })")
-    const env = { NODE_OPTIONS: `${process.env.NODE_OPTIONS} --require ${JSON.stringify(asNode24)}` }
-    const pd = cluster.serve(['pd', ...urls, '--data-dir', 'other-pd'], env)
+    const pd = cluster.serve(['pd', ...urls, '--data-dir', 'other-pd'])
     const { pid } = await pd.line
     t.equal(commandOf(Number(pid)).includes('--max-semi-space-size=16'), usableMemoryBytes() >= 4 * 2 ** 30)
     pd.signal('SIGKILL')
@@ -109,7 +105,7 @@ void t.test("the flag limits each heap's young generation, and leaves the old ge
       number,
     ]
   const [main, worker, youngMib] = await limitsWith([])
-  const lowered = await limitsWith(missingNodeFlags(2 * mib, { version: process.version, execArgv: [], env: {} }))
+  const lowered = await limitsWith(missingNodeFlags(2 * mib, { execArgv: [], env: {} }))
   t.same(
     lowered.slice(0, 2).map(bytes => bytes - 3 * 2 * mib),
     [main, worker].map(bytes => bytes - youngMib * mib),

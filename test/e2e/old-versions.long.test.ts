@@ -73,7 +73,7 @@ t.test(
     await new Promise(resolve => setTimeout(resolve, 2_000))
     await client.pd.dropGcBarrier('test')
     let bytes: readonly number[] = []
-    for (const untilMs = Date.now() + 60_000; Date.now() < untilMs; ) {
+    for (const untilMs = Date.now() + 60_000; Date.now() < untilMs;) {
       bytes = await disk()
       if (bytes.every(one => one < 5 * valueBytes)) break
       await new Promise(resolve => setTimeout(resolve, 250))

@@ -234,7 +234,7 @@ t.test('a multi-get reads no more than its response may hold, however often a ke
   t.match(engine.multiGet(Cf.Default, keys, 0), { values: { length: 1 }, more: true }, 'at least one')
   // In an order that RocksDB does not read in.
   const seen: number[] = []
-  for (let at = 0; at < 8; ) {
+  for (let at = 0; at < 8;) {
     const { values } = engine.multiGet(Cf.Default, keys.slice(at, 8), 2 * mib)
     for (const value of values) seen.push(value![0]!)
     at += values.length

@@ -95,7 +95,7 @@ await t.test('a change feed that catches up with old values reads its data about
     decode(await awaited<Uint8Array>(done => engine.records.readLater(request(), done)))
   const { bytes } = tableReads()
   let count = 0
-  for (let start: Uint8Array | undefined = emptyBytes; start !== undefined; ) {
+  for (let start: Uint8Array | undefined = emptyBytes; start !== undefined;) {
     const page: NewerPage = await read(packedNewer({ start, end: emptyBytes, afterTs: at(5), rowsMax: 1_024 }))
     if (page.changes.length > 0) count += (await read(packedValues(page.changes, true, 1 << 20))).length
     start = page.resume

@@ -15,7 +15,7 @@ const fail = (isFull: boolean): void => {
 const patienceMs = 60_000
 
 async function until(condition: () => boolean): Promise<boolean> {
-  for (const startedMs = performance.now(); performance.now() - startedMs < patienceMs; ) {
+  for (const startedMs = performance.now(); performance.now() - startedMs < patienceMs;) {
     if (condition()) return true
     await new Promise(resolve => setTimeout(resolve, 20))
   }

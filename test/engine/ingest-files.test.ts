@@ -34,7 +34,7 @@ async function stage(engine: Engine, batches: readonly Uint8Array[]): Promise<St
 
 async function pagesOf(engine: Engine, file: StagedFile): Promise<Uint8Array[]> {
   const pages: Uint8Array[] = []
-  for (let position: Uint8Array | undefined = emptyBytes; position !== undefined; ) {
+  for (let position: Uint8Array | undefined = emptyBytes; position !== undefined;) {
     const page: { records: Uint8Array; next: Uint8Array | undefined } = await awaited(done => {
       engine.ingestFiles.read(file, position!, 20_000, done)
     })

@@ -138,7 +138,7 @@ export function groupsOf(dir: string): Group[] {
     const bytes = readFileSync(join(dir, file))
     const segment = Number.parseInt(file, 10)
     const { magic } = sealOf(dir, segment)
-    for (let at = 0; at + groupHeaderBytes <= bytes.length && bytes.readUInt32LE(at) === magic; ) {
+    for (let at = 0; at + groupHeaderBytes <= bytes.length && bytes.readUInt32LE(at) === magic;) {
       if (bytes.readUInt32LE(at + 8) !== segment) break
       const fields = readFields(bytes, at)
       groups.push({ ...fields, file, segment, offset: at, bytes: groupHeaderBytes + fields.bodyBytes })

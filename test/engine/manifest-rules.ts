@@ -21,7 +21,7 @@ const knownTypes = [0x0, 0x1, 0xf]
 
 function* recordsOf(log: Buffer): Generator<Buffer> {
   let fragments: Buffer[] = []
-  for (let at = 0; at + 7 <= log.length; ) {
+  for (let at = 0; at + 7 <= log.length;) {
     const end = at + 7 + log.readUInt16LE(at + 4)
     const crc = fastCrc32c(log.subarray(at + 6, end), 0)
     assert.equal(log.readUInt32LE(at), (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0, `the checksum at ${at}`)

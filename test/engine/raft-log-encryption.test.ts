@@ -63,7 +63,7 @@ function* payloadsOf(
     if (flags === cipherMark || bytes === groupHeaderBytes) continue
     const { keyId, iv } = run!
     const plain = createDecipheriv(`aes-${8 * testKey(keyId).length}-ctr`, testKey(keyId), iv).update(segment)
-    for (let at = body; at < offset + bytes; ) {
+    for (let at = body; at < offset + bytes;) {
       const [from, size] = [at + recordHeaderBytes, segment.readUInt32LE(at + 4)]
       if (size > 0)
         yield {

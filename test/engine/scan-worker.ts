@@ -22,7 +22,7 @@ if (parentPort !== null) {
     parentPort.postMessage(rows)
   } else if (job.kind === 'watch') {
     let [rows, mistakes] = [0, 0]
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       isLast = engine.get(Cf.Lock, Buffer.from('end')) !== undefined
       const page = engine.scan(options).rows
       if (page.length < rows || page.some((row, at) => at > 0 && compareBytes(page[at - 1]!.key, row.key) >= 0))

@@ -109,7 +109,7 @@ export class ShapedEngine {
 
   /** Repeats until a pass reads and frees nothing: a pass skips the files that an automatic compaction has. */
   async reclaim(restMs: number): Promise<void> {
-    for (let before; before !== this.bytes.compactionRead + this.diskBytes; ) {
+    for (let before; before !== this.bytes.compactionRead + this.diskBytes;) {
       before = this.bytes.compactionRead + this.diskBytes
       this.engine.reclaim(restMs)
       await this.idle()

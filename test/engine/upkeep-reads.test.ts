@@ -184,7 +184,7 @@ for (const [name, paging] of Object.entries(pagings)) {
   await t.test(`uncached pages like those of ${name} read the tables about once`, async t => {
     const engine = await coldRocks(t)
     const { bytes } = tableReads()
-    for (let start: Uint8Array | undefined = emptyBytes; start !== undefined; ) {
+    for (let start: Uint8Array | undefined = emptyBytes; start !== undefined;) {
       const options: ScanOptions = { ...everything, ...paging, start, isOnce: true }
       const page = await awaited<ScanPage>(done => engine.scanLater(options, done))
       start = page.more ? afterKey(page.rows.at(-1)!.key) : undefined

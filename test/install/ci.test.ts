@@ -30,7 +30,7 @@ function ciOf(t: Test) {
   const { folder, run } = checkout(t)
   return (outcomes: Outcomes, ...flags: string[]) => {
     writeFiles(folder, {
-      ...Object.fromEntries(['openssl', 'curl', 'clang-tidy'].map(name => [name, '#!/bin/sh\n'])),
+      ...Object.fromEntries(['openssl', 'curl', 'clang-tidy-22'].map(name => [name, '#!/bin/sh\n'])),
       npm: `#!/bin/sh
         ran() { echo "$1" >>ran; }
         case "$*" in

@@ -10,9 +10,8 @@ import { runNode, temporaryFolder, writeFiles } from './kit.js'
 const withoutAddon = { KARST_ADDON: join(packageRoot, 'no-such-addon.node') }
 const exportsOf = async (path: string): Promise<string[]> =>
   Object.keys((await import(pathToFileURL(join(packageRoot, path)).href)) as object)
-const canRequire = { skip: !process.features.require_module && 'this Node cannot require ES modules' }
 
-t.test('the entry modules for an unbuilt package export the same names as the built ones', canRequire, async t => {
+t.test('the entry modules for an unbuilt package export the same names as the built ones', async t => {
   for (const name of ['index', 'sim'] as const) {
     t.same(
       await exportsOf(`entry/unbuilt/${name}.js`),
@@ -22,7 +21,7 @@ t.test('the entry modules for an unbuilt package export the same names as the bu
   }
 })
 
-t.test('require() loads both entry points, and only startCluster needs the addon', canRequire, async t => {
+t.test('require() loads both entry points, and only startCluster needs the addon', async t => {
   const { stdout, stderr } = runNode(
     [
       '-e',

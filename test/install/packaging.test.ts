@@ -139,7 +139,7 @@ t.test('the image has the pinned runtime, and the version of TiDB, that a clone 
     argumentsInImage(t, 'micromamba', '.', machine).filter(word => word.includes('='))
   t.strictSame(packagesOn('x86_64'), pinnedPackages('x64'))
   t.strictSame(packagesOn('aarch64'), pinnedPackages('arm64'))
-  t.match(pinnedPackages('arm64'), [/^nodejs=24\.[\d.]+$/, /^rocksdb=[\d.]+$/])
+  t.match(pinnedPackages('arm64'), [/^nodejs=26\.[\d.]+$/, /^rocksdb=[\d.]+$/])
   t.strictSame(
     pinnedPackages('x64').filter(pin => !/^[\w-]+=[\w.]+=\w+$/.test(pin)),
     [],

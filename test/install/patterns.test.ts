@@ -16,7 +16,7 @@ t.test('under the runner, a list in a pattern describes the whole list', async t
 })
 
 t.test('the linter refuses an empty list in a pattern', async t => {
-  const config = (await new ESLint({ cwd: packageRoot }).calculateConfigForFile('test/a.test.ts')) as Linter.Config
+  const config = (await new ESLint({ cwd: packageRoot }).calculateConfigForFile('test/a.test.ts'))!
   const rules = { 'no-restricted-syntax': config.rules!['no-restricted-syntax']! }
   const refused = ['t.match(a, [])', 't.has(a, { b: { c: [] } })', 't.match(a, [1, []])', 't.rejects(a, { b: [] })']
   const allowed = ['t.same(a, [])', 't.match(f(1, { b: [] }), c)', 't.match(a, { b: f([]) })', 't.match(a, [1])']

@@ -69,14 +69,11 @@ t.test("the reason has all lines of the loader's error, because the cause is in 
 
 t.test('the advice names only a release that fits the versions of Node and glibc', async t => {
   const cases = [
-    ['Debian 12', 24, '2.36', 'v20.52.0'],
     ['Debian 12', 26, '2.36', undefined],
-    ['Debian 13', 24, '2.41', 'v20.67.0'],
-    ['Debian 13', 20, '2.41', 'v20.52.0'],
-    ['Debian 13', 21, '2.41', undefined],
-    ['Debian 11', 24, '2.31', undefined],
-    ['a version that is no decimal fraction', 24, '2.4', undefined],
-    ['Alpine or macOS', 24, undefined, undefined],
+    ['Debian 13', 26, '2.41', 'v20.67.0'],
+    ['Debian 13', 27, '2.41', undefined],
+    ['a version that is no decimal fraction', 26, '2.4', undefined],
+    ['Alpine or macOS', 26, undefined, undefined],
   ] as const
   for (const [system, nodeMajor, glibc, release] of cases) {
     const advice = fallbackAdvice({ nodeMajor, glibc })

@@ -63,17 +63,3 @@ t.test('npm test has the files that show the whole product working', async t => 
     t.ok(quick.includes(name), what)
   }
 })
-
-t.test('npm test has the files that need Node 20, since CI runs the rest on Node 24', async t => {
-  // These listen with uWebSockets.js where it has a binary, and silently with ws elsewhere.
-  const listening = names.filter(
-    name => name.startsWith('transport/') && /\/real\.js'/.test(read(`test/${name}.test.ts`)),
-  )
-  t.ok(listening.includes('transport/listener'))
-  t.strictSame(
-    [...listening, 'install/socket-library', 'install/bootstrap'].filter(
-      name => name !== 'transport/over-ws' && !quick.includes(name),
-    ),
-    [],
-  )
-})

@@ -99,10 +99,10 @@ t.test('old changes are found among versions, in the same order and with the sam
   }
   for (const bytesMax of [1, 300, 1e6]) {
     const reported: string[] = []
-    for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0; ) {
+    for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0;) {
       const past = new PastChanges(cursor, tsAt(59), engineKey('a'), engineKey('e'), bytesMax)
       while (!past.isDone) past.take(packedNewer(past.nextScan(4_096)).reference(engine))
-      for (const backlog = past.result; backlog.covers(cursor); ) {
+      for (const backlog = past.result; backlog.covers(cursor);) {
         const { changes, next } = backlog.after(cursor, 200)
         const keyOf = (change: Change): Uint8Array => versionKey(change.engineKey, change.commitTs)
         reported.push(...textsOf(changes.map(change => changeOf(keyOf(change), engine.get(Cf.Write, keyOf(change))!)!)))

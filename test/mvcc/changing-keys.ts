@@ -191,7 +191,7 @@ function reference(snapshot: RocksSnapshot, scan: ScanRead): string[] {
 
 async function pages({ records }: RocksSnapshot, first: ScanRead, isLater: boolean): Promise<string[]> {
   const lines: string[] = []
-  for (let scan: ScanRead | undefined = first; scan !== undefined; ) {
+  for (let scan: ScanRead | undefined = first; scan !== undefined;) {
     const { request, decode } = packedRows(scan)
     const hot = isLater
       ? await awaited<Uint8Array>(done => records.readLater(request(), done))

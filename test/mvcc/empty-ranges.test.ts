@@ -123,7 +123,7 @@ class Queue {
       return scanColumns(this.engine, snapshot, { at, ranges: [this.#range], isReverse, rowsMax: 5, limit: 5 }).rows
     const limits = { rowsMax: 5, bytesMax: 1 << 20, keysMax: 4_096, keysOnly: false, sampleStep: 0 }
     const rows: Row[] = []
-    for (let scan: ScanRead = { ...at, ...this.#range, ...limits, kind: 'scan', isReverse }; ; ) {
+    for (let scan: ScanRead = { ...at, ...this.#range, ...limits, kind: 'scan', isReverse }; ;) {
       const { request, decode } = packedRows(scan)
       const hot = snapshot.records.tryRead(request())
       const page = decode(hot === 'cold' ? snapshot.records.read(request()) : hot)

@@ -71,7 +71,7 @@ const later = (reader: EngineReader, asked: Asked): Promise<RowsResult> =>
 
 async function allPages(reader: EngineReader, read: ScanRead): Promise<{ rows: number; pages: number }> {
   const found = { rows: 0, pages: 0 }
-  for (let [start, end] = [read.start, read.end]; found.pages < 100; ) {
+  for (let [start, end] = [read.start, read.end]; found.pages < 100;) {
     const { rows, resume } = await later(reader, { ...read, start, end })
     found.rows += rows.length
     found.pages++

@@ -209,7 +209,7 @@ function tryHistory(engine: RocksEngine, seed: number): string | undefined {
 t.setTimeout(24 * 3_600_000)
 
 void t.test('random reads of random histories', { timeout: 24 * 3_600_000 }, async t => {
-  for (let seed = firstSeed; historiesDrawn < histories && t.passing(); ) {
+  for (let seed = firstSeed; historiesDrawn < histories && t.passing();) {
     const end = seed + seedsInEngine
     await withEngine(async engine => {
       for (; seed < end && historiesDrawn < histories && t.passing(); seed++) {

@@ -59,7 +59,7 @@ const reference =
 function scanAll(run: Run, more: Partial<NewerScan>): { changes: Change[]; examined: number } {
   const all = { changes: [] as Change[], examined: 0 }
   const scan = { start: emptyBytes, end: emptyBytes, afterTs: tsZero, rowsMax: 1_024, ...more }
-  for (let start: Uint8Array | undefined = scan.start; start !== undefined; ) {
+  for (let start: Uint8Array | undefined = scan.start; start !== undefined;) {
     const { changes, resume, examined }: NewerPage = run(packedNewer({ ...scan, start }))
     all.changes.push(...changes)
     all.examined += examined

@@ -111,7 +111,7 @@ t.test('a scan equals the gets of its keys, in both directions and in pages', as
 /** Follows `resume` until the range is done. */
 function pagesOf(engine: MemEngine, read: ScanRead): string {
   const rows: string[] = []
-  for (let page = read; ; ) {
+  for (let page = read; ;) {
     const answer = scanKeys(engine, page)
     rows.push(...rowsText(answer))
     if (answer.rows.length > page.rowsMax) return 'more rows than asked'

@@ -125,7 +125,7 @@ function elect(cause: string, syncs: readonly (readonly [number, number])[], rou
   for (const at of syncs.keys()) group.push(new Member(world, at + 1, syncs.length, group))
   const leaderAfter = (term: number): Member | undefined => {
     const find = (): Member | undefined => group.find(one => one.isEstablished && one.driver.node.term > term)
-    for (const untilMs = world.nowMs + limitMs; find() === undefined && world.nowMs < untilMs; ) world.runFor(50)
+    for (const untilMs = world.nowMs + limitMs; find() === undefined && world.nowMs < untilMs;) world.runFor(50)
     return find()
   }
   const leader = cause in causes || cause === busyTransfer ? leaderAfter(0)! : undefined

@@ -252,7 +252,7 @@ export class FakeStore implements RegionStore {
     if (!region.ok) return done(region)
     const results: Uint8Array[] = []
     const view = new DataView(records.buffer, records.byteOffset, records.byteLength)
-    for (let at = 0; at < records.length; ) {
+    for (let at = 0; at < records.length;) {
       const keyBytes = view.getUint32(at + 4, true)
       const valueBytes = view.getUint32(at + 8, true)
       const key = records.subarray(at + 12, at + 12 + keyBytes)

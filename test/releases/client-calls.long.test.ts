@@ -19,7 +19,7 @@ t.test('the calls of the client work against the servers of the previous release
     alias: { 'karst-client': client },
     bundle: true,
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     outfile: program,
   })
   const args = ['playground', '--stores', '1', '--pd-port', '0', '--data-dir', join(home, 'data')]

@@ -67,7 +67,7 @@ export async function scanTidb(
   const endpoint = await OpenEndpoint.at(pdAddress)
   try {
     const [all, version] = [[] as KvPair[], await endpoint.timestamp()]
-    for (let startKey: Uint8Array = from; ; ) {
+    for (let startKey: Uint8Array = from; ;) {
       const { region, leader: peer } = await endpoint.pd.call('GetRegion', {
         header: endpoint.members.header,
         regionKey: encodeBytes(startKey),

@@ -54,7 +54,7 @@ async function checkOldNodeIsRefused(cluster: UpgradeCluster, node: Node, client
   ).catch((error: unknown) => {
     throw new Error(`the old ${node.name} printed:\n${node.output.slice(-4_000)}`, { cause: error })
   })
-  for (const endMs = performance.now() + 3_000; performance.now() < endMs; ) await serve()
+  for (const endMs = performance.now() + 3_000; performance.now() < endMs;) await serve()
   await node.stop('SIGKILL')
   await node.start(currentRoot)
   await node.untilReady()

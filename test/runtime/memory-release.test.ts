@@ -34,7 +34,7 @@ class Process {
   )
 
   run(seconds: number, garbagePerCheck = 0): void {
-    for (const untilMs = this.nowMs + 1_000 * seconds; this.nowMs < untilMs; ) {
+    for (const untilMs = this.nowMs + 1_000 * seconds; this.nowMs < untilMs;) {
       this.nowMs += releaseCheckMs
       this.garbage += garbagePerCheck
       this.#release.check()

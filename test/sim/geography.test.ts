@@ -27,7 +27,7 @@ class TwoZones extends ZoneNetwork {
   }
 
   pass(ms: number): void {
-    for (const until = this.scheduler.now + ms; this.scheduler.step(until); );
+    for (const until = this.scheduler.now + ms; this.scheduler.step(until););
   }
 
   dial(): Connection {

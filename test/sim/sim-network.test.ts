@@ -40,7 +40,7 @@ class Rig implements SimWorld {
   }
 
   run(ms: number): void {
-    for (const until = this.scheduler.now + ms; this.scheduler.step(until); ) continue
+    for (const until = this.scheduler.now + ms; this.scheduler.step(until);) continue
   }
 
   async listen(): Promise<void> {

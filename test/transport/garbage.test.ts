@@ -73,7 +73,7 @@ function sendAll(socket: WebSocket, bytes: Uint8Array): void {
 /** Behind half a frame a server waits for the rest: here it comes, as nonsense. */
 function finished(garbage: Uint8Array): Uint8Array {
   const reader = new FrameReader()
-  for (let whole = garbage; ; ) {
+  for (let whole = garbage; ;) {
     reader.reset(whole)
     while (reader.next() === 'frame') continue
     if (reader.error?.kind !== 'Truncated') return whole

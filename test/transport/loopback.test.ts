@@ -255,7 +255,7 @@ t.test(
     /** How many bytes of each value came, in their order. */
     const got: [value: number, count: number][] = []
     const count = (bytes: Uint8Array): void => {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const value = bytes[at]!
         let end = at + 1
         while (end < bytes.length && bytes[end] === value) end++

@@ -313,7 +313,7 @@ t.test("forwarded gRPC calls wait for a slow look-up, and follow the store's nam
   let responses = 0
   let ends = 0
   for (const ip of [first, second]) {
-    const server = createServer().on('stream', stream => {
+    const server = createServer().on('stream', (stream: ServerHttp2Stream) => {
       reached.push(ip)
       streams.push(stream)
       stream.on('error', () => {}).respond()

@@ -24,7 +24,7 @@ const scan = (id: number, start = utf8('a')): Uint8Array =>
 
 function* outcomesOf(message: Uint8Array): Generator<string> {
   const reader = new FrameReader()
-  for (reader.reset(message); reader.next() === 'frame'; ) {
+  for (reader.reset(message); reader.next() === 'frame';) {
     const name = rpcNameOf(reader.kind)
     const decoded = name && new FrameDecoder().decodeResponse(name, reader)
     if (decoded?.ok === true) yield decoded.value.ok ? 'ok' : decoded.value.error.kind

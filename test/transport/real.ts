@@ -74,7 +74,7 @@ export const patienceMs = 60_000
 
 /** Throws when it does not become true in time. */
 export async function until(what: string, isTrue: () => boolean): Promise<void> {
-  for (const end = performance.now() + patienceMs; !isTrue(); ) {
+  for (const end = performance.now() + patienceMs; !isTrue();) {
     if (performance.now() > end) throw new Error(`not in ${patienceMs} ms: ${what}`)
     await waitMs(2)
   }

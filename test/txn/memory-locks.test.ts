@@ -45,7 +45,7 @@ t.test('other keys of the request are read, and none counts as absent', t => {
     concurrency,
   )
   const story: string[] = []
-  for (let open = keys; open.length > 0; ) {
+  for (let open = keys; open.length > 0;) {
     let answer: Responses['KvGet'] | undefined
     const at = {
       ts: ts(9),

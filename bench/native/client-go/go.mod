@@ -1,6 +1,6 @@
 module karst.bench/client-go
 
-go 1.23
+go 1.27
 
 require (
 	github.com/pingcap/kvproto v0.0.0-20241113043844-e1fa7ea8c302

@@ -1,6 +1,6 @@
 module karst.bench/go-tpc
 
-go 1.24
+go 1.27
 
 tool github.com/pingcap/go-tpc/cmd/go-tpc
 

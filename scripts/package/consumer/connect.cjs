@@ -1,13 +1,13 @@
 // @ts-check
 // Usage: connect.cjs PACKAGE PD
-// A put and a transaction through `connect`, which must load no native code. Uses require() where Node can require ES modules.
+// A put and a transaction through `connect`, which must load no native code.
 const assert = require('node:assert/strict')
 const { readFileSync } = require('node:fs')
 
 async function main() {
   const [name = '', pd = ''] = process.argv.slice(2)
   /** @type {typeof import('karst')} */
-  const karst = process.features.require_module ? require(name) : await import(name)
+  const karst = require(name)
   assert.equal(karst.KarstError, (await import(name)).KarstError, 'require and import share one instance')
   const client = await karst.connect({ pd, timeoutMs: 60_000 })
   await client.raw.put('raw', name)

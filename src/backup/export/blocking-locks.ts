@@ -14,7 +14,7 @@ const page = { rowsMax: 256, bytesMax: 256 << 10, isOnce: true } as const
 /** The first locks in a range that block a read, at most one page of them. @throws StorageError */
 export async function blockingLocks(engine: EngineReader, at: ReadAt, { start, end }: KeyRange): Promise<KeyError[]> {
   const reader = new Reader(at)
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const { rows, more, resume } = await new Promise<ScanPage>((resolve, reject) => {
       const pending = engine.scanLater({ cf: Cf.Lock, start: from, end, ...page }, found =>
         found.ok ? resolve(found.value) : reject(found.error),

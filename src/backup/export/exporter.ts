@@ -82,15 +82,17 @@ export class Exporter implements Exports {
   }
 
   async sha256(bytes: Uint8Array): Promise<Uint8Array> {
-    return new Uint8Array(await subtle.digest('SHA-256', bytes))
+    return new Uint8Array(await subtle.digest('SHA-256', bytes as NodeJS.BufferSource))
   }
 
   async encrypt(key: Uint8Array, bytes: Uint8Array): ReturnType<Exports['encrypt']> {
     const iv = randomBytes(16)
-    const imported = await subtle.importKey('raw', key, 'AES-CTR', false, ['encrypt'])
+    const imported = await subtle.importKey('raw', key as NodeJS.BufferSource, 'AES-CTR', false, ['encrypt'])
     return {
       iv,
-      bytes: new Uint8Array(await subtle.encrypt({ name: 'AES-CTR', counter: iv, length: 128 }, imported, bytes)),
+      bytes: new Uint8Array(
+        await subtle.encrypt({ name: 'AES-CTR', counter: iv, length: 128 }, imported, bytes as NodeJS.BufferSource),
+      ),
     }
   }
 
@@ -215,7 +217,7 @@ export class Exporter implements Exports {
       bytesMax,
     })
     try {
-      for (let from = start; ; ) {
+      for (let from = start; ;) {
         const interruption = this.#interruption(request)
         if (interruption !== undefined) return err(interruption)
         const startMs = this.#pacer.nowMs

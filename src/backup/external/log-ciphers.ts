@@ -24,15 +24,16 @@ const kmsCache = { keysMax: 1_024, keyMs: 60_000, failureMs: 2_000 }
 
 /** Runs on the thread pool, because a part can have hundreds of megabytes. */
 async function applyCtr(key: Uint8Array, counter: Uint8Array, bytes: Uint8Array): Promise<Uint8Array> {
-  const imported = await subtle.importKey('raw', key, 'AES-CTR', false, ['encrypt'])
-  return new Uint8Array(await subtle.encrypt({ name: 'AES-CTR', counter, length: 128 }, imported, bytes))
+  const imported = await subtle.importKey('raw', key as NodeJS.BufferSource, 'AES-CTR', false, ['encrypt'])
+  const algorithm = { name: 'AES-CTR', counter: counter as NodeJS.BufferSource, length: 128 }
+  return new Uint8Array(await subtle.encrypt(algorithm, imported, bytes as NodeJS.BufferSource))
 }
 
 function partEncrypter(dataKey: Uint8Array, mode: Sent<FileEncryptionInfo>): EncryptPart {
   return async compressed => {
     const fileIv = randomBytes(ivBytes)
     const bytes = await applyCtr(dataKey, fileIv, compressed)
-    const checksum = new Uint8Array(await subtle.digest('SHA-256', bytes))
+    const checksum = new Uint8Array(await subtle.digest('SHA-256', bytes as NodeJS.BufferSource))
     return { bytes, info: { ...mode, encryptionMethod: methodOf(dataKey), fileIv, checksum } }
   }
 }

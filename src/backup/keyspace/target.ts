@@ -45,7 +45,7 @@ export async function checkNoFeed(link: ClusterLink, id: number): Promise<void> 
 
 async function hasLock(link: ClusterLink, id: number): Promise<boolean> {
   const { start, end } = keyspaceRanges(id)[1]
-  for (let from = start; from.length > 0 && compareBytes(from, end) < 0; ) {
+  for (let from = start; from.length > 0 && compareBytes(from, end) < 0;) {
     const scan = { start: from, end, maxTs: tsMax, locksMax: 1 }
     const { value, route } = await link.call('KvScanLock', 'read', from, context => ({ context, ...scan }))
     if (value.locks.length > 0) return true

@@ -68,7 +68,7 @@ async function listGroups(head: MetaFile, { list, baseTs, toTs }: ChainQuery): P
   }
   let last = groupOf(head.sequence)
   // An empty group counts as too early: it was pruned, or its files are ungrouped.
-  for (let low = head.checkpointTs < toTs ? last : 0; low < last; ) {
+  for (let low = head.checkpointTs < toTs ? last : 0; low < last;) {
     const middle = Math.floor((low + last) / 2)
     const [sample] = await filesOf(middle, 1)
     if (sample !== undefined && sample.checkpointTs >= toTs) last = middle

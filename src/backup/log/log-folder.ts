@@ -127,7 +127,7 @@ export class LogFolder {
   /** Each store's part of (`baseTs`, `toTs`]. Its listings follow that interval. It holds the names of `storesAtOnce` stores. */
   async *chains(checkpoint: LogCheckpoint, baseTs: Ts, toTs: Ts): AsyncGenerator<Chain, void> {
     const query = { list: (group?: string) => this.#metaNames(group), baseTs, toTs }
-    for (const heads = headsOf(checkpoint); heads.length > 0; )
+    for (const heads = headsOf(checkpoint); heads.length > 0;)
       yield* await listChains(heads.splice(0, storesAtOnce), query)
   }
 
@@ -284,7 +284,7 @@ export async function inLanes<Item>(
   const failures: unknown[] = []
   const lane = async (): Promise<void> => {
     try {
-      for (let next; failures.length === 0 && (next = items.next()).done !== true; ) await task(next.value)
+      for (let next; failures.length === 0 && (next = items.next()).done !== true;) await task(next.value)
     } catch (error) {
       failures.push(error)
     }

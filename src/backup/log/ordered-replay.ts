@@ -77,6 +77,6 @@ export async function replayInOrder(
     })
   }
   // The passes are added in the order of their `doneTs`, and the last runs first. So the first has the lowest.
-  for (let pass; (pass = waiting.pop()) !== undefined; ) await run(pass)
+  for (let pass; (pass = waiting.pop()) !== undefined;) await run(pass)
   return count
 }

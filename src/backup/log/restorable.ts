@@ -143,7 +143,7 @@ async function filesByLink(folder: LogFolder, storeId: number, group: number): P
 async function isWhole(head: MetaFile, baseTs: Ts, data: DataFiles, groupsAtOnce: number): Promise<boolean> {
   if (reachOf(head) <= baseTs) return true
   const [{ folder }, { storeId }] = [data, head]
-  for (let { sequence, hash } = head; sequence > 0; ) {
+  for (let { sequence, hash } = head; sequence > 0;) {
     const last = groupOf(sequence)
     const count = Math.min(groupsAtOnce, last + 1, 1 + Math.floor((groupOf(head.sequence) - last) / 8))
     const groups = await Promise.all(
@@ -179,7 +179,7 @@ async function firstHole(
       .filter(ts => ts > fromTs && ts < toTs)
       .sort((left, right) => Number(left - right))
     ;[lastTs, needed] = [fromTs, []]
-    for (let [low, high] = [0, points.length]; low < high; ) {
+    for (let [low, high] = [0, points.length]; low < high;) {
       const middle = Math.floor((low + high) / 2)
       const replay = chainToReplay(head, listed, fromTs, points[middle]!)
       if (replay.missing.length > 0) high = middle

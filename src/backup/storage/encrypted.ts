@@ -45,14 +45,21 @@ export class FileSealer {
   readonly #prefix: Buffer
 
   constructor(key: Uint8Array) {
-    this.#key = subtle.importKey('raw', derive(key, 'files', keyBytes), 'AES-GCM', false, ['encrypt', 'decrypt'])
+    this.#key = subtle.importKey('raw', derive(key, 'files', keyBytes) as NodeJS.BufferSource, 'AES-GCM', false, [
+      'encrypt',
+      'decrypt',
+    ])
     this.#prefix = Buffer.concat([magic, derive(key, 'key id', keyIdBytes)])
   }
 
   async seal(path: string, bytes: Uint8Array): Promise<Buffer> {
     const iv = randomBytes(ivBytes)
     const algorithm = { name: 'AES-GCM', iv, additionalData: Buffer.from(path) }
-    return Buffer.concat([this.#prefix, iv, new Uint8Array(await subtle.encrypt(algorithm, await this.#key, bytes))])
+    return Buffer.concat([
+      this.#prefix,
+      iv,
+      new Uint8Array(await subtle.encrypt(algorithm, await this.#key, bytes as NodeJS.BufferSource)),
+    ])
   }
 
   /** Whether the file's header names this key. */
@@ -65,7 +72,9 @@ export class FileSealer {
     if (!this.isKeyOf(stored)) return undefined
     const algorithm = { name: 'AES-GCM', iv: stored.subarray(ivAt, headerBytes), additionalData: Buffer.from(path) }
     try {
-      return Buffer.from(await subtle.decrypt(algorithm, await this.#key, stored.subarray(headerBytes)))
+      return Buffer.from(
+        await subtle.decrypt(algorithm, await this.#key, stored.subarray(headerBytes) as NodeJS.BufferSource),
+      )
     } catch (error) {
       ignore(error, 'the tag does not match')
       return undefined

@@ -304,7 +304,7 @@ export class S3Storage implements BackupStorage {
       SSEKMSKeyId: sseKmsKeyId,
       ACL: acl,
     })
-    const [md5, sha256] = await Promise.all([md5Of(body), subtle.digest('SHA-256', body)])
+    const [md5, sha256] = await Promise.all([md5Of(body), subtle.digest('SHA-256', body as NodeJS.BufferSource)])
     const command = new PutObjectCommand({
       ...(Object.fromEntries(given.filter(([, value]) => value)) as Partial<PutObjectCommandInput>),
       ...this.#object(path),
@@ -524,7 +524,7 @@ export class S3Storage implements BackupStorage {
   ): AsyncGenerator<ListObjectsV2CommandOutput, void> {
     const { bucket, prefix } = this.#options
     const tokens = new Set<string>()
-    for (let token: string | undefined; ; ) {
+    for (let token: string | undefined; ;) {
       const command = new ListObjectsV2Command({
         Bucket: bucket,
         Prefix: prefix + path,

@@ -49,7 +49,7 @@ async function untilSafe(
   first: readonly Obstacle[],
 ): Promise<readonly Obstacle[]> {
   let obstacles = first
-  for (let notedAtMs = -Infinity; obstacles.length > 0 && timeLeftMs() > pollMs; ) {
+  for (let notedAtMs = -Infinity; obstacles.length > 0 && timeLeftMs() > pollMs;) {
     if (performance.now() - notedAtMs >= noteAgainMs) {
       printNote(`waiting: ${obstacles.map(({ text }) => text).join('; ')}`)
       notedAtMs = performance.now()

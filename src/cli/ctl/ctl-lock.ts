@@ -172,7 +172,7 @@ async function locksOf(connection: Connection, { limit }: RecordOptions, range: 
   const { end } = range
   const maxTs = await connection.pd.tso(1)
   const locks: LockInfo[] = []
-  for (let start = range.start; locks.length < limit && compareBytes(start, end) < 0; ) {
+  for (let start = range.start; locks.length < limit && compareBytes(start, end) < 0;) {
     const from = start
     // Remember the route of the last attempt, because the region's boundaries can change between retries.
     let route: RegionRoute | undefined

@@ -123,7 +123,7 @@ async function withMember(pd: PdClient, name: string, run: (memberId: number) =>
 async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
   const polled = new Map<string, readonly Member[] | undefined>()
   const failures = new Map<string, CallFailure>()
-  for (let left = addresses.map(addressOf); left.length > 0; ) {
+  for (let left = addresses.map(addressOf); left.length > 0;) {
     const responses = await Promise.all(
       left.map(async address => {
         const response = await connection.channel(address).call('GetMembers', {}, attemptOf(requestMsMax))

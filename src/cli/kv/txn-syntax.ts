@@ -29,7 +29,7 @@ function closingQuote(text: string, opening: number): number {
 function parse(text: string, end: RegExp): Statement[] {
   const statements: Word[][] = [[]]
   const isEnd = (at: number): boolean => endsAt(end, text, at)
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const [words, start] = [statements.at(-1)!, at]
     if (isEnd(at)) {
       statements.push([])

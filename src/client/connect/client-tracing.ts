@@ -5,18 +5,10 @@ import type { TraceChannel, Tracing } from '../tracing.js'
 const nothing = (): void => undefined
 
 function traceChannel<Message extends object>(name: string): TraceChannel<Message> {
-  const channel = tracingChannel<unknown, Message>(name)
-  const { start, end, asyncStart, asyncEnd, error } = channel
+  const channel = tracingChannel<Message>(name)
   return {
-    // The tracing channel has a getter of its own only since Node 20.13.
     get hasSubscribers() {
-      return (
-        start.hasSubscribers ||
-        end.hasSubscribers ||
-        asyncStart.hasSubscribers ||
-        asyncEnd.hasSubscribers ||
-        error.hasSubscribers
-      )
+      return channel.hasSubscribers
     },
     trace: <T>(message: Message, run: (end: (error?: unknown) => void) => T): T =>
       channel.traceCallback(run, 0, message, undefined, nothing) as T,

@@ -203,7 +203,7 @@ export class Contender {
   async #keep(): Promise<void> {
     const queue = this.#queue
     const { calls } = queue.services
-    for (let backoff = calls.backoff(); !this.signal.aborted; ) {
+    for (let backoff = calls.backoff(); !this.signal.aborted;) {
       if (queue.nowMs < this.#renewAtMs && calls.historyMark === this.#renewedMark) {
         backoff = calls.backoff()
         await queue.sleep(Math.min(historyCheckMs, Math.ceil(this.#renewAtMs - queue.nowMs)), this.#stop.signal)
@@ -249,7 +249,7 @@ export class Contender {
   proclaim(value: string): Promise<void> {
     const queue = this.#queue
     const proclaim = async (): Promise<void> => {
-      for (const backoff = queue.services.calls.backoff(); ; ) {
+      for (const backoff = queue.services.calls.backoff(); ;) {
         this.signal.throwIfAborted()
         try {
           await this.#renew(this.#leaseEndsAtMs - queue.nowMs, value)
@@ -306,7 +306,7 @@ export class Contender {
     const queue = this.#queue
     const { calls, timeoutMs } = queue.services
     const deadline = calls.deadline(timeoutMs)
-    for (const backoff = calls.backoff(); ; ) {
+    for (const backoff = calls.backoff(); ;) {
       try {
         return await queue.attempt(deadline.atMs - queue.nowMs, undefined, async txn => {
           if ((await queue.readHolder(txn))?.ticket === this.#ticket) txn.delete(holderKey(this.name))

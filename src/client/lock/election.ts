@@ -156,7 +156,7 @@ export class Election {
     try {
       const { calls, timeoutMs } = queue.services
       const read = (): Promise<unknown> => queue.attempt(timeoutMs, signal, txn => queue.read(txn)).catch(skipTransient)
-      for (const backoff = calls.backoff(); (await read()) === undefined; )
+      for (const backoff = calls.backoff(); (await read()) === undefined;)
         await queue.sleep(backoff.nextMs('pd'), signal)
       signal.throwIfAborted()
       signal.addEventListener('abort', queue.follow(), { once: true })

@@ -218,7 +218,7 @@ export class LockQueue {
 
   async #watch(signal: AbortSignal): Promise<void> {
     const { calls, timeoutMs } = this.services
-    for (let backoff = calls.backoff(); !signal.aborted; ) {
+    for (let backoff = calls.backoff(); !signal.aborted;) {
       try {
         const watch = new Watch(this.#feeds, { ...lockKeys.range(this.name), from: this.view.ts, signal })
         for await (const event of watch.transactions()) {
@@ -248,7 +248,7 @@ export class LockQueue {
 
   async #evict(signal: AbortSignal): Promise<void> {
     const { calls, timeoutMs } = this.services
-    for (let backoff = calls.backoff(); !signal.aborted; ) {
+    for (let backoff = calls.backoff(); !signal.aborted;) {
       const [atMs, nowMs] = [this.view.dueAtMs, this.nowMs]
       if (nowMs < atMs) {
         backoff = calls.backoff()

@@ -168,7 +168,7 @@ export class Router {
   async locate(place: Place, settings: CallSettings): Promise<Route> {
     const deadlineMs = this.nowMs + settings.timeoutMs
     const backoff = new Backoff(this.#parts.env.random, this.retries)
-    for (let pdError: unknown; ; ) {
+    for (let pdError: unknown; ;) {
       if (this.#isClosed?.() === true) throw new ClosedError()
       const route =
         this.find(place) ??

@@ -100,7 +100,7 @@ export class Batches {
   async deleteAll(prefixes: readonly string[]): Promise<void> {
     let done = 0
     for (const prefix of prefixes) {
-      for (let from: string | undefined = prefix; from !== undefined; ) {
+      for (let from: string | undefined = prefix; from !== undefined;) {
         const start: string = from
         const { rows, next } = await this.transact(async txn => {
           const batch = await this.read(txn, prefix, start)

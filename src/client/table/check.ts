@@ -70,7 +70,7 @@ export class TableChecker {
   /** @param order  the index to which the keys belong. The walk ends if that is dropped */
   async #walk(prefix: string, order: KeyOrder | undefined, visit: Visit): Promise<void> {
     const { batches } = this
-    for (let from: string | undefined = prefix; from !== undefined; ) {
+    for (let from: string | undefined = prefix; from !== undefined;) {
       const snapshot = batches.client.snapshot()
       const { entries } = await this.versions.forReads(Snapshot.accessOf(snapshot), batches.each)
       const ready = entries.filter(({ index }) => index!.isReady)

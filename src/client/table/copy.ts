@@ -145,7 +145,7 @@ export class TableCopy {
     const { batches } = this
     const [source, target] = [this.from.opened, this.to.opened]
     const suffixOf = (key: string): string => key.slice(source.rows.prefix.length)
-    for (let [from, done] = ['', 0]; ; ) {
+    for (let [from, done] = ['', 0]; ;) {
       const snapshot = batches.client.snapshot()
       // Another process has finished, and may have begun to use the target.
       if ((await this.#progress(snapshot))?.isChecked === true) return

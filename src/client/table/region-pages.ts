@@ -33,7 +33,7 @@ export async function* regionParts(
   descending: boolean,
 ): AsyncGenerator<KeyRange[], void> {
   const { calls } = run.reads
-  for (const queue = new RangeQueue(ranges, descending); !queue.isEmpty; ) {
+  for (const queue = new RangeQueue(ranges, descending); !queue.isEmpty;) {
     const part = queue.within((await calls.router.locate(queue.place, run.reads.reading(run.deadline()))).region)
     queue.drop(part)
     yield part
@@ -51,7 +51,7 @@ export async function* pagesOf(
   growsTo = 0,
 ): AsyncGenerator<readonly ResultChunk[], void> {
   let plan = given
-  for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty; ) {
+  for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty;) {
     let part: KeyRange[] = []
     const { result, resume } = await request(run, plan, queue.place, region => (part = queue.within(region)), noRows)
     const { chunks, tooLargeAt, splitKeys } = result
@@ -114,7 +114,7 @@ async function request(
 ): Promise<{ readonly result: QueryResult; readonly resume: Uint8Array | undefined }> {
   const { reads, keyspace, skipsCache } = run
   const [deadline, encoded] = [run.deadline(), encodePlan(plan)]
-  for (const backoff = reads.calls.backoff(); ; ) {
+  for (const backoff = reads.calls.backoff(); ;) {
     const settings = reads.reading(deadline)
     // Give an attempt more time: a busy store runs scans at a low priority, and another attempt would start from the beginning.
     const attemptMs = Math.max(settings.attemptMs ?? 0, Math.ceil(deadline.timeoutMs / 2))

@@ -302,7 +302,7 @@ export class TxnCalls {
   async #retryAtPd<T>(first: unknown, what: string, request: () => Promise<T>, deadline: Deadline): Promise<T> {
     this.#throwIfDenied(first)
     if (!(first instanceof PdUnavailableError)) throw first
-    for (const backoff = this.backoff(); ; ) {
+    for (const backoff = this.backoff(); ;) {
       try {
         await this.pause(backoff.nextMs('pd'), deadline, pdIsSilent)
         return await this.within(request(), deadline, pdIsSilent)

@@ -205,7 +205,7 @@ export class Committer {
     const { mutations } = this.#plan
     const backoff = this.#calls.backoff()
     const granted: Uint8Array[] = []
-    for (let wanted: readonly Mutation[] = mutations; wanted.length > 0; ) {
+    for (let wanted: readonly Mutation[] = mutations; wanted.length > 0;) {
       if (this.#parts.isClosed()) throw new ClosedError()
       const round = wanted
       const left: Mutation[] = []

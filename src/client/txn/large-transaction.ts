@@ -339,7 +339,7 @@ export class LargeTransaction {
     const backoff = calls.backoff()
     const hotKeys = new HotKeys()
     let hot: Uint8Array | undefined
-    for (let wanted = mutations; wanted.length > 0; ) {
+    for (let wanted = mutations; wanted.length > 0;) {
       this.#checkFlushing()
       // A hot key is flushed alone, and waits in the store's queue.
       const isSent = ({ key }: Mutation): boolean => hot === undefined || equalBytes(key, hot)
@@ -561,7 +561,7 @@ export class LargeTransaction {
   async #resolve(startTs: Ts, commitTs: Ts): Promise<void> {
     const { calls } = this.#services
     const last = engineKeyOf(this.#last)
-    for (let key = engineKeyOf(this.#first); key.length > 0 && compareBytes(key, last) <= 0; ) {
+    for (let key = engineKeyOf(this.#first); key.length > 0 && compareBytes(key, last) <= 0;) {
       const outcome = await calls.router.call(
         'KvResolveLock',
         { key, isBefore: false },

@@ -22,7 +22,7 @@ export async function* lockPages(
   maxTs: Ts,
   deadline: Deadline,
 ): AsyncGenerator<readonly LockInfo[], void> {
-  for (const backoff = calls.backoff(); ; ) {
+  for (const backoff = calls.backoff(); ;) {
     const { start, end } = piece
     const outcome = await calls.router.call(
       'KvScanLock',

@@ -180,7 +180,7 @@ export class LockResolver {
       minCommitTs: tsZero,
       secondaries: [],
     }
-    for (const backoff = this.#calls.backoff(); ; ) {
+    for (const backoff = this.#calls.backoff(); ;) {
       const verdict = await this.#checkStatus(lock, tsZero, deadline)
       if (verdict.kind === 'ended') return verdict.commitTs
       await this.#wait(lock, deadline, backoff)
@@ -203,7 +203,7 @@ export class LockResolver {
     if (known !== undefined)
       return resolvingPessimisticLock ? { kind: 'stray', isAll: true } : { kind: 'ended', commitTs: known }
     const currentTs = lock.lockTtl === 0n ? tsMax : await this.#calls.timestamp(deadline)
-    for (let [rollbackIfNotExist, forceSyncCommit] = [false, false]; ; ) {
+    for (let [rollbackIfNotExist, forceSyncCommit] = [false, false]; ;) {
       const { errors, ...status } = await this.#calls.ask(
         'KvCheckTxnStatus',
         primary,

@@ -127,7 +127,7 @@ export class PendingWork {
     this.#drains++
     this.#endedBeforeDrain = this.#ended
     try {
-      for (let seen = this.#endedAfterDrain; this.#running > 0 || this.#ended > seen; ) {
+      for (let seen = this.#endedAfterDrain; this.#running > 0 || this.#ended > seen;) {
         if (this.#running > 0) {
           const idle = new Promise<void>(resolve => this.#onIdle.push(resolve))
           await this.#calls.within(idle, deadline, 'a call of this transaction that was not awaited is still running')

@@ -162,7 +162,7 @@ export class PessimisticLocks {
     let slice = firstWaitMs
     let conflicts = 0
     let hotKeys: HotKeys | undefined
-    for (let wanted = keyLocks; wanted.length > 0; ) {
+    for (let wanted = keyLocks; wanted.length > 0;) {
       this.#checkEnd()
       const { timeoutMs } = this.#calls.settings('read', wait.deadline, 'waiting for locks of other transactions')
       const waitMs = Math.max(0, Math.min(slice, startedAtMs + wait.waitMs - this.#calls.nowMs, timeoutMs - 10))
@@ -219,7 +219,7 @@ export class PessimisticLocks {
     how: How,
     taken: TakenLock[],
   ): Promise<Round> {
-    for (let at = 0; at < keyLocks.length; ) {
+    for (let at = 0; at < keyLocks.length;) {
       this.#checkEnd()
       const rounds = await allEnded(
         keyLocks.slice(at, (at += requestsAtOnceMax)).map(lock => this.#request([lock], primary, how, taken)),

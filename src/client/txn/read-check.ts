@@ -94,7 +94,7 @@ class ReadCheck {
   }
 
   async #checkKeys(all: readonly Uint8Array[]): Promise<void> {
-    for (let keys = all; keys.length > 0 && !this.#hasFailed; ) {
+    for (let keys = all; keys.length > 0 && !this.#hasFailed;) {
       const round = keys
       const [blocked, errors]: [Uint8Array[], KeyError[]] = [[], []]
       const keysOf = (part: readonly number[]): Uint8Array[] => part.map(at => round[at]!)
@@ -138,7 +138,7 @@ class ReadCheck {
   /** Checks ranges of engine keys page by page, however their regions split and merge meanwhile. */
   async #checkPart(ranges: readonly KeyRange[]): Promise<void> {
     const { calls } = this.parts
-    for (const queue = new RangeQueue(ranges, false); !queue.isEmpty && !this.#hasFailed; ) {
+    for (const queue = new RangeQueue(ranges, false); !queue.isEmpty && !this.#hasFailed;) {
       let part: KeyRange[] = []
       const outcome = await calls.router.call(
         'KvCheckReads',
@@ -172,7 +172,7 @@ class ReadCheck {
     const { calls, resolver } = this.parts
     // A conflict is retried, and a timeout is not.
     const untilMs = Math.min(calls.nowMs + waitMsMax, calls.beforeCommit(this.deadline).atMs)
-    for (let backoff: Backoff | undefined; ; ) {
+    for (let backoff: Backoff | undefined; ;) {
       const status = await resolver.status(lock, this.commitTs, this.deadline)
       if ('commitTs' in status) {
         const { commitTs } = status

@@ -78,7 +78,7 @@ export class ReadSet {
     const spans = this.#spans
     for (let at = this.#sortedCount; at < spans.length; at++)
       if (spans[at]!.start <= name && name < spans[at]!.end) return true
-    for (let [low, high] = [0, this.#sortedCount]; low < high; ) {
+    for (let [low, high] = [0, this.#sortedCount]; low < high;) {
       const middle = (low + high) >>> 1
       if (spans[middle]!.end <= name) low = middle + 1
       else if (spans[middle]!.start > name) high = middle

@@ -185,7 +185,7 @@ export class SnapshotReads implements Passes {
   }
 
   async #page(range: PageRange, deadline: Deadline): Promise<Page> {
-    for (const backoff = this.calls.backoff(); ; ) {
+    for (const backoff = this.calls.backoff(); ;) {
       const outcome = await this.calls.router.call(
         'KvScan',
         placeOf(range),

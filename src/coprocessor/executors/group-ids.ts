@@ -20,7 +20,7 @@ class Dictionary {
 
   idOfPair(first: number, second: number): number {
     const slots = this.#slots
-    for (let at = 3 * (Math.imul(first ^ Math.imul(second, 0x85ebca6b), 0x9e3779b1) >>> this.#shift); ; ) {
+    for (let at = 3 * (Math.imul(first ^ Math.imul(second, 0x85ebca6b), 0x9e3779b1) >>> this.#shift); ;) {
       const id = slots[at + 2]!
       if (id === 0) return this.#addPair(at, first, second)
       if (slots[at] === first && slots[at + 1] === second) return id - 1

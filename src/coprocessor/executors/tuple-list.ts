@@ -36,7 +36,7 @@ export interface TupleList {
 /** The operands of nested calls of one binary operator, from left to right. */
 function operandsOf(root: Expression, signature: string): Expression[] {
   const operands: Expression[] = []
-  for (const open = [root]; open.length > 0; ) {
+  for (const open = [root]; open.length > 0;) {
     const next = open.pop()!
     if (next.node === 'call' && next.signature === signature && next.args.length === 2)
       open.push(next.args[1]!, next.args[0]!)

@@ -92,7 +92,7 @@ export class TaskLoop implements WorkerState {
 
   #receive(): void {
     const messages: ToWorker[] = []
-    for (let one; (one = receiveMessageOnPort(this.#port)) !== undefined; ) messages.push(one.message as ToWorker)
+    for (let one; (one = receiveMessageOnPort(this.#port)) !== undefined;) messages.push(one.message as ToWorker)
     for (const message of messages) {
       if ('spec' in message) {
         this.#enginePath = message.spec.snapshot?.path ?? this.#enginePath

@@ -34,7 +34,7 @@ export function splitKeysOf(
   const keys: Uint8Array[] = []
   let low = numberOf(first)
   for (let part = 1; part < parts; part++) {
-    for (let high = numberOf(last); high - low > 1n; ) {
+    for (let high = numberOf(last); high - low > 1n;) {
       const middle = (low + high) / 2n
       const key = keyOf(middle)
       const excess = (bytesOf({ start: range.start, end: key }) * parts) / total - part

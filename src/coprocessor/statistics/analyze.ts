@@ -15,7 +15,7 @@ export function analyzeCollector(data: Uint8Array, resources: Resources): Collec
   let type = 0
   let index: IndexRequest | undefined
   let columns: ColumnsRequest | undefined
-  for (const message = MessageReader.of(data); message.next(); ) {
+  for (const message = MessageReader.of(data); message.next();) {
     if (message.field === 1) type = message.int32()
     else if (message.field === 5) index = decodeIndexRequest(message.message())
     else if (message.field === 6) columns = decodeColumnsRequest(message.message())

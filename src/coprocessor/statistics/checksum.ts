@@ -18,7 +18,7 @@ function decodeRule(rule: MessageReader): [oldPrefix: Bytes, newPrefix: Bytes] {
 /** The XOR of the CRC-64 of each pair, for a `tipb.ChecksumRequest`. Its rule replaces a key prefix, as BR does when it restores. */
 export function checksumCollector(data: Uint8Array): Collector {
   let [oldPrefix, newPrefix] = ['', '']
-  for (const request = MessageReader.of(data); request.next(); ) {
+  for (const request = MessageReader.of(data); request.next();) {
     if (request.field === 4) [oldPrefix, newPrefix] = decodeRule(request.message())
     else if (request.field === 2) enumOf(request, 'ChecksumScanOn', 1)
     else if (request.field !== 3) skipField(request, 'ChecksumRequest')

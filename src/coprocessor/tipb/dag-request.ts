@@ -143,6 +143,6 @@ function indexSideOf(
   if (executors[0]?.type !== ExecType.indexScan || executors[at - 1]?.type !== ExecType.tableScan) {
     throw new PlanError('an IndexLookUp needs an index scan under its first child, and a table scan as its second')
   }
-  for (const { body } = executors[at]!; body.next(); ) skipField(body, 'IndexLookUp')
+  for (const { body } = executors[at]!; body.next();) skipField(body, 'IndexLookUp')
   return executors.slice(0, at - 1)
 }

@@ -34,7 +34,7 @@ export interface OpenedExecutor {
 /** @throws PlanError */
 export function openExecutor(message: MessageReader): OpenedExecutor {
   let type = 0
-  for (const scout = message.fork(); scout.next(); ) if (scout.field === 1) type = scout.int32()
+  for (const scout = message.fork(); scout.next();) if (scout.field === 1) type = scout.int32()
   const field = bodyFields[type]
   if (field === undefined) throw new PlanError(`the executor of type ${type} is not supported`)
   let body: MessageReader | undefined

@@ -102,7 +102,7 @@ export class MessageReader {
       list.push(this.int64())
       return
     }
-    for (let at = this.#start; at < this.#end; ) {
+    for (let at = this.#start; at < this.#end;) {
       const end = this.#varintEnd(at, this.#end)
       this.reader.countField()
       list.push(numberOf(this.#at(at).int64(), false))

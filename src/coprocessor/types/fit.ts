@@ -64,7 +64,7 @@ function measure(text: Bytes, type: FieldType): { end: number; length: number } 
   const inBytes = isBlob(type)
   let end = 0
   let characters = 0
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     multibyte.lastIndex = at
     at = text.charCodeAt(at) >= 0x80 && multibyte.test(text) ? multibyte.lastIndex : at + 1
     characters++

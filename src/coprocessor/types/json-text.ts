@@ -80,7 +80,7 @@ const validDepthMax = 10_000
 export function isValidJson(text: Bytes, checkpoint?: () => void): boolean {
   const tokens = new Tokens(text, checkpoint)
   const closers: string[] = []
-  for (let token = tokens.next(); ; ) {
+  for (let token = tokens.next(); ;) {
     if (closers.at(-1) === '}') {
       if (token[0] !== '"' || tokens.next() !== ':') return false
       token = tokens.next()

@@ -137,7 +137,7 @@ export class Json {
   }
 
   member(key: Bytes): Json | undefined {
-    for (let low = 0, high = this.count; low < high; ) {
+    for (let low = 0, high = this.count; low < high;) {
       const middle = (low + high) >>> 1
       const found = this.key(middle)
       if (found === key) return this.child(middle)

@@ -59,9 +59,9 @@ export function mapCharacters(
   checkpoint?: () => void,
 ): Bytes {
   let result = ''
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     let piece = ''
-    for (const end = Math.min(text.length, at + pieceBytes); at < end; ) {
+    for (const end = Math.min(text.length, at + pieceBytes); at < end;) {
       const width = widthAt(text, at)
       piece += map(codePointAt(text, at, width), at, width)
       at += width

@@ -86,7 +86,7 @@ export function zoneFileOffsets(bytes: Buffer): Offsets | undefined {
   const later = ruleOffsets(bytes.toString('latin1', end).trim())
   return instant => {
     let low = 0
-    for (let high = changesAt.length; low < high; ) {
+    for (let high = changesAt.length; low < high;) {
       const middle = (low + high) >>> 1
       if (changesAt[middle]! <= instant) low = middle + 1
       else high = middle

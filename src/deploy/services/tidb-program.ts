@@ -113,7 +113,7 @@ export async function chooseProgram(
     )
   if (named === undefined && !isTidbBuildable())
     found.problems.push(
-      'building tidb-server needs Go 1.24 or later (https://go.dev/dl): install it, or set tidb.program',
+      'building tidb-server needs Go 1.27 or later (https://go.dev/dl): install it, or set tidb.program',
     )
   return { program, hosts }
 }

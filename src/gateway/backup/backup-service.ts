@@ -160,7 +160,7 @@ class BackupCall {
   async run(): Promise<void> {
     const pieces = this.#pieces()
     const work = async (): Promise<void> => {
-      for (let next; !this.#isOver && (next = pieces.next()).done !== true; ) await this.#backUp(next.value)
+      for (let next; !this.#isOver && (next = pieces.next()).done !== true;) await this.#backUp(next.value)
     }
     const outcomes = await Promise.allSettled(
       Array.from({ length: workersPerCall }, () =>
@@ -218,7 +218,7 @@ class BackupCall {
       resolvedLocks: (requested?.resolvedLocks ?? []) as readonly Ts[],
       signal: this.stream.call.signal,
     }
-    for (let from: Uint8Array | undefined = start; from !== undefined && !this.#isOver; ) {
+    for (let from: Uint8Array | undefined = start; from !== undefined && !this.#isOver;) {
       const range: KeyRange = { start: from, end }
       const outcome = await this.exports.exportFiles({ ...common, range }, set => this.#save(piece, range, set))
       if (!outcome.ok) return await this.#retryOrThrow(outcome.error)
@@ -298,7 +298,7 @@ class BackupCall {
     const { env } = this.options
     const nowMs = env.clock.monotonicMs()
     this.#bucket.take(bytes, nowMs)
-    for (const untilMs = nowMs + this.#bucket.waitMs(nowMs); !this.#isOver && env.clock.monotonicMs() < untilMs; ) {
+    for (const untilMs = nowMs + this.#bucket.waitMs(nowMs); !this.#isOver && env.clock.monotonicMs() < untilMs;) {
       await new Promise<void>(resolve => {
         env.setTimer(Math.min(1_000, untilMs - env.clock.monotonicMs()), resolve)
       })

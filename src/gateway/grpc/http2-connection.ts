@@ -47,12 +47,12 @@ function onEvents(start: number, end: number, buffer: Buffer | undefined): void 
     [bytes, words] = [buffer, new Int32Array(buffer.buffer, buffer.byteOffset, buffer.length >> 2)]
   isDelivering = true
   try {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const head = at >> 2
       const from = at + eventHeadBytes
       let to = from + words[head + 3]!
       // client-go sends a frame for every few commands. Joining them in place is cheaper than delivering each.
-      for (at = padded(to); at < end && continuesData(head, at >> 2); ) {
+      for (at = padded(to); at < end && continuesData(head, at >> 2);) {
         const length = words[(at >> 2) + 3]!
         if (to - from + length > frameBytesMax) break
         at += eventHeadBytes

@@ -60,7 +60,7 @@ export class MessageReader {
   push(data: Buffer): void {
     const chunk = this.#prefix.length === 0 ? data : Buffer.concat([this.#prefix, data])
     this.#prefix = noBytes
-    for (let at = 0; at < chunk.length && !this.#call.isEnded; ) {
+    for (let at = 0; at < chunk.length && !this.#call.isEnded;) {
       if (this.#inflation !== undefined) {
         this.#inflation.rest = Buffer.from(chunk.subarray(at))
         return

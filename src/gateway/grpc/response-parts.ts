@@ -41,7 +41,7 @@ export async function encodeParts<Response>(
   bytesMax = responseBytesMax,
 ): Promise<Buffer[]> {
   const encoded: Buffer[] = []
-  for (let bytes = 0; !call.isEnded; ) {
+  for (let bytes = 0; !call.isEnded;) {
     const { done, value } = await parts.next()
     if (done === true) return value === undefined ? encoded : [encode(value)]
     encoded.push(encode(value))

@@ -220,7 +220,7 @@ export class Downloads {
     const nowMs = clock.monotonicMs()
     this.#bucket.take(bytes, nowMs)
     // Wait in short steps, so that a new limit or a cancellation takes effect.
-    for (const untilMs = nowMs + this.#bucket.waitMs(nowMs); ; ) {
+    for (const untilMs = nowMs + this.#bucket.waitMs(nowMs); ;) {
       const refusal = upload.touch()
       if (refusal !== undefined) throw new ExternalStorageError('unavailable', refusal)
       if (clock.monotonicMs() >= untilMs || this.#bytesPerSecond !== rate || signal.aborted) return

@@ -45,7 +45,7 @@ export async function* duplicates(
   const codec = importCodecOf(calls.v1Keys, startKey)
   const context = calls.contextOf(request.context)
   const { start: first, end } = codec.engineRange(startKey, endKey)
-  for (let start: Uint8Array | undefined = first; start !== undefined && caller().call?.isEnded !== true; ) {
+  for (let start: Uint8Array | undefined = first; start !== undefined && caller().call?.isEnded !== true;) {
     const scan = {
       context,
       at: readAt(tsMax),

@@ -74,7 +74,7 @@ export async function inSizedBatches<Item>(
   bytesOf: (item: Item) => number,
   run: RunBatch<Item>,
 ): Promise<readonly KeyError[]> {
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     let [to, bytes] = [from, 0]
     for (; to < items.length && to - from < limits.batchKeysMax; to++) {
       bytes += bytesOf(items[to]!)

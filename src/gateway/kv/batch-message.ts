@@ -121,7 +121,7 @@ function split(message: Uint8Array): { readonly bounds: readonly number[]; reado
     } else if (tag === tags.id) ids.push(reader.wide())
     else if (tag !== tags.ids) reader.skipType(tag & 7)
     else
-      for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax; )
+      for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax;)
         ids.push(reader.wide())
   }
   return { bounds, ids }

@@ -250,7 +250,7 @@ export class CommandQueue implements BlockMemory {
     if (this.#isAdvancing || holding.length === 0) return
     this.#isAdvancing = true
     try {
-      for (let skipped = 0; skipped < holding.length && this.#mayQueue(); ) {
+      for (let skipped = 0; skipped < holding.length && this.#mayQueue();) {
         const lane = holding.shift()!
         const before = lane.held.length
         this.#advanceLane(lane)

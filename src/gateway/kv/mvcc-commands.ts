@@ -65,7 +65,7 @@ async function firstKeyOf(
   const first = laterOf(codec.space.start, region.startKey)
   const end = endWithin(codec.space.end, region)
   if (end.length > 0 && compareBytes(first, end) >= 0) return undefined
-  for (let start: Uint8Array | undefined = first; start !== undefined; ) {
+  for (let start: Uint8Array | undefined = first; start !== undefined;) {
     calls.checkTime(context, caller)
     const page: Responses['KvScanLock'] = await calls.send(
       'KvScanLock',
@@ -76,7 +76,7 @@ async function firstKeyOf(
     if (lock !== undefined) return lock.key
     start = page.resume
   }
-  for (let start = first; ; ) {
+  for (let start = first; ;) {
     calls.checkTime(context, caller)
     const page = await calls.send('KvInspect', { context, key: emptyBytes, versionsMax, span: { start, end } }, caller)
     const rows = page.writes.unpack()
@@ -122,7 +122,7 @@ async function recordsOf(
   const tsAt = encodeBytes(key).length
   const [writes, values]: [Row[], Row[]] = [[], []]
   let lock: Uint8Array | undefined
-  for (let [latestTs, bytes] = [tsMax, 0]; ; ) {
+  for (let [latestTs, bytes] = [tsMax, 0]; ;) {
     calls.checkTime(context, caller)
     const page = await calls.send('KvInspect', { context, key, versionsMax, latestTs }, caller)
     if (latestTs === tsMax) lock = page.lock

@@ -45,7 +45,7 @@ async function batchGet(
   const pairs: Pair[] = []
   const all = request.keys.filter(key => !isUnstorableEmptyKey(key))
   let bytes = 0
-  for (let from = 0; from < all.length; ) {
+  for (let from = 0; from < all.length;) {
     calls.checkTime(context, caller)
     const keys = all.slice(from, from + limits.batchKeysMax)
     const { values } = await calls.send(
@@ -88,7 +88,7 @@ async function* pagesOf(
     const isBehind = upper !== undefined && compareBytes(startKey, engineKeyOf(upper)) >= 0
     if (!isBehind && compareBytes(engineKeyOf(start), startKey) < 0) start = ceilWireKey(startKey)
   }
-  for (let left = limit; left > 0; ) {
+  for (let left = limit; left > 0;) {
     calls.checkTime(context, caller)
     const rowsMax = Math.min(left, limits.scanRowsMax)
     const { rows, more } = await calls.send('RawScan', { context, start, end, rowsMax, keysOnly, reverse }, caller)

@@ -113,7 +113,7 @@ async function bufferGet(
   const context = calls.contextOf(clientContext)
   const pairs: Pair[] = []
   let bytes = 0
-  for (let from = 0; from < keys.length; ) {
+  for (let from = 0; from < keys.length;) {
     calls.checkTime(context, caller)
     const some = keys.slice(from, from + limits.batchKeysMax)
     const { rows, keysRead } = await calls.send('KvBufferGet', { context, keys: some, startTs: version as Ts }, caller)
@@ -144,7 +144,7 @@ async function batchGet(
   const pairs: Pair[] = []
   const read = { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0, processMs: 0 }
   let bytes = 0
-  for (let from = 0; from < request.keys.length; ) {
+  for (let from = 0; from < request.keys.length;) {
     calls.checkTime(context, caller)
     const keys = request.keys.slice(from, from + limits.batchKeysMax)
     const { rows, commitTs, errors, keysRead, statistics } = await calls.send('KvGet', { context, at, keys }, caller)

@@ -102,7 +102,7 @@ async function watch(
   const unlisten = source.onRegistryChange(() => wake())
   stream.call.signal.addEventListener('abort', () => wake())
   try {
-    for (let sent: number | undefined; !stream.call.isEnded; ) {
+    for (let sent: number | undefined; !stream.call.isEnded;) {
       const { registry } = source
       if (sent === registry.revision) {
         await new Promise<void>(resolve => (wake = resolve))

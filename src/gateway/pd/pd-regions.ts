@@ -147,7 +147,7 @@ async function* pagesOf(
   { startKey, endKey }: Range,
   routes: ScannedRoutes,
 ): AsyncGenerator<readonly RegionRoute[], void> {
-  for (let start = startKey; routes.left > 0; ) {
+  for (let start = startKey; routes.left > 0;) {
     const page = await pd.scanRegions(start, endKey, Math.min(routes.left, regionsPerPage)).catch((error: unknown) => {
       throw callErrorOf(error)
     })

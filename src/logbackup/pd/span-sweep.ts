@@ -68,7 +68,7 @@ export class SpanSweep {
   #advance(reader: SpanReader): void {
     if (!reader.next()) return
     let first = 0
-    for (let behind = this.#readers.length; first < behind; ) {
+    for (let behind = this.#readers.length; first < behind;) {
       const middle = (first + behind) >>> 1
       if (this.#readers[middle]!.start.compare(reader.start) > 0) first = middle + 1
       else behind = middle

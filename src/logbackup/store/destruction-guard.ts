@@ -85,7 +85,7 @@ async function destroyWhenLogged(
   try {
     const requestTs = await pd.tso(1)
     const isRecent = checkpointTs !== tsZero && physicalOf(requestTs) - physicalOf(checkpointTs) <= checkpointAgeMsMax
-    for (let ts = isRecent ? checkpointTs : requestTs; ; ) {
+    for (let ts = isRecent ? checkpointTs : requestTs; ;) {
       const logged = await awaitCheckpoint(ports, ts, untilMs, late)
       if (!logged.ok) return logged
       const outcome = await new Promise<Result<DestructionOutcome, ServerError>>(resolve => {

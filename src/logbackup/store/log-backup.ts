@@ -300,7 +300,7 @@ export class LogBackup implements FlushedCheckpoints {
     const name = this.state?.task?.name
     if (name === undefined) return undefined
     const ts = await pd.tso(1)
-    for (const untilMs = env.clock.monotonicMs() + flushNowMsMax; env.clock.monotonicMs() < untilMs; ) {
+    for (const untilMs = env.clock.monotonicMs() + flushNowMsMax; env.clock.monotonicMs() < untilMs;) {
       const run = this.#writing
       if (run?.feeds === undefined) return { name, failure: 'the task is not running' }
       run.feeds.update()

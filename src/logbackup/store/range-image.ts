@@ -69,7 +69,7 @@ export async function* rangeImage(
   const end = versionBound(range.end)
   /** The key whose last change has been found. Its older versions are skipped. */
   let found: Uint8Array = emptyBytes
-  for (let from: Uint8Array | undefined = range.start; from !== undefined; ) {
+  for (let from: Uint8Array | undefined = range.start; from !== undefined;) {
     const scan = { cf: Cf.Write, start: from, end, rowsMax: pageRows, bytesMax: pageBytes, isOnce: true }
     const page: ScanPage = await read<ScanPage>(request, (view, done) => {
       readLater<ScanPage>(

@@ -47,7 +47,7 @@ export class RecentEvents {
   }
 
   trim(nowMs: number): void {
-    for (let oldest; (oldest = this.#revisions.get(this.#first)) !== undefined; ) {
+    for (let oldest; (oldest = this.#revisions.get(this.#first)) !== undefined;) {
       if (this.#bytes <= recentLimits.bytesMax && nowMs - oldest.atMs <= recentLimits.ageMsMax) return
       this.#bytes -= oldest.bytes
       this.#revisions.delete(this.#first++)

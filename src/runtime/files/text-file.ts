@@ -126,7 +126,7 @@ export function readLines(path: string): TextLine[] {
   let fd: number | undefined
   try {
     fd = openSync(path, 'r')
-    for (let total = 0, count; (count = readSync(fd, chunk)) > 0; ) {
+    for (let total = 0, count; (count = readSync(fd, chunk)) > 0;) {
       if ((total += count) > textBytesMax)
         throw new TextFileError(`${path} is larger than the limit of ${textBytesMax} bytes`)
       lines.push(decoder.push(chunk.subarray(0, count)))

@@ -70,7 +70,7 @@ export class ServiceManager {
       intervalMs: this.#reportMs,
     }
     this.#recoveryReporter = new Worker(new URL('./recovery-reporter.js', import.meta.url), { workerData })
-    this.#recoveryReporter.on('error', error => {
+    this.#recoveryReporter.on('error', (error: Error) => {
       this.#log(this.#node?.name ?? 'node', 'warn', 'node.recovery-not-reported', { reason: error.message })
     })
     this.#recoveryReporter.unref()

@@ -102,7 +102,7 @@ export class Rewrite {
   }
 
   async #rewriteLog(): Promise<boolean> {
-    for (let polls = 0; polls < logPollsMax; ) {
+    for (let polls = 0; polls < logPollsMax;) {
       const bytes = this.#logStep()
       if (bytes === undefined) return true
       polls = bytes > 0 ? 0 : polls + 1
@@ -114,7 +114,7 @@ export class Rewrite {
   async #copy({ name, bytes }: ListedFile): Promise<void> {
     const { ring, db, inTurn } = this.#ports
     this.#needSpace(name, db, bytes)
-    for (let isFinished = false; !isFinished; ) {
+    for (let isFinished = false; !isFinished;) {
       const stepBytes = Math.min(stepBytesMax, Math.ceil(this.bytesPerSecond / 4))
       const step = await inTurn(() => ring.rewrite(join(db, name), stepBytes))
       isFinished = step.isFinished

@@ -45,7 +45,7 @@ export function restartWithNodeFlags(
 /** With less memory, V8 chooses a small young generation by itself. */
 const pdMemoryBytesMin = 4 * 2 ** 30
 
-/** Node 24 would let PD's young generation grow to 192 MiB. PD has no setting for it, so running without the flag needs no warning. */
+/** Node would let PD's young generation grow much larger. PD has no setting for it, so running without the flag needs no warning. */
 export function restartPdWithNodeFlags(values: ConfigValues, isInPlayground: boolean): void {
   if (usableMemoryBytes() >= pdMemoryBytesMin)
     restartWithNodeFlags(values, defaultMemoryOptions.semiSpaceBytes, isInPlayground)

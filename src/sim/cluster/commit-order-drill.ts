@@ -64,7 +64,7 @@ class Drill {
   /** @returns the physical part of all further timestamps */
   async #stallPd(): Promise<number> {
     this.#world.pdHosts[0]!.disk.stuckUntil = this.#world.scheduler.now + drillMsMax
-    for (let beforeMs = 0; ; ) {
+    for (let beforeMs = 0; ;) {
       const physicalMs = physicalOf(await this.#now())
       if (physicalMs === beforeMs) return physicalMs
       beforeMs = physicalMs

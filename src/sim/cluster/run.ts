@@ -214,7 +214,7 @@ function toFailure(error: unknown, rule: string): OracleFailure {
 
 /** Waits for the bootstrap: PD elects a leader, the stores join, and the first region has three voters on different hosts. */
 export async function form(world: ClusterWorld, runUntil: RunUntil, isCut: () => boolean): Promise<void> {
-  for (let upMs = 0; ; ) {
+  for (let upMs = 0; ;) {
     await runUntil(world.scheduler.now + stepMs)
     // Time with a machine down does not count towards the deadline.
     if ([...world.pdHosts, ...world.storeHosts].every(({ node }) => node.endedAt === undefined)) upMs += stepMs
@@ -281,7 +281,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
 async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const places = (): string =>
     `${[...leaderships(world)].sort().join('; ')}; a slow store at ${world.slowStoreAtMs ?? 'no time'}`
-  for (const untilMs = world.scheduler.now + convergeMsMax; ; ) {
+  for (const untilMs = world.scheduler.now + convergeMsMax; ;) {
     const [before, wasRecovering] = [places(), isRecovering(world)]
     await comeToRest(world, runUntil)
     if (places() === before && !wasRecovering) return
@@ -305,7 +305,7 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
       .map(({ region }) => `${region.regionId}/${region.epoch.version}`)
       .sort()
       .join()
-  for (let deadlineMs = restDeadlineOf(world, convergeMsMax); ; ) {
+  for (let deadlineMs = restDeadlineOf(world, convergeMsMax); ;) {
     const [before, queued] = [borders(), queuedSizeChecks(world)]
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
     const left = queuedSizeChecks(world)

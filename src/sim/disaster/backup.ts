@@ -146,7 +146,7 @@ export class Backup {
   async catchUp(mayEnd: boolean): Promise<boolean> {
     const { world } = this
     const wantedTs = await world.now()
-    for (const untilMs = world.scheduler.now + catchUpMsMax; ; ) {
+    for (const untilMs = world.scheduler.now + catchUpMsMax; ;) {
       const problem = await world.command('ctl status', async ({ pd }) => {
         await pd.controlLogBackup({ wantedTs })
         return (await pd.getHealth()).problems.find(({ kind }) => kind.startsWith('log-backup'))?.text

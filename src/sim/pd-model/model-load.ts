@@ -102,7 +102,7 @@ export class ModelLoad {
     const usedOf = (store: ModelStore): number => sumOn(store, at => rates[at]!)
     const { stores } = this.#model
     const leftOf = (at: number): number => (this.clients[at]!.rateMax ?? Infinity) - rates[at]!
-    for (let open = rates.map((_, at) => at); open.length > 0; ) {
+    for (let open = rates.map((_, at) => at); open.length > 0;) {
       const growing = open
       const steps = stores.map(store => (1 - usedOf(store)) / sumOn(store, at => Number(growing.includes(at))))
       const step = Math.min(...growing.map(leftOf), ...steps.filter(Number.isFinite))

@@ -99,7 +99,7 @@ export class PdModel {
   }
 
   run(ms: number): void {
-    for (const untilMs = this.time.now + ms; this.time.step(untilMs); );
+    for (const untilMs = this.time.now + ms; this.time.step(untilMs););
   }
 
   /** @returns the time it took in ms, rounded up to whole seconds @throws OracleFailure */

@@ -110,7 +110,7 @@ export class RegionTable {
   leftNeighbours(region: Region, count: number): Region[] {
     const found: Region[] = []
     const place = this.#lowerBound(region.startKey)
-    for (let edge = region.startKey; found.length < count; ) {
+    for (let edge = region.startKey; found.length < count;) {
       const left = this.#before(place)
       if (left === undefined || compareBytes(left.endKey, edge) !== 0) break
       found.push(left)

@@ -89,7 +89,7 @@ export class Reclaimer {
   onApplied(peer: Peer, data: Uint8Array): void {
     let dead: Dead | undefined
     let hasDeletes = false
-    for (let at = entryHeaderBytes; at < data.length; ) {
+    for (let at = entryHeaderBytes; at < data.length;) {
       const op = data[at]
       const cf = data[at + 1] as Cf
       const keyAt = at + batchRecordHeaderBytes

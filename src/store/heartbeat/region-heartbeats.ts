@@ -197,7 +197,7 @@ export class RegionHeartbeats {
     const { diskBytes, fileListings = 0 } = engine.stats()
     const outdated: Peer[] = []
     this.#lap ??= peers.values()
-    for (let left = this.#limits.measuredPerReport; left > 0; ) {
+    for (let left = this.#limits.measuredPerReport; left > 0;) {
       const peer = this.#lap.next().value
       if (peer === undefined) {
         this.#lap = undefined

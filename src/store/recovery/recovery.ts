@@ -167,7 +167,7 @@ export class Recovery {
   }
 
   #walk(from: Uint8Array, end: Uint8Array, visit: (key: Uint8Array, value: Uint8Array) => void): void {
-    for (let start = from, more = true; more; ) {
+    for (let start = from, more = true; more;) {
       const page = this.#shared.engine.scan({
         cf: Cf.Raft,
         start,
@@ -296,7 +296,7 @@ export class Recovery {
   /** Replays all regions. A merge whose source does not exist yet waits until the split that creates the source is replayed. */
   #replayAll(): void {
     const open = new Set(this.#states.values())
-    for (let replayed = -1; open.size > 0 && replayed < this.#replayed; ) {
+    for (let replayed = -1; open.size > 0 && replayed < this.#replayed;) {
       replayed = this.#replayed
       // The set grows during this loop, because splits add their children.
       for (const state of open) if (this.#replay(state, open)) open.delete(state)

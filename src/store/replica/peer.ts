@@ -483,7 +483,7 @@ export class Peer extends PeerStatus implements Locality {
     if (this.isHandingOver && !this.isRemoved) return
     const { ledger, backlog, entryLimits } = this.#context
     if (this.isLiveLeader && backlog.delays(this)) return
-    for (let bytes = 0; this.queue.length > 0 && bytes < entryLimits.proposeTurnBytes; ) {
+    for (let bytes = 0; this.queue.length > 0 && bytes < entryLimits.proposeTurnBytes;) {
       const region = this.region
       if (!this.isLiveLeader || region === undefined) return this.#refuseQueue(callbacks)
       const { writes: taken, isConditional } = takeEntry(this.queue, entryLimits)

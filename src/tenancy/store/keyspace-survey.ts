@@ -31,7 +31,7 @@ const nothing = { sizes: [], usedIds: [], feeds: [] }
 /** @param led  in key order @returns the parts of the range that lie in these regions */
 function ledParts(led: readonly Region[], { start, end }: KeyRange): KeyRange[] {
   let low = 0
-  for (let high = led.length; low < high; ) {
+  for (let high = led.length; low < high;) {
     const middle = (low + high) >>> 1
     if (isBeforeEnd(start, led[middle]!.endKey)) high = middle
     else low = middle + 1

@@ -176,7 +176,7 @@ export class Turns {
     if (this.#freshLarge.size === 0 && (this.#large.size === 0 || this.#isLargeBlocked)) return
     const isOverdue = ++this.#turnsWithoutLarge >= largeTurnsMax
     if (!isOverdue && (this.#spent >= turnUnits || this.#debt > 0)) return
-    for (let startMs = this.#work.now(); this.#beginNextLarge(); ) {
+    for (let startMs = this.#work.now(); this.#beginNextLarge();) {
       const endMs = this.#work.now()
       this.#turnsWithoutLarge = 0
       this.#debt += Math.max(largeUnitsMin, (endMs - startMs) * 1_000)

@@ -11,7 +11,7 @@ import { readInto } from './descriptor.js'
  * @param take  returns how many bytes it has consumed, from the start of the read. They are valid only during the call.
  * @param onStreamed  receives the size of each read, or rest of a read, that enters the stream
  */
-// Hot path: measure changes with bench put, on Node 24 or under TLS.
+// Hot path: measure changes with bench put, with ws.
 export function readDirectly(
   socket: Socket,
   take: (bytes: Uint8Array) => number,

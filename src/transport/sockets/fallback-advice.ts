@@ -7,11 +7,8 @@ export interface System {
   readonly glibc: string | undefined
 }
 
-/** Official releases, newest first, with what their binaries need by their users' reports. karst's tests load neither. */
-const releases = [
-  { tag: 'v20.67.0', nodeMajors: [22, 24, 26], glibcMinorMin: 38 },
-  { tag: 'v20.52.0', nodeMajors: [20, 22, 23, 24], glibcMinorMin: 36 },
-]
+/** An official release, with what its binaries need by its users' reports. karst's tests do not load it. */
+const release = { tag: 'v20.67.0', nodeMajor: 26, glibcMinorMin: 38 }
 const getconfMsMax = 5_000
 
 let system: System | undefined
@@ -28,9 +25,9 @@ export function thisSystem(): System {
 
 export function fallbackAdvice({ nodeMajor, glibc }: System = thisSystem()): string {
   const glibcMinor = Number(glibc?.split('.')[1])
-  const release = releases.find(one => one.nodeMajors.includes(nodeMajor) && glibcMinor >= one.glibcMinorMin)
+  const isSuited = nodeMajor === release.nodeMajor && glibcMinor >= release.glibcMinorMin
   const usual = 'ws serves the same protocol: set sockets = "ws" to use it without this warning'
-  if (release === undefined) return usual
+  if (!isSuited) return usual
   const choice = `The official uWebSockets.js ${release.tag} suits Node ${nodeMajor} and glibc ${glibc}`
   return `${usual}. ${choice} (see docs/reference/installation.md)`
 }

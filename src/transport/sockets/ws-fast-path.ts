@@ -16,7 +16,7 @@ const frameBytes = (payloadBytes: number): number => headerBytes(payloadBytes) +
  *
  * @param onMessage  its bytes are valid only during the call
  */
-// Hot path: measure changes with bench put, on Node 24 or under TLS.
+// Hot path: measure changes with bench put, with ws.
 export function receiveMessages(
   ws: WebSocket,
   tcp: Socket,

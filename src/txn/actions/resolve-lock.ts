@@ -88,7 +88,7 @@ export function resolvedLocks(
   )
   return found.map(({ key, lock: { startTs } }) => {
     let low = 0
-    for (let high = sorted.length; low < high; ) {
+    for (let high = sorted.length; low < high;) {
       const middle = (low + high) >>> 1
       if (sorted[middle]!.startTs < startTs) low = middle + 1
       else high = middle

@@ -138,7 +138,7 @@ export class Txn implements CheckedTxn {
     try {
       const minCommitTs = tsNext(isCalculated ? await this.tools.now() : this.startTs)
       const since = this.#since()
-      for (let open = keys; open.length > 0; ) {
+      for (let open = keys; open.length > 0;) {
         const errors: KeyError[] = []
         const refused: string[] = []
         await this.tools.regions.each(

@@ -1,6 +1,6 @@
 module karst.test/compat/client-go
 
-go 1.25.5
+go 1.27
 
 require (
 	github.com/pingcap/kvproto v0.0.0-20260224061312-3586c08f7d29

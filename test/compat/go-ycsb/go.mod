@@ -1,6 +1,6 @@
 module karst.test/compat/go-ycsb
 
-go 1.24
+go 1.27
 
 tool github.com/pingcap/go-ycsb/cmd/go-ycsb
 

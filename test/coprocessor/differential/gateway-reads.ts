@@ -79,7 +79,7 @@ export class GatewayRead {
   async #pages(limit = Infinity, readPage: (route: Route, ranges: KeyRange[]) => Promise<Page>): Promise<Cell[][]> {
     const { descending, query } = this.read
     let rows: Cell[][] = []
-    for (let rest = this.table.keyRanges(query); rest.length > 0 && rows.length < limit; ) {
+    for (let rest = this.table.keyRanges(query); rest.length > 0 && rows.length < limit;) {
       const from = descending ? rest.at(-1)!.end : rest[0]!.start
       const { response: page, route } = await this.#state.gateway.inRegion(from, descending, region =>
         readPage(region, clip(rest, region)),

@@ -130,7 +130,7 @@ export class Gateway {
     send: (context: Sent<Context>, part: readonly Item[]) => Promise<Response>,
   ): Promise<Response[]> {
     const responses: Response[] = []
-    for (let rest = items; rest.length > 0; ) {
+    for (let rest = items; rest.length > 0;) {
       const { response, route } = await this.inRegion(rest[0]!.key, false, ({ context, end }) =>
         send(
           context,

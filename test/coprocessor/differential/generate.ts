@@ -95,7 +95,7 @@ class Generator {
     })
     const choices = this.#choices()
     const total = choices.reduce((sum, [weight]) => sum + weight, 0)
-    for (const length = this.#pick([12, 20, 36]); steps.length < length && this.#cost < costMax; ) {
+    for (const length = this.#pick([12, 20, 36]); steps.length < length && this.#cost < costMax;) {
       let rest = this.#random.below(total)
       steps.push(...choices.find(([weight]) => (rest -= weight) < 0)![1]())
     }

@@ -47,7 +47,7 @@ export function nameOf({ primaryKey }: TableShape, number: number): string {
 /** The first key above all that start with `key`, as TiDB computes the end of a point range. */
 function prefixNext(key: string): string {
   const bytes = bytesOf(key)
-  for (let at = bytes.length - 1; (bytes[at] = (bytes[at]! + 1) & 0xff) === 0; ) at--
+  for (let at = bytes.length - 1; (bytes[at] = (bytes[at]! + 1) & 0xff) === 0;) at--
   return textOf(bytes)
 }
 

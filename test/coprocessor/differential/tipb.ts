@@ -128,7 +128,7 @@ export const encodeRequest = (table: Table, read: Read): Uint8Array => new Reque
 /** The values of a message's field of bytes or messages, without copies. */
 function fieldsOf(message: Uint8Array, field: number): Buffer[] {
   const found: Buffer[] = []
-  for (const reader = protobuf.Reader.create(message); reader.pos < reader.len; ) {
+  for (const reader = protobuf.Reader.create(message); reader.pos < reader.len;) {
     const tag = reader.uint32()
     if (tag !== ((field << 3) | 2)) reader.skipType(tag & 7)
     else {

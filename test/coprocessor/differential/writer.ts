@@ -108,7 +108,7 @@ export class Writer {
     const { isIndexed, rowCount } = table.shape
     await this.settleAll()
     const whole = isIndexed ? table.range : table.keyRanges({ usesIndex: false, ranges: [rows] })[0]!
-    for (let from = whole.start; from < whole.end; ) {
+    for (let from = whole.start; from < whole.end;) {
       const { response, route } = await gateway.inRegion(from, false, region => {
         const [{ start, end }] = clip([{ ...whole, start: from }], region) as [typeof whole]
         const request = { context: region.context, startKey: gateway.wireKey(start), endKey: gateway.wireKey(end) }

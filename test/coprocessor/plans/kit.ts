@@ -158,7 +158,7 @@ export class Fields {
 
   #all<T>(field: number, read: (message: MessageReader) => T): T[] {
     const values: T[] = []
-    for (const message = MessageReader.of(this.data); message.next(); )
+    for (const message = MessageReader.of(this.data); message.next();)
       if (message.field === field) values.push(read(message))
     return values
   }

@@ -260,7 +260,7 @@ void t.test('a scan that continues reads from the engine only what is not in its
       new BatchMemoryPool(),
     )
     const values: string[] = []
-    for (let at = 0, batch; (batch = source.next(sizes[at++] ?? 1_024)) !== undefined; ) {
+    for (let at = 0, batch; (batch = source.next(sizes[at++] ?? 1_024)) !== undefined;) {
       const { values: names, nulls } = batch.column(1, firstRows(batch.count))
       values.push(Array.from({ length: batch.count }, (_, row) => (nulls[row] === 1 ? '' : names[row])).join())
     }

@@ -109,7 +109,7 @@ class Table {
     const before = this.metric('misses_total')
     const rows: unknown[][] = []
     for (let size = 128, ranges: readonly KeyRange[] = [this.range()]; ranges.length > 0; size *= 2) {
-      for (let left = size; left > 0 && ranges.length > 0; ) {
+      for (let left = size; left > 0 && ranges.length > 0;) {
         const options = { ranges, rowsMax: Math.min(left, 1_024), batchesMax: 1, cache: this.cache.open() }
         const page = await bed.scan(this.scan, options)
         rows.push(...page.rows)

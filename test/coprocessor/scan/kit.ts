@@ -128,7 +128,7 @@ export class ScanBed {
     const source = new ScanSource(scan, new Context(session, host), codec.layout, reader, this.#memory)
     const rows: unknown[][] = []
     try {
-      for (let left = options.batchesMax ?? Infinity; left > 0; ) {
+      for (let left = options.batchesMax ?? Infinity; left > 0;) {
         const batch: ScanBatch | undefined = source.next(rowsMax)
         if (batch === undefined) break
         const { count } = batch

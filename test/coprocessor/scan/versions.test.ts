@@ -119,7 +119,7 @@ void t.test('random histories, ranges and isolation levels, whole and in pages, 
       ] as const) {
         const whole = linesOf(await bed.scan(scanOf(descending), { ranges, at, reader, rowsMax, cache }))
         const paged: string[] = []
-        for (let rest = ranges; rest.length > 0; ) {
+        for (let rest = ranges; rest.length > 0;) {
           const page = await bed.scan(scanOf(descending), { ranges: rest, at, reader, rowsMax, cache, batchesMax: 1 })
           paged.push(...linesOf(page))
           rest = page.thrown === undefined ? after(rest, page.source.reader.resume, descending) : []

@@ -72,7 +72,7 @@ async function exported(engine: RocksEngine, { region, ts, since }: BackupSpec):
   const snapshot = engine.snapshot()
   try {
     const range = rangeOf(region)
-    for (let { start } = range; ; ) {
+    for (let { start } = range; ;) {
       const { resume, built } = await builder.step(snapshot.shared, { ...range, start }, 4_096, false)
       if (built !== undefined) return built.files
       start = resume!
@@ -105,7 +105,7 @@ async function converted(
   await awaited(done => writer.convert({ ...open, ...keys, ...stagedRowLimits, format, newTs: 0n }, 1 << 30, done))
   const file = await awaited<StagedFile>(done => writer.seal(emptyBytes, done))
   const pages: Uint8Array[] = []
-  for (let position: Uint8Array | undefined = emptyBytes; position !== undefined; ) {
+  for (let position: Uint8Array | undefined = emptyBytes; position !== undefined;) {
     const from = position
     const page: Page = await awaited<Page>(done => engine.ingestFiles.read(file, from, 1 << 30, done))
     pages.push(page.records)

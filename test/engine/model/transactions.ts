@@ -58,7 +58,7 @@ export function outcomeRecords(engine: RocksEngine, { op, region, ts, keys }: Tx
 
 /** Transactions run one at a time, at fresh timestamps, so every command must succeed. */
 function recordsOf<Request, Value>(engine: RocksEngine, action: Action<Request, Value>, request: Request): Uint8Array {
-  for (let reads = action.reads(request); ; ) {
+  for (let reads = action.reads(request); ;) {
     const prefetch = packedPrefetch(reads)
     const memory = prefetch.decode(engine.records.read(prefetch.request()))
     const decision = decide(action, request, { reads, memory }, new ConcurrencyManager())

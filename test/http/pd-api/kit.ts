@@ -32,7 +32,7 @@ export function requestOf(line: string, trust: Trust = 'loopback'): StatusReques
 
 export async function http(cluster: Cluster, line: string, { member, trust, onPiece }: Asking = {}): Promise<Answer> {
   const pages = cluster.pages.get(member ?? cluster.followers[0] ?? cluster.leader)!
-  for (let [request, text] = [requestOf(line, trust), '']; ; ) {
+  for (let [request, text] = [requestOf(line, trust), '']; ;) {
     const { code = 200, body, cursor } = bytesPage((await pages.page(request))!)
     text += Buffer.from(body).toString()
     if (!cursor) return { code, text: oneLine(text), json: JSON.parse(text) }

@@ -13,7 +13,6 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { packageRoot } from '#package'
 import { hasCommand } from '#scripts/install/system-packages.mjs'
-import { shippedRuntime } from '#scripts/package/shipped-runtime.mjs'
 import { tidbProgram } from '../../../src/supervisor/tidb-process.js'
 import { buildRelease, floorCommit } from '../../releases/releases.js'
 import { run } from './machines.js'
@@ -64,9 +63,11 @@ try {
   mkdirSync(folder, { recursive: true })
   buildPackage(join(folder, 'new.deb'), () => packageRoot)
   buildPackage(join(folder, 'old.deb'), () => buildRelease(floorCommit))
-  // 0.5.0 has no pinned runtime, and takes only its Node.
-  process.env['KARST_NODE'] = shippedRuntime().path
-  buildPackage(join(folder, 'oldest.deb'), () => buildRelease('30611a33'))
+  buildPackage(join(folder, 'oldest.deb'), () => {
+    // 0.5.0 has no pinned runtime, and needs the Node that 0.8.0 has just installed.
+    process.env['KARST_NODE'] = join(buildRelease(floorCommit), 'build/pinned/node')
+    return buildRelease('30611a33')
+  })
   bootstrap(
     join(folder, 'base'),
     ['oldest.deb', 'old.deb', 'new.deb'].map(name => join(folder, name)),

@@ -20,7 +20,7 @@ function transfer(
       isLost = true
     },
   )
-  for (sender.start(message); !isLost; ) sender.onTick(termAt(++tick))
+  for (sender.start(message); !isLost;) sender.onTick(termAt(++tick))
   return { sent, ticks: tick }
 }
 

@@ -25,7 +25,7 @@ export function parseDataFile(text: string): DataFile {
   const lines = text.split('\n')
   if (lines.at(-1) === '') lines.pop()
   const parts: (string | DataCase)[] = []
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     const line = lines[at]!
     if (line.trim() === '' || line.startsWith('#')) {
       parts.push(line)

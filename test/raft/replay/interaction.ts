@@ -201,7 +201,7 @@ export class Interaction {
   }
 
   stabilize(ids: readonly number[]): void {
-    for (let done = false; !done; ) {
+    for (let done = false; !done;) {
       done = true
       const each = (header: string, due: (id: number) => boolean, run: (id: number) => void): void => {
         for (const id of ids) {

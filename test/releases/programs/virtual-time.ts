@@ -37,7 +37,7 @@ async function placeRegions(world: ClusterWorld, env: SimEnv, { pd }: KarstClien
   const starts = ['r', 'x']
     .flatMap(mode => shards.map(shard => engineKeyOf(Buffer.from(`${mode}\0\0\0${shard}`))))
     .slice(0, site.isSplit === true ? undefined : 1)
-  for (let isPlaced = false; !isPlaced; ) {
+  for (let isPlaced = false; !isPlaced;) {
     await sleepOn(env, 300)
     isPlaced = true
     for (const [at, key] of starts.entries()) {

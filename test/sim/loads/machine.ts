@@ -23,6 +23,6 @@ export class Machine {
   }
 
   run(ms = Infinity): void {
-    for (const untilMs = this.scheduler.now + ms; this.scheduler.step(untilMs); );
+    for (const untilMs = this.scheduler.now + ms; this.scheduler.step(untilMs););
   }
 }

@@ -159,7 +159,7 @@ t.test('a read whose round is not sent, because support has expired, uses ReadIn
   stores.latencyMs = () => 0.2
   const { world } = stores
   let longestMs = 0
-  for (const endMs = world.nowMs + 1_000; world.nowMs < endMs; ) {
+  for (const endMs = world.nowMs + 1_000; world.nowMs < endMs;) {
     const [fromMs, first] = [world.nowMs, stores.get(stores.on(1), 'k')]
     world.runFor(0.1)
     const second = stores.get(stores.on(1), 'k')

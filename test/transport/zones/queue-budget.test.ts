@@ -13,11 +13,11 @@ void t.test('16 slow peers share one budget, and each still takes small entries 
   const [healthy, ...slow] = mesh.pairs.filter(([from]) => from === 0)
   mesh.connect([healthy!, ...slow])
   const data = new Uint8Array(mib)
-  for (const pair of slow) for (let index = 0; mesh.send(pair, append(1, index, data)); ) index++
+  for (const pair of slow) for (let index = 0; mesh.send(pair, append(1, index, data));) index++
   const queuedBytes = (): number => mesh.metric('transport_raft_queued_bytes')
   t.ok(queuedBytes() > budgetBytes / 2 && queuedBytes() <= 0.75 * budgetBytes, `${queuedBytes()} bytes wait`)
   t.ok(slow.every(pair => mesh.send(pair, append(2, 1, data.subarray(0, 1_000)))))
-  for (const pair of slow) for (let index = 0; mesh.send(pair, append(3, index, data.subarray(0, 16e3))); ) index++
+  for (const pair of slow) for (let index = 0; mesh.send(pair, append(3, index, data.subarray(0, 16e3)));) index++
   t.ok(queuedBytes() <= budgetBytes, `${queuedBytes()} bytes wait`)
   t.ok(slow.every(pair => mesh.send(pair, heartbeat(1))))
   t.ok(mesh.send(healthy!, append(1, 1, new Uint8Array(8 * mib))), 'another peer takes an entry of the largest size')

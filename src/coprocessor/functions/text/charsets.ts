@@ -52,7 +52,7 @@ function decode(context: Context, bytes: Bytes, charset: string): Bytes | null |
   if (isAscii(bytes) || charset === 'binary' || charset === 'latin1') return bytes
   if (charset !== 'gbk') return charset !== 'ascii' && isValidUtf8(bytes) ? bytes : undefined
   const pieces = new Pieces(context)
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const lead = bytes.charCodeAt(at++)
     const point = lead < 0x80 ? lead : decodeGbk((lead << 8) | bytes.charCodeAt(at++))
     if (point === 0 && lead !== 0) return undefined

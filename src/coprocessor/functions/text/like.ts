@@ -18,7 +18,7 @@ interface Alphabet {
 
 function parse(pattern: Bytes, escape: number, isBytes: boolean): number[] {
   const items: number[] = []
-  for (let at = 0, isEscaped = false; at < pattern.length; ) {
+  for (let at = 0, isEscaped = false; at < pattern.length;) {
     const width = isBytes ? 1 : widthAt(pattern, at)
     const point = isBytes ? pattern.charCodeAt(at) : codePointAt(pattern, at, width)
     at += width

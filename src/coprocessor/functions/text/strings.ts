@@ -46,7 +46,7 @@ const sliceCharacters =
 
 function reverseCharacters(text: Bytes): Bytes {
   const reversed = Buffer.allocUnsafe(text.length)
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const width = widthAt(text, at)
     for (let byte = 0; byte < width; byte++) reversed[text.length - at - width + byte] = text.charCodeAt(at + byte)
     at += width

@@ -95,7 +95,7 @@ export class HeatColumn {
   /** The index of the span that holds `key`. */
   spanAt(key: string): number {
     let low = 0
-    for (let high = this.starts.length; high - low > 1; ) {
+    for (let high = this.starts.length; high - low > 1;) {
       const middle = (low + high) >>> 1
       if (this.starts[middle]! <= key) low = middle
       else high = middle

@@ -92,7 +92,7 @@ export class HeatRecorder {
     const tree = this.#source.tree()
     const rows = sampleRows(traffic, this.sampledRowsMax ?? spansMax)
     const ms = Math.max(1, traffic.ms)
-    for (let fromMs = Math.max(nowMs - ms, this.#sinceMs); fromMs < nowMs; ) {
+    for (let fromMs = Math.max(nowMs - ms, this.#sinceMs); fromMs < nowMs;) {
       const atMs = Math.max(this.#openFromMs, floorTo(fromMs, stepMs))
       const toMs = Math.min(nowMs, atMs + stepMs)
       this.#book(atMs, tree, rows, (toMs - fromMs) / ms)

@@ -51,7 +51,7 @@ function absencesIn({ cluster, views, nowMs }: Round): Map<StoreId, string> {
  */
 export function* stopObstacles(roundNow: () => Round, stores: readonly StoreId[]): Steps<readonly string[]> {
   const absences = new Map<StoreId, string>()
-  for (let obstacles: readonly string[] | undefined; ; ) {
+  for (let obstacles: readonly string[] | undefined; ;) {
     const [round, before] = [roundNow(), absences.size]
     for (const [id, absence] of absencesIn(round)) absences.set(id, absence)
     if (obstacles !== undefined && (obstacles.length > 0 || absences.size === before)) return obstacles

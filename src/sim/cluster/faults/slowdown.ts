@@ -117,7 +117,7 @@ class SlowPhase {
       barrier.isSet = true
     })
     while (!barrier.isSet) await this.#step()
-    for (const untilMs = this.#nowMs + preferredMs; this.#isPdTransferDue() && this.#nowMs < untilMs; )
+    for (const untilMs = this.#nowMs + preferredMs; this.#isPdTransferDue() && this.#nowMs < untilMs;)
       await this.#step()
     this.#vary = slowAll(this.#world, this.#slowdown, this.#random)
     nemesis.count(`allSlow.${part}`)
@@ -244,7 +244,7 @@ class SlowPhase {
       checkTiling(world.leaders().map(({ region }) => region)) === undefined
     // On slow disks, a leader can be deposed by a term that began before it was elected.
     const untilMs = this.#nowMs + limitMs
-    for (let ledMs = 0; ledMs <= 2 * this.#slowdown.mostMs; ) {
+    for (let ledMs = 0; ledMs <= 2 * this.#slowdown.mostMs;) {
       await this.#step()
       ledMs = isLed() ? ledMs + stepMs : 0
       if (ledMs === 0 && this.#nowMs > untilMs) this.#fail('an election ends on slow disks', `not within ${limitMs} ms`)
