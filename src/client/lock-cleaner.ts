@@ -143,7 +143,7 @@ export class LockCleaner {
     storeId: StoreId,
     request: Requests['SurveyLocks'],
   ): Promise<Responses['SurveyLocks'] | undefined> => {
-    const channel = await this.#pool.reach(storeId)
+    const channel = this.#pool.ready(storeId) ?? (await this.#pool.reach(storeId))
     const response = await channel?.call('SurveyLocks', request, { timeoutMs: surveyMsMax })
     return response?.answered === true && response.result.ok ? response.result.value : undefined
   }
