@@ -3,6 +3,7 @@
 #include <zstd.h>
 
 #include <memory>
+#include <tuple>
 
 #include "args.h"
 #include "modules.h"
@@ -42,7 +43,7 @@ napi_value ZstdOpen(napi_env env, napi_callback_info info) {
   }
   napi_value result = nullptr;
   const auto finalize = [](napi_env, void* data, void*) { delete static_cast<ZstdContext*>(data); };
-  if (napi_create_external(env, context.get(), finalize, nullptr, &result) == napi_ok) static_cast<void>(context.release());
+  if (napi_create_external(env, context.get(), finalize, nullptr, &result) == napi_ok) std::ignore = context.release();
   return result;
 }
 

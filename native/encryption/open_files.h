@@ -25,21 +25,21 @@ class EncryptedFiles::Reader final : public rocksdb::FSRandomAccessFile {
     files_->readers_.erase(entry_);
   }
 
-  void SwitchTo(const std::shared_ptr<CipherInput>& input) { std::atomic_store(&input_, input); }
+  void SwitchTo(const std::shared_ptr<CipherInput>& input) { input_.store(input); }
 
   IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& /*options*/, rocksdb::Slice* result, char* scratch,
                 rocksdb::IODebugContext* /*debug*/) const override {
-    return std::atomic_load(&input_)->Read(offset, bytes, result, scratch);
+    return input_.load()->Read(offset, bytes, result, scratch);
   }
   IOStatus Prefetch(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
-    const auto input = std::atomic_load(&input_);
+    const auto input = input_.load();
     return input->file().Prefetch(offset + input->headerBytes(), bytes, options, debug);
   }
-  void Hint(AccessPattern pattern) override { std::atomic_load(&input_)->file().Hint(pattern); }
+  void Hint(AccessPattern pattern) override { input_.load()->file().Hint(pattern); }
 
  private:
   EncryptedFiles* const files_;
-  std::shared_ptr<CipherInput> input_;
+  std::atomic<std::shared_ptr<CipherInput>> input_;
   std::multimap<std::string, Reader*>::iterator entry_;
 };
 

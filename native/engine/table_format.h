@@ -48,6 +48,7 @@ inline bool CanVerifyBlocks() { return &rocksdb::ComputeBuiltinChecksum != nullp
 /** It needs `CanVerifyBlocks`. @param block  as it is stored, with its trailer */
 inline bool IsBlockIntact(std::string_view block, rocksdb::ChecksumType type) {
   const size_t covered = block.size() - sizeof(uint32_t);
+  // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage)
   return rocksdb::ComputeBuiltinChecksum(type, block.data(), covered) == Load<uint32_t>(block.data() + covered);
 }
 

@@ -35,7 +35,8 @@ class TikvProperties : public rocksdb::TablePropertiesCollector {
                              rocksdb::SequenceNumber /*sequence*/, uint64_t /*fileBytes*/) override {
     bytes_ += key.size() + value.size();
     lastKey_.assign(key.data(), key.size());
-    if (++keys_ == 1 || bytes_ - indexedBytes_ >= kIndexBytes || keys_ - indexedKeys_ >= kIndexKeys) Index();
+    keys_++;
+    if (keys_ == 1 || bytes_ - indexedBytes_ >= kIndexBytes || keys_ - indexedKeys_ >= kIndexKeys) Index();
     if (hasCommitRecords_) {
       const uint64_t ts = ~__builtin_bswap64(Load<uint64_t>(key.data() + key.size() - sizeof(uint64_t)));
       minTs_ = std::min(minTs_, ts);

@@ -145,7 +145,7 @@ void EmptyRanges::MergeAround(const std::string& position, uint64_t sequence) {
     if (std::prev(at)->second.end != at->first) break;
   }
   std::vector<Ranges::iterator> chain{at};
-  while (++at != ranges_.end() && chain.size() < 4 * knobs_.adjacentRangesMax && chain.back()->second.end == at->first) {
+  for (++at; at != ranges_.end() && chain.size() < 4 * knobs_.adjacentRangesMax && chain.back()->second.end == at->first; ++at) {
     chain.push_back(at);
   }
   const auto lossAt = [&](size_t index) {
