@@ -7,6 +7,15 @@ interface GbkTables {
 }
 let tables: GbkTables | undefined
 
+/** TiDB's GBK has neither the characters that GB 18030 added, nor those for private use. U+FFFD stands for an invalid code. */
+const lacking = [
+  [0x1e3f, 0x1e3f],
+  [0x9fb4, 0x9fbb],
+  [0xe000, 0xf8ff],
+  [0xfe10, 0xfe19],
+  [0xfffd, 0xfffd],
+] as const
+
 function load(): GbkTables {
   const iconv = loadIconv()
   const codes = new Uint16Array(0x10000)
@@ -14,8 +23,7 @@ function load(): GbkTables {
   for (let code = 0x8140; code <= 0xfefe; code++) {
     const text = iconv.decode(Buffer.of(code >> 8, code & 0xff), 'gbk')
     const point = text.charCodeAt(0)
-    // TiDB's GBK has no private-use characters, and lacks U+1E3F, which GB 18030 added.
-    if (text.length !== 1 || point === 0xfffd || point === 0x1e3f || (point >= 0xe000 && point <= 0xf8ff)) continue
+    if (text.length !== 1 || lacking.some(([first, last]) => point >= first && point <= last)) continue
     points[code] = point
     codes[point] ||= code
   }

@@ -40,7 +40,10 @@ function compile(pattern: Bytes, matchType: Bytes, ignoresCase: boolean): RE2JS 
   }
 }
 
-/** The library has no way to cancel a search, so a long one reads its text through a proxy that calls `checkpoint`. */
+/**
+ * The library has no way to cancel a search, so a long one reads its text through a proxy that calls `checkpoint`. Version 2.14 refuses
+ * a proxy, so package.json has an older one.
+ */
 function inputOf(text: Bytes, regex: RE2JS, host: Host): Uint8Array {
   const readsPerCheckpoint = Math.ceil(stepsPerCheckpoint / regex.programSize())
   if (text.length <= Math.min(readsPerCheckpoint, 4096)) return arrayOf(text)
