@@ -47,6 +47,11 @@ export class WideReader extends protobuf.Reader {
     return value as unknown as Wide
   }
 
+  /** Go's clients put any bytes into a string. */
+  override stringVerify(): string {
+    return this.string()
+  }
+
   override int64(): Wide {
     return signedOf(super.int64()) as unknown as Wide
   }

@@ -13,7 +13,7 @@ function countValues(type: protobuf.Type, reader: protobuf.Reader, end: number, 
   while (reader.pos < end && count++ < valuesMax) {
     const tag = reader.uint32()
     const field = type.fieldsById[tag >>> 3]
-    // Check the wire type here, because the decoder ignores it for a field that it knows.
+    // Check the wire type here, because the decoder would skip the field.
     const isDelimited =
       field?.resolvedType instanceof protobuf.Type || field?.type === 'bytes' || field?.type === 'string'
     if (isDelimited && (tag & 7) !== 2)
