@@ -1,11 +1,12 @@
 import { randomUUID } from 'node:crypto'
-import { constants, link, open, readlink, realpath, rename, rm } from 'node:fs/promises'
+import { constants, link, readlink, realpath, rename, rm } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { ByteRange, ExternalStorageErrorCode } from '../../meta/files/external-storage.js'
 import { isCode } from '../../runtime/files/files.js'
+import { openFile } from '../../runtime/files/open-file.js'
 import { makeBackupFolder } from '../../runtime/files/private-files.js'
 import type { Backend, Consumer } from './backend.js'
 
@@ -131,7 +132,7 @@ export class DirectoryBackend implements Backend {
   async #open(path: string, flags: number, shown: string): Promise<FileHandle> {
     const expected = await realpath(path)
     await this.#check(expected, shown)
-    const handle = await open(path, flags)
+    const handle = await openFile(path, flags)
     try {
       // Linux adds the suffix once the file is replaced or deleted. `realpath` would then fail, as if there were no such file.
       if ([expected, `${expected} (deleted)`].includes(await readlink(pathOf(handle)))) return handle
@@ -172,7 +173,7 @@ async function placeFile(
   confirm: () => Promise<void>,
 ): Promise<boolean> {
   const temporary = join(target, '..', `${randomUUID()}.tmp`)
-  const file = await open(temporary, 'wx', 0o600)
+  const file = await openFile(temporary, 'wx', 0o600)
   try {
     await file.writeFile(bytes, { signal })
     await file.sync()

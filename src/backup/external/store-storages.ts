@@ -1,5 +1,5 @@
 import { createDecipheriv, createHash } from 'node:crypto'
-import { open, realpath, rm } from 'node:fs/promises'
+import { realpath, rm } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
@@ -10,6 +10,7 @@ import type { Confirm, DownloadOptions, ExternalStorage, ExternalStorages } from
 import type { BackupSettings } from '../../config/backup-fields.js'
 import { StoreLogCiphers } from './log-ciphers.js'
 import { defaultClusterSecretFile } from '../../security/cluster-secret.js'
+import { openFile } from '../../runtime/files/open-file.js'
 import { hostList } from '../../runtime/network/host-list.js'
 import { ownLogFiles } from '../../runtime/process/log-output.js'
 import { isBelow, parseAllowed, s3Url } from '../../config/allowed-locations.js'
@@ -181,7 +182,7 @@ class CheckedStorage implements ExternalStorage {
       await this.#backend.stream(
         checked(name),
         async chunks => {
-          const file = await open(toPath, 'w', 0o600).catch(failLocally)
+          const file = await openFile(toPath, 'w', 0o600).catch(failLocally)
           const cipher = this.#keys?.newFile()
           try {
             const { cipher: source } = options

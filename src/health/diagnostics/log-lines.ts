@@ -1,8 +1,9 @@
 /** Reads a node's log back, in either format. */
-import { open, readdir, stat } from 'node:fs/promises'
+import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { LogLevel } from '../../common/env.js'
 import { isCode } from '../../runtime/files/files.js'
+import { openFile } from '../../runtime/files/open-file.js'
 import { textOf } from '../../runtime/process/logging.js'
 
 export interface LogEntry {
@@ -50,7 +51,7 @@ export async function logFiles(
 /** A file that rotation has deleted meanwhile has no lines. */
 export async function* linesOf(paths: readonly string[]): AsyncGenerator<string> {
   for (const path of paths) {
-    const file = await open(path).catch((error: unknown) => {
+    const file = await openFile(path).catch((error: unknown) => {
       if (isCode(error, 'ENOENT')) return undefined
       throw error
     })
