@@ -69,7 +69,7 @@ class Store implements StoreApi {
     this.ingests = parts.ingests
     this.unsafeRecovery = parts.unsafeRecovery
     this.snapshots = parts.snapshots.handlers
-    this.#timers = new StoreTimers(parts)
+    this.#timers = new StoreTimers(parts, () => this.stats())
   }
 
   // --- start and stop -----------------------------------------------------------------------------------------------

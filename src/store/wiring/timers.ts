@@ -1,10 +1,10 @@
+import type { StoreStats } from '../../wire/messages.js'
 import type { StoreConfig } from '../api.js'
 import { storeLimits } from '../config.js'
 import { FileBorders } from '../gc/file-borders.js'
 import { LogGc } from '../raft-log/log-gc.js'
 import { HealthMonitor } from '../health/health-monitor.js'
 import { sampleLatency } from '../health/load-report.js'
-import { storeStats } from './metrics.js'
 import type { StoreParts } from './parts.js'
 import { PeerTicks } from './peer-ticks.js'
 import type { Lateness } from '../context/timetable.js'
@@ -15,13 +15,15 @@ const lagRounding = 0.6
 /** Runs a store's periodic work: Raft ticks, health checks, heartbeats to PD, and the background jobs. */
 export class StoreTimers {
   readonly #parts: StoreParts
+  readonly #stats: () => StoreStats
   readonly #ticks: PeerTicks
   readonly #logGc: LogGc
   readonly #health: HealthMonitor
   /** Ticks pause while no replica has a timer running. False before `start`, so that nothing resumes them early. */
   #areTicksPaused = false
 
-  constructor(parts: StoreParts) {
+  constructor(parts: StoreParts, stats: () => StoreStats) {
+    this.#stats = stats
     this.#parts = parts
     this.#ticks = new PeerTicks(parts)
     this.#logGc = new LogGc(parts.shared, parts.needs, parts.kept)
@@ -114,7 +116,7 @@ export class StoreTimers {
   }
 
   #sendStoreHeartbeat(): void {
-    this.#parts.shared.deps.pd.storeHeartbeat(storeStats(this.#parts))
+    this.#parts.shared.deps.pd.storeHeartbeat(this.#stats())
   }
 
   /** @returns whether another tick is needed even if no replica is due */
