@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 // Tries the last commit on another Node, and on another Debian:
-//   npm run platforms -- 24                          from `npm start` to a put, kill -9, a get, a stop
-//   npm run platforms -- 22 24 26 raft store/        the same, and these subjects of the suite on each (all: the whole suite)
-//   npm run platforms -- 24 --debian trixie engine   in a Debian of its own (root and debootstrap are needed)
+//   npm run platforms -- 26                          from `npm start` to a put, kill -9, a get, a stop
+//   npm run platforms -- 26 raft store/              the same, and these subjects of the suite on each (all: the whole suite)
+//   npm run platforms -- 26 --debian sid    engine   in a Debian of its own (root and debootstrap are needed)
 //   npm run platforms -- bun deno                    the packed client on these runtimes, with TLS; also the default
 //   --dir FOLDER    keeps Node, checkout and Debian there, so that the next time is quicker (else a temporary folder, removed)
 // Node and npm come from the npm registry. Each version has a checkout of its own. The last lines are rows for docs/evaluate/testing.md.

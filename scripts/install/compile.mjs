@@ -20,7 +20,7 @@ const gccMajorMin = 16
 function refuseOldCompiler() {
   const major = process.env['CXX'] ? NaN : parseInt(spawnSync('g++', ['-dumpversion'], { encoding: 'utf8' }).stdout)
   if (major < gccMajorMin) {
-    throw new SetupError(`the storage addon needs g++ ${gccMajorMin} or newer, and this system has g++ ${major}. Name a newer compiler in CXX`)
+    throw new SetupError(`the storage addon needs g++ ${gccMajorMin} or newer, and this system has g++ ${major}. See docs/install.md, or name a compiler in CXX`)
   }
 }
 
