@@ -55,7 +55,7 @@ export class SimulationError extends Error {
 function describeCause(cause: unknown): readonly string[] {
   if (!(cause instanceof Error)) return [`thrown: ${String(cause)}`]
   const frames = (cause.stack ?? '').split('\n').filter(line => /^\s+at /.test(line))
-  const own = frames.find(line => !/node:|\/node_modules\/|\/src\/sim\//.test(line))
+  const own = frames.find(line => !/node:|\(<anonymous>\)$|\/node_modules\/|\/src\/sim\//.test(line))
   const message = `${cause.name}: ${cause.message}`.split('\n').filter(line => line.trim() !== '')
   return own === undefined ? message : [...message, `  ${own.trim()}`]
 }
