@@ -324,7 +324,7 @@ for (const api of [1, 2] as const) {
       async t => {
         const newer = protobuf
           .parse(`syntax = "proto3";
-        message RegionError { string message = 1; bytes raft_entry_too_large = 9; }
+        message RegionError { string message = 1; optional bytes raft_entry_too_large = 9; }
         message Body { RegionError region_error = 1; }
         message Command { oneof cmd { Body get = 1; Body next = 41; Body fork = 1000; } }
         message Batch { repeated Command commands = 1; repeated uint32 ids = 2; }`)

@@ -30,7 +30,7 @@ t.test('an unsuitable RocksDB is named before anything is compiled, with the way
 t.test('an old compiler is named before anything is compiled', async t => {
   const checkout = new Checkout(t, ['make', 'python3']).stamp(...allButAddon)
   writeFiles(checkout.folder, { 'path/g++': '#!/bin/sh\n[ "$1" = -dumpversion ] && echo 9' })
-  t.match(checkout.bootstrap(), { code: 1, says: /^karst: .* needs g\+\+ 11 or newer, and this system has g\+\+ 9\./ })
+  t.match(checkout.bootstrap(), { code: 1, says: /^karst: .* needs g\+\+ 16 or newer, and this system has g\+\+ 9\./ })
 })
 
 t.test('with micromamba, an unsuitable RocksDB is replaced by the pinned runtime, whose Node runs karst', async t => {

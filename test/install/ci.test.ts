@@ -39,6 +39,7 @@ function ciOf(t: Test) {
           'run check -- --except types format tidy') ran checks; ${outcomes.checks ?? ':'};;
           *'compat -- install tarball'*) ran install; ${outcomes.install ?? ':'};;
           *'compat -- client-go'*) ran go; ${outcomes.go ?? "echo '9 passed, 0 failed'"};;
+          'run test:uws') ran uws;;
           test) ran quick; ${outcomes.quick ?? "echo '✓ a  1 passed'; echo '10 passed, 0 failed'"};;
           'test -- --quick --failed') ran quick-failed; echo '2 passed, 0 failed';;
           'test -- --rest --shipped-node') ran rest; ${outcomes.rest ?? "echo '5 passed, 0 failed'"};;
@@ -50,7 +51,7 @@ function ciOf(t: Test) {
   }
 }
 
-const all = 'basics checks go install quick rest'
+const all = 'basics checks go install quick rest uws'
 
 t.test('.ci/run runs each step once, sums the counts of the tiers, and fails if any step does', async t => {
   const ci = ciOf(t)
