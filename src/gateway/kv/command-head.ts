@@ -196,7 +196,7 @@ export class CommandHead {
     this.shareHash = hash
   }
 
-  /** In protobuf, a second command, context or key replaces the first. That is not accepted: what is admitted must be what runs. */
+  /** In protobuf, a second command, context or key changes the first. That is not accepted: what is admitted must be what runs. */
   #readFields(layout: Layout, bytes: Uint8Array, start: number, end: number): boolean {
     let hasKeyspace = layout.row === scanRow
     this.startMs = 0
