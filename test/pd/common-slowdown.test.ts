@@ -3,6 +3,7 @@ import t from 'tap'
 import { allEvents } from '../../src/dashboard/history.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { rounds } from '../long.js'
+import { contextOf } from '../txn/test-client.js'
 import { play } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 import { elections, leaderCounts, leadershipOf, playSpread, slowLinks } from './conditions-kit.js'
@@ -147,5 +148,26 @@ t.test("a store learns the slow score of PD's verdict", t =>
     slowLinks(c, ['store-2'], 900)
     await c.until('the score rises', () => scores()[1] === 100, 30_000)
     t.equal(scores().filter(score => score >= 50).length, 1)
+  }),
+)
+
+t.test('the writes in flight at a transfer succeed if all disks are slow', t =>
+  play(t, { members: 1, stores: 3 }, async c => {
+    const { raw } = c.client()
+    await raw.put('a', '1')
+    const route = (await c.routes())[0]!
+    const { storeId } = route.leader!
+    const to = route.region.peers.find(peer => peer.storeId !== storeId)!.storeId
+    // The former leader learns the outcome of its last writes before its own disk lets it apply them.
+    for (const name of c.stores.keys()) c.machine(name).disk.syncDelayMs = name === c.nameOf(storeId) ? 3_900 : 1_300
+    const put = (at: number) => c.sleep(at * 500).then(() => raw.put(`k${at}`, '1', { timeoutMs: 60_000 }))
+    const puts = Promise.allSettled(Array.from({ length: 40 }, (_, at) => put(at)))
+    await c.sleep(15_000)
+    c.stores.get(c.nameOf(storeId))!.transferLeader(contextOf(route), to, () => {})
+    t.strictSame(
+      (await puts).filter(({ status }) => status === 'rejected'),
+      [],
+    )
+    t.equal((await c.routes())[0]!.leader?.storeId, to)
   }),
 )

@@ -1,4 +1,5 @@
 import { HungDiskError } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
 import type { Sign } from '../../meta/condition-tracker.js'
 import { adviceFor, conditionTable, DiskState } from '../../meta/conditions.js'
 import type { EngineStats } from '../../engine/api.js'
@@ -54,6 +55,8 @@ export class HealthMonitor {
   /** The number of completed syncs at the last poll, if one was in progress then. */
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
+  /** For how many more polls a former leader may keep its proposals. */
+  #gracePolls = new Map<RegionId, number>()
   /** The log events that have been written for the present conditions, with the event of their end. */
   #logged = new Map<string, string | undefined>()
 
@@ -87,6 +90,7 @@ export class HealthMonitor {
     disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.pollMs))
     this.#eviction.poll()
     if (disks.own >= DiskState.Slow) this.#failOrphanedWrites()
+    else this.#gracePolls.clear()
     return disk.isUrgent || [...begun, ...ended].some(({ kind }) => conditionTable[kind].isLocal !== true)
   }
 
@@ -146,9 +150,18 @@ export class HealthMonitor {
     const { shared, turn } = this.#ports
     const beforeMs = shared.env.clock.monotonicMs() - storeLimits.pollMs
     const reason = "the store's disk is degraded, and it no longer leads"
-    for (const { isLeader, pending, node } of shared.peers.values()) {
-      // Until the next leader has committed an entry, a retry would not succeed either. If all disks are slow, that takes seconds.
-      if (isLeader || node.termAt(node.committed) !== node.term) continue
+    const before = this.#gracePolls
+    this.#gracePolls = new Map()
+    for (const { isLeader, pending, node, regionId } of shared.peers.values()) {
+      if (isLeader) continue
+      // Until the next leader has committed an entry, a retry would not succeed either. If that takes long, the other disks are slow too,
+      // and this store gets as long again to apply the proposals.
+      const isDecided = node.termAt(node.committed) === node.term
+      const polls = (before.get(regionId) ?? 0) + (isDecided ? -1 : 1)
+      if (polls >= 0) {
+        this.#gracePolls.set(regionId, polls)
+        continue
+      }
       pending.giveUpInvisible(reason, turn.callbacks, beforeMs)
       pending.timeOut(reason, turn.callbacks, beforeMs)
     }
