@@ -190,8 +190,8 @@ export async function restoreIntoOldCluster(): Promise<void> {
   editTopology(text => text.replace(/^\[pd].*\n/m, '$&replication.max-replicas = 1\n'), target)
   await type(`${oldKarst} cluster deploy karst-oldest.deb --cluster ${target}`)
   const upgrade = `karst cluster upgrade karst-new.deb --cluster ${target}`
-  await mustRefuse(upgrade, /nothing was changed[^]*run `karst cluster stop`/)
-  await mustRefuse(`karst cluster status --cluster ${target}`, /run `karst cluster stop`/)
+  await mustRefuse(upgrade, /nothing was changed[^]*run `karst cluster stop --cluster \/root\/old-cluster`/)
+  await mustRefuse(`karst cluster status --cluster ${target}`, /run `karst cluster stop --cluster \/root\/old-cluster`/)
   await type(`karst cluster stop --cluster ${target}`)
   assert.match(await type(upgrade), /withdraw the shared name[^]*the cluster is healthy/)
   await ok('a cluster of 0.5.0 is refused while it runs, and upgraded after a full stop')
