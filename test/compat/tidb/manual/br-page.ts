@@ -7,6 +7,7 @@ import type { Stage } from './stage.js'
 const page = 'tidb/br.md'
 export const beside = 'Beside a log backup or a changefeed'
 export const logSections = ['Log backup and point-in-time restore', 'Resuming and continuing a restore'] as const
+export const secondRun = 'A second run of `br restore point`'
 
 async function importAndRestore(stage: Stage): Promise<void> {
   const { source, sql, shell } = stage
@@ -45,7 +46,7 @@ export async function checkBrPage(source: Testbed): Promise<void> {
       await shell.block(page, 'Restoring a dropped table')
       await expectEqual()
       await importAndRestore(stage)
-      assert.deepEqual(shell.omitted(page, logSections), [])
+      assert.deepEqual(shell.omitted(page, [...logSections, secondRun]), [])
     })
     copy.destroy()
   })

@@ -9,7 +9,7 @@ import { decodeMetadata } from '../../../../src/logbackup/format/metadata.js'
 import type { PageShell } from '../../../docs/page-shell.js'
 import { Ledger } from '../../../e2e/ledger.js'
 import { connectSql, scalar, Testbed } from '../kit.js'
-import { logSections } from './br-page.js'
+import { logSections, secondRun } from './br-page.js'
 import { contentsOf, namesOf, shellFor, startSmall } from './stage.js'
 import type { Contents } from './stage.js'
 
@@ -105,7 +105,7 @@ async function restoreTwice(shell: PageShell, log: Log, tableId: bigint, hasLarg
     assert.ok(await isPaused())
     const recorded = await scalar(sql, 'select upstream_cluster_id from mysql.tidb_pitr_id_map')
     assert.equal(recorded === String((1n << 63n) - 1n), hasLargeId, `BR has recorded the cluster id ${recorded}`)
-    if (hasLargeId) await shell.block(page, 'A second run of `br restore point`', 0, names)
+    if (hasLargeId) await shell.block(page, secondRun, 0, names)
 
     assert.match(await shell.block(page, logging, 1, names), /skipped due to checkpoint mode/)
     assert.deepEqual(await contentsOf(sql), log.points[0])
