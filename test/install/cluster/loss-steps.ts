@@ -178,7 +178,8 @@ export async function restoreIntoOldCluster(): Promise<void> {
     '/root/old-cluster',
     'SELECT COUNT(*), SUM(id) FROM shop.orders JOIN shop.payments USING (id)',
   ]
-  const rows = await sql(summary)
+  // A run that continues here has just booted the hosts.
+  const rows = await waitFor('TiDB', patienceMs, () => sql(summary), 5_000)
   await awaitLog()
   await Promise.all(remaining.map(host => host.kill()))
   await first.reinstall()
