@@ -10,6 +10,9 @@ import type { ServerError } from '../../src/common/errors.js'
 import type { Ts } from '../../src/common/ids.js'
 import { err } from '../../src/common/result.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { storeLimits } from '../../src/store/config.js'
+import { backlogLimits, CompactionBacklog } from '../../src/store/context/compaction-backlog.js'
+import { ingestLimits } from '../../src/store/ingest/limits.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { losingResponse, noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
@@ -209,4 +212,19 @@ await t.test('a repetition that has lost its barrier is reported', async t => {
     await collect()
   })
   await t.rejects(load('lost', 2, fault), { code: 'TargetMismatch', message: /may have returned/ })
+})
+
+await t.test('an ingest waits for as long as its flushes would stall the engine', async t => {
+  const update = Reflect.get(CompactionBacklog.prototype, 'update')
+  let level0Files: number = backlogLimits.ingestFilesMax
+  t.capture(CompactionBacklog.prototype, 'update', function (this: CompactionBacklog<unknown>, stats) {
+    update.call(this, { ...stats, level0Files })
+  })
+  await sleep(2 * storeLimits.pollMs)
+  const loaded = load('stall', 1, () => undefined)
+  await sleep(ingestLimits.backlogMsMax + 1_500)
+  t.strictSame(await rowsOf('stall'), [])
+  level0Files--
+  await loaded
+  t.strictSame(await rowsOf('stall'), ['stall/1000=old'])
 })

@@ -144,6 +144,10 @@ export class IngestProposal implements PreparedIngest {
         this.#end(busy(['no majority of the replicas has the files yet', ...this.#failed.values()].join('; ')))
       return
     }
+    if (backlog.isNearStall) {
+      if (isLate) this.#end(busy('compaction is behind'))
+      return
+    }
     const waitedMs = nowMs - (this.#majorityAtMs ??= nowMs)
     const isAwaited = ({ peerId }: PeerRef): boolean =>
       !this.#ready.has(peerId) &&
