@@ -35,6 +35,7 @@ type Shared = Pick<
 
 /** The store exits when a log sync has hung for this long. */
 const exitMs = 45_000
+const gracePollsMax = 10
 
 interface HealthMonitorPorts {
   readonly shared: Shared
@@ -159,7 +160,7 @@ export class HealthMonitor {
       const isDecided = node.termAt(node.committed) === node.term
       const polls = (before.get(regionId) ?? 0) + (isDecided ? -1 : 1)
       if (polls >= 0) {
-        this.#gracePolls.set(regionId, polls)
+        this.#gracePolls.set(regionId, Math.min(polls, gracePollsMax))
         continue
       }
       pending.giveUpInvisible(reason, turn.callbacks, beforeMs)

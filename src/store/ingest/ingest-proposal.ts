@@ -144,10 +144,6 @@ export class IngestProposal implements PreparedIngest {
         this.#end(busy(['no majority of the replicas has the files yet', ...this.#failed.values()].join('; ')))
       return
     }
-    if (backlog.isNearStall) {
-      if (isLate) this.#end(busy('compaction is behind'))
-      return
-    }
     const waitedMs = nowMs - (this.#majorityAtMs ??= nowMs)
     const isAwaited = ({ peerId }: PeerRef): boolean =>
       !this.#ready.has(peerId) &&
@@ -155,7 +151,9 @@ export class IngestProposal implements PreparedIngest {
       this.#peer.isAlive(peerId, nowMs, config.electionTicksMin * config.tickMs)
     const isDelayed =
       (waitedMs < ingestLimits.stragglersMs && peers.some(isAwaited)) ||
-      (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind)
+      (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind) ||
+      // Half of the request's time. A longer wait would fail the restore or import whenever a compaction is long.
+      (waitedMs < this.#deadlineMs - nowMs && backlog.isNearStall)
     if (isLate || !isDelayed) this.#end(undefined)
   }
 
