@@ -214,16 +214,16 @@ await t.test('a repetition that has lost its barrier is reported', async t => {
   await t.rejects(load('lost', 2, fault), { code: 'TargetMismatch', message: /may have returned/ })
 })
 
-await t.test('an ingest waits while its flushes could stall the engine, but does not fail', async t => {
+await t.test('an ingest waits for as long as its flushes would stall the engine', async t => {
   const update = Reflect.get(CompactionBacklog.prototype, 'update')
   let level0Files: number = backlogLimits.ingestFilesMax
   t.capture(CompactionBacklog.prototype, 'update', function (this: CompactionBacklog<unknown>, stats) {
     update.call(this, { ...stats, level0Files })
   })
   await sleep(2 * storeLimits.pollMs)
-  const loaded = load('stall', 1, () => undefined, 120_000)
-  await load('brief', 1, () => undefined, 3 * ingestLimits.backlogMsMax)
-  t.strictSame([await rowsOf('brief'), await rowsOf('stall')], [['brief/1000=old'], []])
+  const loaded = load('stall', 1, () => undefined)
+  await sleep(ingestLimits.backlogMsMax + 1_500)
+  t.strictSame(await rowsOf('stall'), [])
   level0Files--
   await loaded
   t.strictSame(await rowsOf('stall'), ['stall/1000=old'])

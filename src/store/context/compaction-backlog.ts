@@ -13,7 +13,7 @@ export const backlogLimits = {
    */
   level0FilesMin: 16,
   level0FilesMax: 28,
-  /** From this many files an ingest waits longer. It may flush all families, however few bytes it has. */
+  /** From this many files no ingest is proposed. Each may flush all families, however few bytes it has. */
   ingestFilesMax: 22,
   /**
    * The default limit on the debt. RocksDB's estimate carries level 0 down through every level, so an ordinary compaction shows up to

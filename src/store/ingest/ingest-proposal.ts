@@ -144,6 +144,10 @@ export class IngestProposal implements PreparedIngest {
         this.#end(busy(['no majority of the replicas has the files yet', ...this.#failed.values()].join('; ')))
       return
     }
+    if (backlog.isNearStall) {
+      if (isLate) this.#end(busy('compaction is behind: try again later, or raise rocksdb.max-background-jobs'))
+      return
+    }
     const waitedMs = nowMs - (this.#majorityAtMs ??= nowMs)
     const isAwaited = ({ peerId }: PeerRef): boolean =>
       !this.#ready.has(peerId) &&
@@ -151,9 +155,7 @@ export class IngestProposal implements PreparedIngest {
       this.#peer.isAlive(peerId, nowMs, config.electionTicksMin * config.tickMs)
     const isDelayed =
       (waitedMs < ingestLimits.stragglersMs && peers.some(isAwaited)) ||
-      (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind) ||
-      // Half of the request's time. A longer wait would fail the restore or import whenever a compaction is long.
-      (waitedMs < this.#deadlineMs - nowMs && backlog.isNearStall)
+      (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind)
     if (isLate || !isDelayed) this.#end(undefined)
   }
 
