@@ -22,6 +22,7 @@ import type { PeerInfo } from '../../wire/messages.js'
 import type { BackupSettings } from '../../config/backup-fields.js'
 import { blockingLocks } from './blocking-locks.js'
 import { ExportPacer } from './export-pacer.js'
+import { applyCtr } from '../external/aes-ctr.js'
 
 const knobs = {
   /** The bytes that an export reads between two checks of its pace and its deadline. */
@@ -87,13 +88,7 @@ export class Exporter implements Exports {
 
   async encrypt(key: Uint8Array, bytes: Uint8Array): ReturnType<Exports['encrypt']> {
     const iv = randomBytes(16)
-    const imported = await subtle.importKey('raw', key as NodeJS.BufferSource, 'AES-CTR', false, ['encrypt'])
-    return {
-      iv,
-      bytes: new Uint8Array(
-        await subtle.encrypt({ name: 'AES-CTR', counter: iv, length: 128 }, imported, bytes as NodeJS.BufferSource),
-      ),
-    }
+    return { iv, bytes: await applyCtr(key, iv, bytes) }
   }
 
   async exportFiles<Saved>(

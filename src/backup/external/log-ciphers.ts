@@ -16,18 +16,12 @@ import {
   unsealWith,
 } from '../../security/encryption/master-key.js'
 import type { MasterKey, Sealed } from '../../security/encryption/master-key.js'
+import { applyCtr } from './aes-ctr.js'
 
 const ivBytes = 16
 const sealMethod = 'aes256-gcm'
 /** A restore sends thousands of parts whose data keys have the same key from KMS. */
 const kmsCache = { keysMax: 1_024, keyMs: 60_000, failureMs: 2_000 }
-
-/** Runs on the thread pool, because a part can have hundreds of megabytes. */
-async function applyCtr(key: Uint8Array, counter: Uint8Array, bytes: Uint8Array): Promise<Uint8Array> {
-  const imported = await subtle.importKey('raw', key as NodeJS.BufferSource, 'AES-CTR', false, ['encrypt'])
-  const algorithm = { name: 'AES-CTR', counter: counter as NodeJS.BufferSource, length: 128 }
-  return new Uint8Array(await subtle.encrypt(algorithm, imported, bytes as NodeJS.BufferSource))
-}
 
 function partEncrypter(dataKey: Uint8Array, mode: Sent<FileEncryptionInfo>): EncryptPart {
   return async compressed => {
