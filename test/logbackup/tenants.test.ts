@@ -8,7 +8,7 @@ import { isRegionError } from '../../src/common/errors.js'
 import type { ServerError } from '../../src/common/errors.js'
 import { composeTs, physicalOf } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
-import { tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
+import { tsMax, tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import { ok } from '../../src/common/result.js'
 import { Identity } from '../../src/common/roles.js'
 import { tenantLimits } from '../../src/common/tenant.js'
@@ -433,6 +433,78 @@ for (const standing of ['tenant', 'read-only'] as const)
       await admin.commit('b', asyncTs, minCommitTs)
     }),
   )
+
+for (const standing of ['tenant', 'read-only'] as const)
+  t.test(`${standing}: a reader cannot roll back a part of a committed transaction`, t =>
+    withGrant(t, 'read-only', 1, async scene => {
+      const { c, admin, now } = scene
+      const reader = new Sender(c, standing)
+      await split(scene, 'm')
+      const status = (name: string, lockTs: Ts, forceSyncCommit: boolean): Promise<unknown> =>
+        reader.once('KvCheckTxnStatus', name, {
+          primary: key(name),
+          lockTs,
+          callerStartTs: tsZero,
+          currentTs: tsMax,
+          rollbackIfNotExist: true,
+          forceSyncCommit,
+          resolvingPessimisticLock: false,
+          verifyIsPrimary: false,
+        })
+      const ways: Record<string, (name: string, startTs: Ts) => Promise<unknown>> = {
+        lite: (name, startTs) =>
+          reader.once('KvResolveLock', name, { fates: [{ startTs, commitTs: tsZero }], keys: [key(name)] }),
+        region: (name, startTs) =>
+          reader.once('KvResolveLock', name, { fates: [{ startTs, commitTs: tsZero }], keys: [] }),
+        cleanup: (name, startTs) => reader.once('KvCleanup', name, { key: key(name), startTs, currentTs: tsZero }),
+        status: (name, startTs) => status(name, startTs, false),
+        forced: (name, startTs) => status(name, startTs, true),
+      }
+      for (const [way, rollBack] of Object.entries(ways))
+        for (const mode of ['two phases', 'async', 'expired async']) {
+          const names = ['a', 'x'].map(side => `${side} ${way} ${mode}`)
+          const startTs = await now()
+          const primary = key(names[0]!)
+          const isAsync = mode !== 'two phases'
+          for (const name of names) {
+            const secondaries = isAsync ? (name === names[0] ? [key(names[1]!)] : []) : undefined
+            await admin.prewrite(name, startTs, { primary, secondaries, lockTtl: 300n })
+          }
+          if (!isAsync) t.match(await admin.commit(names[0]!, startTs, await now()), succeeded)
+          if (mode === 'expired async') await c.sleep(400)
+          for (const name of names) await rollBack(name, startTs)
+          const snapshot = c.client().snapshot()
+          for (const name of names) t.equal(await snapshot.get(name).then(value => value && fromUtf8(value)), 'v', name)
+        }
+    }),
+  )
+
+t.test('a reader removes the locks of an abandoned transaction, in each way that clients use', t =>
+  withGrant(t, 'read-only', 1, async scene => {
+    const { c, admin, now } = scene
+    const reader = new Sender(c, 'read-only')
+    const startTs = await now()
+    for (const name of ['a', 'b', 'c']) await admin.prewrite(name, startTs, { primary: key('a'), lockTtl: 300n })
+    const cleanup = async (): Promise<unknown> =>
+      await reader.send('KvCleanup', 'a', { key: key('a'), startTs, currentTs: await now() })
+    t.match(await cleanup(), { errors: [{ kind: 'Locked' }] })
+    await c.sleep(400)
+    t.match(await cleanup(), succeeded)
+    t.match(await reader.resolve('b', startTs, tsZero, true), succeeded)
+    t.match(await reader.resolve('c', startTs, tsZero, false), succeeded)
+    const all = { start: engineKey('a', 'x'), end: engineKey('z', 'x'), maxTs: tsMax, locksMax: 10 }
+    t.strictSame((await admin.send('KvScanLock', 'a', all)).locks, [])
+  }),
+)
+
+t.test("a tenant's key is no primary of an async commit with keys in another keyspace", t =>
+  withGrant(t, 'read-write', 1, async ({ admin, now }) => {
+    const foreign = Uint8Array.of(0x78, 0, 0, 1, 0x61)
+    const startTs = await now()
+    t.equal((await admin.prewrite('a', startTs, { secondaries: [foreign] })).minCommitTs, tsZero)
+    await admin.send('KvBatchRollback', 'a', { keys: [key('a')], startTs })
+  }),
+)
 
 t.test('a tenant cannot prolong its hold on the checkpoint with further locks', t =>
   withGrant(t, 'read-write', 1, async ({ c, tenant, admin, now }) => {

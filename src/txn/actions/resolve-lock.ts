@@ -1,11 +1,10 @@
 import { assert } from '../../common/assert.js'
-import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { KeyView } from '../../mvcc/key-view.js'
-import { lockInfo, LockType } from '../../mvcc/lock.js'
+import { LockType } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
 import { rollbackKey } from './cleanup.js'
 import { commitKeys } from './commit.js'
@@ -24,11 +23,7 @@ export interface ResolveLockRequest {
   readonly locks: readonly ResolvedLock[]
   /** True if the client named the keys, and every one must be resolved. Otherwise a scan found them, and some may be gone by now. */
   readonly isLite: boolean
-  /** For an untrusted client: the `txnNameOf` of each transaction whose commit is confirmed. Any other commit fails with `Locked`. */
-  readonly confirmed?: ReadonlySet<string> | undefined
 }
-
-export const txnNameOf = (startTs: Ts, primary: Uint8Array): string => `${startTs} ${textKey(primary)}`
 
 /** Commits or rolls back secondary locks according to their primary's outcome. */
 export const resolveLock: Action<ResolveLockRequest, undefined> = {
@@ -37,10 +32,8 @@ export const resolveLock: Action<ResolveLockRequest, undefined> = {
     locks.map(({ key, startTs, commitTs }) => (commitTs === tsZero ? readVersions : readLock)(key, startTs)),
   latestTs: ({ locks }) =>
     locks.reduce((latest, { startTs, commitTs }) => laterTs(latest, laterTs(startTs, commitTs)), tsZero),
-  run({ locks, isLite, confirmed }, views, changes) {
+  run({ locks, isLite }, views, changes) {
     assert(locks.length === views.length, 'a view for each lock')
-    const doubted = confirmed === undefined ? [] : unconfirmed(locks, views, confirmed)
-    if (doubted.length > 0) return err(doubted)
     for (let at = 0; at < views.length; at++) {
       const { startTs, commitTs } = locks[at]!
       const view = views[at]!
@@ -50,22 +43,6 @@ export const resolveLock: Action<ResolveLockRequest, undefined> = {
     }
     return ok(undefined)
   },
-}
-
-/** A lock of each transaction that would be committed without a confirmation. */
-function unconfirmed(
-  locks: readonly ResolvedLock[],
-  views: readonly KeyView[],
-  confirmed: ReadonlySet<string>,
-): KeyError[] {
-  const found = new Map<string, KeyError>()
-  for (const [at, { startTs, commitTs }] of locks.entries()) {
-    const { key, lock } = views[at]!
-    if (commitTs === tsZero || lock?.startTs !== startTs || lock.type === LockType.Pessimistic) continue
-    const name = txnNameOf(startTs, lock.primary)
-    if (!confirmed.has(name)) found.set(name, { kind: 'Locked', lock: lockInfo(key, lock) })
-  }
-  return [...found.values()]
 }
 
 function resolveKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Changes): KeyError | undefined {

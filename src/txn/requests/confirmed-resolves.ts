@@ -1,22 +1,25 @@
 /**
- * Commits locks for the ResolveLock of a tenant or a read-only certificate only at the timestamp that their primary key shows.
+ * Lets a tenant or a read-only certificate remove a lock only with the outcome that its transaction has.
  *
- * Even a read-only client must resolve the locks that it meets, and the request carries an outcome that the client claims to have found.
- * With a false one it could commit a part of another client's transaction, or commit below a resolved timestamp. So the store repeats the
- * status check. That costs a request per transaction, on a path that only slow, large and abandoned transactions take.
+ * Even a read-only client must resolve the locks that it meets, and its request carries an outcome that the client claims to have found.
+ * With a false one it could commit or roll back a part of another client's transaction, or commit below a resolved timestamp. So the store
+ * repeats the status check. That costs a request per transaction, on a path that only slow, large and abandoned transactions take.
  */
 import type { ServerError } from '../../common/errors.js'
-import type { LockInfo } from '../../common/keys/key-error.js'
+import type { KeyError } from '../../common/keys/key-error.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
+import { keyspaceIn } from '../../common/tenant.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
+import { txnNameOf, withClaims } from '../actions/claims.js'
+import type { Claimed, Doubt, PlainAction } from '../actions/claims.js'
 import { abort } from '../actions/key-errors.js'
-import { resolveLock, txnNameOf } from '../actions/resolve-lock.js'
-import type { ResolveLockRequest } from '../actions/resolve-lock.js'
+import type { ResolvedLock } from '../actions/resolve-lock.js'
 import type { TxnChecks } from '../stream/txn-checks.js'
 import type { Timestamps } from '../timestamps.js'
 import { ofWaiter } from './command-runner.js'
-import type { CommandRunner } from './command-runner.js'
+import type { Adapt, CommandRunner } from './command-runner.js'
 import type { Done } from './responses.js'
 
 export interface ConfirmedResolvePorts {
@@ -25,47 +28,65 @@ export interface ConfirmedResolvePorts {
   readonly checks: TxnChecks
 }
 
+/** A command that removes locks. */
+export interface Removal<Request, Value> {
+  readonly action: PlainAction<Request, Value>
+  readonly request: Request
+  /** Each key of the command, with the outcome that the command would give its lock. */
+  readonly locks: readonly ResolvedLock[]
+  /** Shared by the pages of one request. */
+  readonly confirmed?: Set<string>
+  readonly adapt?: Adapt<Request>
+}
+
 const unknown = err<ServerError>({
   kind: 'ServerIsBusy',
   reason: "the store could not confirm the transaction's outcome at its primary key",
   backoffMs: 20,
 })
 
-/** @param confirmed  shared by the pages of one request, and extended here */
-export function resolveConfirmed(
+/** Whether the client lacks the right to write the key. */
+export const isReaderOf = ({ identity }: RpcHandlerContext, key: Uint8Array): boolean =>
+  identity?.role === 'read-only' &&
+  (identity.standing !== 'tenant' || identity.tenant!.lacks(keyspaceIn('txn', key), 'read-write') !== undefined)
+
+/** Runs the command, after a check of the outcomes unless the client has the role read-write. */
+export function removeLocks<Request extends { readonly context: RequestContext }, Value>(
   { commands, timestamps, checks }: ConfirmedResolvePorts,
-  request: ResolveLockRequest & { readonly context: RequestContext },
-  confirmed: Set<string>,
+  { action, request, locks, confirmed = new Set(), adapt }: Removal<Request, Value>,
   rpc: RpcHandlerContext,
-  done: Done<undefined>,
+  done: Done<Value>,
 ): void {
-  const keys = request.locks.map(({ key }) => key)
-  const claimed = new Map(request.locks.map(({ startTs, commitTs }) => [startTs, commitTs]))
-  const confirm = (doubted: LockInfo[]): void => {
-    const lock = doubted.pop()
-    if (lock === undefined) return attempt()
-    const { lockVersion: startTs, key, primaryLock } = lock
-    const commitTs = claimed.get(startTs)!
+  const keys = locks.map(({ key }) => key)
+  if (rpc.identity?.role !== 'read-only') return commands.run(action, request, keys, rpc, done, true, adapt, ofWaiter)
+  const checked = withClaims(action, { locks, confirmed, mayRollBack: !keys.some(key => isReaderOf(rpc, key)) })
+  const confirm = (doubts: Doubt[]): void => {
+    const doubt = doubts.pop()
+    if (doubt === undefined) return attempt()
+    const { lock, commitTs } = doubt
     timestamps.fresh(now => {
       if (now === undefined) return done(unknown)
       checks.check({ lock, now, pushes: false }, status => {
         if (status === undefined) return done(unknown)
-        if (!('commitTs' in status) || status.commitTs !== commitTs) {
-          const detail = `the primary key shows no commit at ${commitTs}: check the transaction's status first`
-          return done(ok(err([abort('InvalidRequest', startTs, key, detail)])))
-        }
-        confirmed.add(txnNameOf(startTs, primaryLock))
-        confirm(doubted)
+        if (!('commitTs' in status) || status.commitTs !== commitTs) return done(ok(err([refusalOf(doubt)])))
+        confirmed.add(txnNameOf(lock.lockVersion, lock.primaryLock))
+        confirm(doubts)
       })
     })
   }
-  const onResult: Done<undefined> = result => {
-    const errors = result.ok && !result.value.ok ? result.value.error : []
-    const doubted = errors.flatMap(error => (error.kind === 'Locked' ? [error.lock] : []))
-    if (doubted.length === 0) done(result)
-    else confirm(doubted)
+  const onResult: Done<Claimed<Value>> = result => {
+    if (!result.ok) return done(result)
+    const outcome = result.value
+    if (!outcome.ok) done(ok(outcome))
+    else if ('doubts' in outcome.value) confirm([...outcome.value.doubts])
+    else done(ok(ok(outcome.value.value)))
   }
-  const attempt = (): void =>
-    commands.run(resolveLock, { ...request, confirmed }, keys, rpc, onResult, true, undefined, ofWaiter)
+  const attempt = (): void => commands.run(checked, request, keys, rpc, onResult, true, adapt, ofWaiter)
   attempt()
+}
+
+function refusalOf({ lock, commitTs }: Doubt): KeyError {
+  const claimed = commitTs === tsZero ? 'rollback' : `commit at ${commitTs}`
+  const detail = `the primary key shows no ${claimed}: check the transaction's status first`
+  return abort('InvalidRequest', lock.lockVersion, lock.key, detail)
 }

@@ -1,6 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { err, ok } from '../../common/result.js'
 import { tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import type { TxnStatus } from '../../mvcc/commands.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import { checkSecondaryLocks } from '../actions/check-secondary-locks.js'
@@ -14,10 +15,10 @@ import type { CommitRetries } from '../commit/commit-retries.js'
 import type { LockRequests } from '../lock-wait/lock-requests.js'
 import type { TxnReads } from '../read/txn-reads.js'
 import { ofWaiter } from './command-runner.js'
-import type { CommandRunner } from './command-runner.js'
+import type { Adapt, CommandRunner } from './command-runner.js'
 import { reply, replyErrors } from './responses.js'
 import type { Done, Respond, RespondErrors } from './responses.js'
-import { resolveConfirmed } from './confirmed-resolves.js'
+import { isReaderOf, removeLocks } from './confirmed-resolves.js'
 import type { ConfirmedResolvePorts } from './confirmed-resolves.js'
 
 export interface ResolveRequestPorts extends ConfirmedResolvePorts {
@@ -62,22 +63,17 @@ export class ResolveRequests {
     rpc: RpcHandlerContext,
   ): void {
     const nothing = { action: 'NoAction', lockTtl: 0n, commitTs: tsZero, lock: undefined } as const
-    this.#commands.run(
-      checkTxnStatus,
-      request,
-      [request.primary],
-      rpc,
-      reply(respond, nothing, status => status),
-      true,
-      // A caller without a timestamp pushes nothing.
-      check =>
-        ok(
-          this.#retries.suspendsPush(check.lockTs, check.callerStartTs, check.primary)
-            ? { ...check, callerStartTs: tsZero }
-            : check,
-        ),
-      ofWaiter,
-    )
+    const { primary: key, lockTs: startTs } = request
+    const done: Done<TxnStatus> = reply(respond, nothing, status => status)
+    // A caller without a timestamp pushes nothing.
+    const adapt: Adapt<typeof request> = check =>
+      ok(this.#retries.suspendsPush(startTs, check.callerStartTs, key) ? { ...check, callerStartTs: tsZero } : check)
+    // The check must not push or roll back a secondary lock for a client that may not write it.
+    const check = isReaderOf(rpc, key) ? { ...request, verifyIsPrimary: true } : request
+    if (!check.forceSyncCommit)
+      return this.#commands.run(checkTxnStatus, check, [key], rpc, done, true, adapt, ofWaiter)
+    const locks = [{ key, startTs, commitTs: tsZero }]
+    removeLocks(this.#forConfirming, { action: checkTxnStatus, request: check, locks, adapt }, rpc, done)
   }
 
   checkSecondaryLocks(
@@ -98,7 +94,8 @@ export class ResolveRequests {
   }
 
   cleanup(request: Requests['KvCleanup'], respond: Respond<'KvCleanup'>, rpc: RpcHandlerContext): void {
-    this.#commands.run(cleanup, request, [request.key], rpc, replyErrors(respond), true, undefined, ofWaiter)
+    const locks = [{ key: request.key, startTs: request.startTs, commitTs: tsZero }]
+    removeLocks(this.#forConfirming, { action: cleanup, request, locks }, rpc, replyErrors(respond))
   }
 
   batchRollback(
@@ -129,12 +126,10 @@ export class ResolveRequests {
   resolveLock(request: Requests['KvResolveLock'], respond: Respond<'KvResolveLock'>, rpc: RpcHandlerContext): void {
     const { context, fates, keys } = request
     if (fates.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request names no transaction' }))
-    const confirmed = rpc.identity?.role === 'read-only' ? new Set<string>() : undefined
+    const confirmed = new Set<string>()
     const run = (locks: readonly ResolvedLock[], done: Done<undefined>): void => {
       const command = { context, locks, isLite: keys.length > 0 }
-      if (confirmed !== undefined) return resolveConfirmed(this.#forConfirming, command, confirmed, rpc, done)
-      const lockedKeys = locks.map(({ key }) => key)
-      this.#commands.run(resolveLock, command, lockedKeys, rpc, done, true, undefined, ofWaiter)
+      removeLocks(this.#forConfirming, { action: resolveLock, request: command, locks, confirmed }, rpc, done)
     }
     if (keys.length > 0) {
       const { startTs, commitTs } = fates[0]!

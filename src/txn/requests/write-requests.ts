@@ -102,15 +102,17 @@ export class WriteRequests {
       if (onePcCommitTs === tsZero) this.#commits.prewritten.add(request, maxTs)
       return { minCommitTs, onePcCommitTs }
     })
-    const decided = this.#hasTenantSecondary(request) ? inTwoPhases(request) : request
+    const decided = this.#spansTenant(request) ? inTwoPhases(request) : request
     this.#write(action, decided, rpc, this.#afterPd(request, rpc, done), isCalculated ? adapt : undefined)
   }
 
-  /** Any key can decide an async commit. One that a tenant can write must not do so for another keyspace, whose locks have no floors. */
-  #hasTenantSecondary({ primary, secondaries, tryOnePc }: PrewriteRequest): boolean {
+  /** Any key can decide an async commit, or undo it. One that a tenant can write must not do so for another keyspace. */
+  #spansTenant({ primary, secondaries, tryOnePc }: PrewriteRequest): boolean {
     if (secondaries === undefined || tryOnePc) return false
     const keyspace = keyspaceIn('txn', primary)
-    return secondaries.some(key => keyspaceIn('txn', key) !== keyspace && this.#guards.covers(key))
+    return secondaries.some(
+      key => keyspaceIn('txn', key) !== keyspace && (this.#guards.covers(key) || this.#guards.covers(primary)),
+    )
   }
 
   /**
