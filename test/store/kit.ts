@@ -36,6 +36,7 @@ import type {
   Requests,
   SplitIds,
 } from '../../src/wire/messages.js'
+import type { DiskSpace } from '../../src/store/health/disk-watch.js'
 import { TestDisk, TestEnv, World } from '../pd/kit.js'
 
 /** A row as the raw API stores it. */
@@ -71,6 +72,8 @@ export interface Machine {
   config?: StoreConfig
   /** Default: the cluster's `availableBytes`. */
   availableBytes?: number
+  /** Replaces `availableBytes`, for a disk with more properties. */
+  diskSpace?: DiskSpace
   env: TestEnv
   store: StoreApi | undefined
   /** The engine applies nothing more, until `release`. */
@@ -199,7 +202,8 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       onFatal: error => {
         this.fatal.push(`store ${machine.id}: ${error.stack ?? error.message}`)
       },
-      diskSpace: () => ({ capacityBytes: 1e9, availableBytes: machine.availableBytes ?? this.availableBytes }),
+      diskSpace: () =>
+        machine.diskSpace ?? { capacityBytes: 1e9, availableBytes: machine.availableBytes ?? this.availableBytes },
       validateBoundary: key => this.validateBoundary?.(key),
       boundaryOf: row => this.boundaryOf(row),
     })

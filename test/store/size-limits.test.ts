@@ -45,7 +45,7 @@ void t.test('memtables are flushed at 32 MiB on a nearly full disk', async t => 
       applier: { entriesApplied: 1, flush: () => {} },
       engine: { flush: () => flushes++ },
     }
-    new LogGc(shared as never, {} as never, {} as never).limitMemtables(memtableMib * mib, spareMib * mib)
+    new LogGc(shared as never, {} as never, {} as never, {} as never).limitMemtables(memtableMib * mib, spareMib * mib)
     return flushes
   }
   t.same([flushesAt(31, 0), flushesAt(32, 0), flushesAt(255, 9_999), flushesAt(256, 9_999)], [0, 1, 0, 1])

@@ -32,6 +32,8 @@ const criticalBytesMax = 2 ** 30
 const criticalBytesOf = (reserveBytes: number): number => Math.min(reserveBytes / criticalShare, criticalBytesMax)
 /** With less than this multiple of the reserve free, a store sends PD a heartbeat every second, and learns of other stores' space. */
 const nearReserves = 8
+/** What a rewrite of the Raft log leaves free in any case, because the log's files grow in steps of up to 4 MiB. */
+const logStepsBytes = 8 << 20
 
 interface ClaimTotals {
   bytes: number
@@ -196,6 +198,17 @@ export class DiskWatch {
    */
   unclaimedBytes(): number {
     return this.#freeOf(this.#measure?.() ?? this.#own, this.sealed.bytes)
+  }
+
+  /**
+   * How much of the Raft log the store may copy now, measured anew. That may use the reserve, because it frees more than it takes. Each
+   * store on the disk may do so at the same time, and one more share remains for other writes.
+   */
+  rewritableBytes(): number {
+    const space = this.#measure?.() ?? this.#own
+    if (space === undefined) return Infinity
+    const freeBytes = space.raftLog?.availableBytes ?? space.availableBytes - this.#claims.unwrittenBytes
+    return (freeBytes - Math.min(this.#reserveBytes, logStepsBytes)) / ((space.storesOnDisk ?? 1) + 1)
   }
 
   /** Records the local disk's space. @returns whether `isFull` changed */

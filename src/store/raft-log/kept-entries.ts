@@ -1,5 +1,4 @@
 import type { Region } from '../../common/cluster/region.js'
-import { isUnreadable } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import type { LogSpace } from '../../engine/api.js'
 import type { KeptLog } from '../../wire/raft-messages.js'
@@ -9,8 +8,9 @@ import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { estimateSizes } from '../context/region-size.js'
 import type { LogNeeds } from './log-needs.js'
+import type { LogRewriter } from './log-rewriter.js'
 
-type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log' | 'warnUnreadable'>
+type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log'>
 
 /** The memory of an entry in the log's index, with the allocator's overhead. */
 export const indexBytesPerEntry = 32
@@ -258,7 +258,7 @@ export class KeptEntries {
    * gives the region up. No entry is rewritten again before half the budget has been appended.
    * @returns the `rewriteCost` of what it rewrote
    */
-  unpin(peer: Peer, { liveBytes, appendedBytes }: LogSpace): number {
+  unpin(peer: Peer, { liveBytes, appendedBytes }: LogSpace, rewriter: Pick<LogRewriter, 'rewrite'>): number {
     const lag = this.#lags.get(peer)
     const half = this.#bytesMax / 2
     if (lag?.isBehind !== true || !this.isOver || liveBytes > half || appendedBytes - lag.rewrittenAt < half) return 0
@@ -267,22 +267,11 @@ export class KeptEntries {
       if (!this.#isSpared(peer)) this.#giveUp(peer)
       return 0
     }
-    const outcome = this.rewrite(peer.regionId)
-    if (outcome === 'postponed') return 0
+    const outcome = rewriter.rewrite(peer.regionId)
+    if (outcome === 'postponed' || outcome === 'noSpace') return 0
     lag.rewrittenAt = appendedBytes
     if (outcome === 'unreadable') this.#giveUp(peer)
     return cost
-  }
-
-  /** Moves a region's log out of the old segments. @returns `postponed` if the caller must try again later (`RaftLog.rewrite`) */
-  rewrite(regionId: RegionId): 'moved' | 'postponed' | 'unreadable' {
-    try {
-      return this.#shared.log.rewrite(regionId) ? 'moved' : 'postponed'
-    } catch (error) {
-      if (!isUnreadable(error)) throw error
-      this.#shared.warnUnreadable(regionId, error)
-      return 'unreadable'
-    }
   }
 
   /** Whether to keep the staged files of the entry at `index` for a member. All staged files together must fit the disk budget. */

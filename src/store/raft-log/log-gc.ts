@@ -12,6 +12,7 @@ import { applyKey, decodeApplyState } from '../replica/apply/state-records.js'
 import { rewriteCostMax } from './kept-entries.js'
 import type { KeptEntries } from './kept-entries.js'
 import type { LogNeeds } from './log-needs.js'
+import type { LogRewriter } from './log-rewriter.js'
 
 export const logGcKnobs = {
   /** Log GC visits regions in slices: the regions and the engine reads of one slice. */
@@ -80,6 +81,7 @@ export class LogGc {
   readonly #shared: Shared
   readonly #needs: LogNeeds
   readonly #kept: KeptEntries
+  readonly #rewriter: LogRewriter
   readonly #lastChecks = new WeakMap<Peer, Check>()
   /** The peers with grown logs that the current round has not visited yet. */
   #round: Iterator<Peer> | undefined
@@ -97,11 +99,12 @@ export class LogGc {
   #flushedAtMs: number
   #isFlushing = false
 
-  constructor(shared: Shared, needs: LogNeeds, kept: KeptEntries) {
+  constructor(shared: Shared, needs: LogNeeds, kept: KeptEntries, rewriter: LogRewriter) {
     this.#limits = knobValues(logGcKnobs, shared.env.knobs)
     this.#shared = shared
     this.#needs = needs
     this.#kept = kept
+    this.#rewriter = rewriter
     this.#flushedAtMs = shared.env.clock.monotonicMs()
     shared.log.rewriteOnlyOnce()
     needs.onResponse = peers => {
@@ -166,14 +169,17 @@ export class LogGc {
     return oldest.slice(0, end < 0 ? oldest.length : end).reverse()
   }
 
-  /** A region whose rewrite is postponed stays first for the next slice. @returns the cost of what it rewrote */
+  /**
+   * A region whose rewrite is postponed stays first for the next slice. One that cannot be rewritten pins the segments of the others
+   * too, so all wait for the next run. @returns the cost of what it rewrote
+   */
   #rewriteBlocking(): number {
     let cost = 0
     while (this.#blocking.length > 0 && cost < sliceRewrittenBytes) {
       const id = this.#blocking.at(-1)!
-      const outcome = this.#kept.rewrite(id)
+      const outcome = this.#rewriter.rewrite(id)
       if (outcome === 'postponed') break
-      cost += this.#kept.rewriteCost(id)
+      if (outcome !== 'noSpace') cost += this.#kept.rewriteCost(id)
       if (outcome === 'moved') this.#blocking.pop()
       else this.#blocking = []
     }
@@ -198,6 +204,7 @@ export class LogGc {
     const isOversized = this.#isOversized(space)
     this.#kept.measure(space)
     const cuts = new Map<Peer, Cut>()
+    this.#rewriter.beginSlice()
     let rewrittenBytes = this.#rewriteBlocking()
     for (let seen = 0; seen < this.#limits.sliceRegions; seen++) {
       const isFull = cuts.size === this.#limits.sliceChecks || rewrittenBytes >= sliceRewrittenBytes
@@ -205,7 +212,7 @@ export class LogGc {
       if (next === undefined) break
       const [peer, reason] = next
       if (cuts.has(peer) || (reason === 'oldest' && !isOversized)) continue
-      if (reason === 'oldest') rewrittenBytes += this.#kept.unpin(peer, space)
+      if (reason === 'oldest') rewrittenBytes += this.#kept.unpin(peer, space, this.#rewriter)
       if (reason === 'oldest' && this.#kept.isChecked(peer)) continue
       if (reason === 'grown' && !this.#isLong(peer)) {
         this.#shared.grown.delete(peer)

@@ -3,6 +3,7 @@ import type { StoreConfig } from '../api.js'
 import { storeLimits } from '../config.js'
 import { FileBorders } from '../gc/file-borders.js'
 import { LogGc } from '../raft-log/log-gc.js'
+import { LogRewriter } from '../raft-log/log-rewriter.js'
 import { HealthMonitor } from '../health/health-monitor.js'
 import { sampleLatency } from '../health/load-report.js'
 import type { StoreParts } from './parts.js'
@@ -26,7 +27,7 @@ export class StoreTimers {
     this.#stats = stats
     this.#parts = parts
     this.#ticks = new PeerTicks(parts)
-    this.#logGc = new LogGc(parts.shared, parts.needs, parts.kept)
+    this.#logGc = new LogGc(parts.shared, parts.needs, parts.kept, new LogRewriter(parts.shared, parts.disk))
     this.#health = new HealthMonitor(parts)
   }
 

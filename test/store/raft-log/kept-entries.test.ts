@@ -7,6 +7,7 @@ import { keptLogRows } from '../../../src/health/kept-logs.js'
 import { EntryType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
 import { defaultStoreConfig } from '../../../src/store/config.js'
+import type { DiskSpace } from '../../../src/store/health/disk-watch.js'
 import { KeptEntries } from '../../../src/store/raft-log/kept-entries.js'
 import type { LogNeeds } from '../../../src/store/raft-log/log-needs.js'
 import { Neighbours } from '../../../src/store/context/neighbours.js'
@@ -241,8 +242,8 @@ await t.test('an entry that cannot be truncated does not pin the log', async t =
 })
 
 /** Appends an entry to the log of a region that has no Peer on store 1, so that nothing truncates it. */
-function growOrphan(stores: Stores): void {
-  const [log, id] = [stores.on(1).log!, regionId(999)]
+function growOrphan(stores: Stores, region = 999): void {
+  const [log, id] = [stores.on(1).log!, regionId(region)]
   const index = logIndex((log.region(id)?.lastIndex ?? 0) + 1)
   const batch = log.batch()
   batch.entries(id, [{ index, term: term(1), type: EntryType.Normal, data: new Uint8Array(1) }])
@@ -294,6 +295,47 @@ await t.test('a long log that cannot be truncated is rewritten only above the bu
     stores.fill('bc', 30)
     t.equal(rewrites().length > 0, isRewritten, `${logMib} MiB`)
   }
+})
+
+await t.test('a rewrite waits until the disk has space for the copy', async t => {
+  const volumes: Record<string, (freeBytes: number) => DiskSpace> = {
+    'one volume': availableBytes => ({ capacityBytes: 1e9, availableBytes }),
+    'a volume for the log': availableBytes => ({
+      capacityBytes: 1e9,
+      availableBytes: 1e9,
+      raftLog: { capacityBytes: 1e9, availableBytes },
+    }),
+    'eight stores on the disk': freeBytes => ({ capacityBytes: 1e9, availableBytes: 8 * freeBytes, storesOnDisk: 8 }),
+  }
+  for (const [name, spaceOf] of Object.entries(volumes)) {
+    const stores = new Away({ checksInvariants: false, keptLogBytesMax: 4 * limit })
+    const log = stores.on(1).log!
+    const entryBytes = log.entryBytes.bind(log)
+    log.entryBytes = id => (id === regionId(999) ? 40 * mib : entryBytes(id))
+    const rewrites = t.capture(log, 'rewrite', log.rewrite.bind(log))
+    stores.on(1).diskSpace = spaceOf(12 * mib)
+    growOrphan(stores)
+    stores.fill('bc', 30)
+    t.equal(rewrites().length, 0, name)
+    stores.on(1).diskSpace = spaceOf(100 * mib)
+    stores.fill('bc', 10)
+    t.ok(stores.logBytes(1) < 6 * limit, `${name}: ${stores.logBytes(1)} bytes`)
+  }
+})
+
+await t.test('rewrites that the disk has not received yet count as used space', async t => {
+  const stores = new Away({ checksInvariants: false, keptLogBytesMax: 4 * limit })
+  const log = stores.on(1).log!
+  const entryBytes = log.entryBytes.bind(log)
+  log.entryBytes = id => (id >= 990 ? 40 * mib : entryBytes(id))
+  stores.on(1).availableBytes = 12 * mib
+  for (const id of [997, 998, 999]) growOrphan(stores, id)
+  stores.fill('bc', 30)
+  const rewrites = t.capture(log, 'rewrite', () => true)
+  stores.on(1).disk.syncMs = 1e6
+  stores.on(1).availableBytes = 100 * mib
+  stores.world.runFor(1_900)
+  t.equal(rewrites().length, 1)
 })
 
 await t.test('a log that is too damaged to rewrite causes one warning', async t => {
@@ -350,7 +392,6 @@ function budgetOf(
   const log = {
     entryBytes: (id: number) => logs[id]!.bytes,
     region: (id: number) => ({ truncatedIndex: 0, lastIndex: logs[id]!.entries }),
-    rewrite: (): boolean => true,
   }
   const shared = { config: { ...defaultStoreConfig, ...config }, env: { clock, log: () => {} }, log }
   const needs = { unneededIndex: () => 0, hasLiveReader: () => false }
@@ -366,7 +407,7 @@ function budgetOf(
     kept.poll()
     return peers.filter(peer => kept.review(peer, 1) === Infinity).map(peer => peer.regionId)
   }
-  return { kept, clock, log, peers, measure, givenUp }
+  return { kept, clock, peers, measure, givenUp }
 }
 
 await t.test("the budget's lower bounds yield to a small disk and to the operator's limit", async t => {
@@ -391,14 +432,13 @@ await t.test('a log with too many entries to rewrite is given up first, which sa
 
 await t.test('a kept log whose rewrite is postponed is not given up, and is rewritten at the next visit', async t => {
   const config = { logGcBytesLimit: 32 * mib, keptLogBytesMax: 64 * mib }
-  const { kept, log, peers, measure, givenUp } = budgetOf(config, 1e12, [{ bytes: mib, entries: 100 }])
+  const { kept, peers, measure, givenUp } = budgetOf(config, 1e12, [{ bytes: mib, entries: 100 }])
   const space = { diskBytes: 33 * mib, liveBytes: mib, pinnedBytes: 33 * mib, appendedBytes: 33 * mib }
   measure(33 * mib)
-  log.rewrite = () => false
-  t.equal(kept.unpin(peers[0]!, space), 0)
+  for (const outcome of ['postponed', 'noSpace'] as const)
+    t.equal(kept.unpin(peers[0]!, space, { rewrite: () => outcome }), 0)
   t.same(givenUp(), [])
-  log.rewrite = () => true
-  t.ok(kept.unpin(peers[0]!, space) > mib)
+  t.ok(kept.unpin(peers[0]!, space, { rewrite: () => 'moved' }) > mib)
 })
 
 await t.test('a key rotation waits half an hour for a kept log that it cannot move', async t => {

@@ -9,6 +9,7 @@ import { defaultStoreConfig, storeLimits } from '../../../src/store/config.js'
 import { KeptEntries } from '../../../src/store/raft-log/kept-entries.js'
 import { LogGc, logGcKnobs } from '../../../src/store/raft-log/log-gc.js'
 import { LogNeeds } from '../../../src/store/raft-log/log-needs.js'
+import { LogRewriter } from '../../../src/store/raft-log/log-rewriter.js'
 import type { Peer } from '../../../src/store/replica/peer.js'
 import type { StoreShared } from '../../../src/store/context/shared.js'
 import { decodeRaftKey, encodeApplyState } from '../../../src/store/replica/apply/state-records.js'
@@ -170,7 +171,8 @@ function manyRegions(
     },
   } as unknown as StoreShared
   const needs = new LogNeeds(shared)
-  const gc = new LogGc(shared, needs, new KeptEntries(shared, needs, { logVolume: { freeBytes: 0, stores: 1 } }))
+  const kept = new KeptEntries(shared, needs, { logVolume: { freeBytes: 0, stores: 1 } })
+  const gc = new LogGc(shared, needs, kept, new LogRewriter(shared, { rewritableBytes: () => Infinity }))
   const counted = (run: () => void): number => {
     looks = 0
     run()
