@@ -15,6 +15,7 @@ const ownTypes = {
   LockInfo: 'LockInfo', KeyError: 'KeyError', WaitForEntry: 'WaitForEntry', ReadAt: 'ReadAt', ReadStatistics: 'ReadStatistics',
   LockKey: "Requests['KvPessimisticLock']['keys'][number]", LockedKey: 'LockedKeyAnswer', TxnFate: 'TxnFate', GcBarrier: 'GcBarrier',
   Deadlock: "Responses['ReportWaits']['deadlocks'][number]", LockQueue: 'LockQueue', LockWaiter: "LockQueue['waiters'][number]",
+  ReadRegion: "NonNullable<Requests['KvPrewrite']['readRegions']>[number]",
   ReplicaRead: 'ReplicaRead', SafeTsChange: 'SafeTsChange', HoldingLock: 'HoldingLock', BlockedRead: "Responses['KvReadIndex']['blocked'][number]",
   ReplicaVerdict: "Responses['CheckRegion']['replicas'][number]", ReplicaReport: "Responses['SurveyReplicas']['replicas'][number]",
   RequestLatencies: "Responses['StoreVitals']['requests'][number]", SlowRequest: "Responses['StoreVitals']['slow'][number]",

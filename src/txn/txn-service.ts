@@ -31,8 +31,8 @@ import type { SchedulerPorts } from './scheduler.js'
 import type { ChangeStream } from './stream/api.js'
 import { FollowedRegions } from './stream/followed-regions.js'
 import type { KnownRewinds } from './stream/history-breaks.js'
-import { LeaderCalls } from './stream/leader-calls.js'
-import type { FindRoute } from './stream/leader-calls.js'
+import { LeaderCalls } from './leader-calls.js'
+import type { FindRoute } from './leader-calls.js'
 import { Subscriptions } from './stream/subscriptions.js'
 import { TxnChecks } from './stream/txn-checks.js'
 import { Timestamps } from './timestamps.js'
@@ -155,7 +155,7 @@ export function openTxns(ports: TxnPorts): Txns {
 
   const checks = new TxnChecks(calls)
   const commands = new CommandRunner({ timestamps, delayed, scheduler })
-  const checked = new CheckedPrewrites({ timestamps, obtained, delayed, readChecks })
+  const checked = new CheckedPrewrites({ env, timestamps, obtained, delayed, readChecks, calls })
   const requests: KeyRequests = {
     read: new ReadRequests({ timestamps, delayed, reads, fresh, replicaReads, readWaits, readChecks }),
     write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits, checked, guards }),

@@ -1,5 +1,6 @@
 import type { KeyError, LockInfo, WaitForEntry } from '../common/keys/key-error.js'
-import type { RegionId, Ts } from '../common/ids.js'
+import type { Epoch } from '../common/cluster/region.js'
+import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { PackedRows } from '../common/encoding/rows.js'
 import type {
   AcquirePessimisticLockRequest,
@@ -39,7 +40,30 @@ export interface CarriedReads {
   readonly readKeys?: readonly Uint8Array[] | undefined
   /** The start and end of each range, in engine keys. */
   readonly readBounds?: readonly Uint8Array[] | undefined
+  /** The regions of the reads, in key order. If there are none, they all lie in the region of the writes. */
+  readonly readRegions?: readonly ReadRegion[] | undefined
 }
+/** The most regions whose reads a prewrite may carry. */
+export const carriedRegionsMax = 16
+/** A region with its leader, and how many of the next keys and ranges lie in it. */
+export interface ReadRegion {
+  readonly regionId: RegionId
+  readonly epoch: Epoch
+  readonly peerId: PeerId
+  readonly storeId: StoreId
+  readonly keys: number
+  readonly ranges: number
+}
+interface CheckReadsRequest {
+  readonly readTs: Ts
+  readonly commitTs: Ts
+  readonly keys: readonly Uint8Array[]
+  /** The start and end of each range, in engine keys and in order. */
+  readonly bounds: readonly Uint8Array[]
+  /** The transactions whose locks are ignored. */
+  readonly passedLocks: readonly Ts[]
+}
+type CheckedReads = WithKeyErrors & { readonly resume: Uint8Array | undefined }
 /** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
 interface WithReadTs {
   readonly readTs?: Ts | undefined
@@ -128,15 +152,9 @@ export interface TxnRequests {
     readonly locksMax: number
   }
   /** Checks that no key, and no key of the ranges, has a put or a delete in (readTs, commitTs]. */
-  KvCheckReads: InRegion & {
-    readonly readTs: Ts
-    readonly commitTs: Ts
-    readonly keys: readonly Uint8Array[]
-    /** The start and end of each range, in engine keys and in order. */
-    readonly bounds: readonly Uint8Array[]
-    /** The transactions whose locks are ignored. */
-    readonly passedLocks: readonly Ts[]
-  }
+  KvCheckReads: InRegion & CheckReadsRequest
+  /** The same between stores, for a one-phase commit. PD has reached the timestamp before `commitTs`. */
+  KvCheckCarriedReads: InRegion & CheckReadsRequest
   /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
   KvFlush: InRegion & FlushRequest & { readonly waitMs?: number | undefined }
@@ -232,7 +250,8 @@ export interface TxnResponses {
   KvBatchRollback: WithKeyErrors
   KvScanLock: WithKeyErrors & { readonly locks: readonly LockInfo[]; readonly resume: Uint8Array | undefined }
   /** `resume`: the engine key from which the ranges are still to be checked. */
-  KvCheckReads: WithKeyErrors & { readonly resume: Uint8Array | undefined }
+  KvCheckReads: CheckedReads
+  KvCheckCarriedReads: CheckedReads
   KvResolveLock: WithKeyErrors
   KvFlush: WithKeyErrors
   KvDeleteRange: { readonly kind?: undefined }

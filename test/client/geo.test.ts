@@ -85,7 +85,13 @@ t.test('one cluster, from healthy zones to cut and one-way links', async t => {
     const copy = (from: string): Promise<void> =>
       client.transact(async txn => txn.put('k1', text(await txn.get(from))!))
     t.same([await geo.trips(() => copy('k1')), await geo.trips(() => copy('k2'))], [2, 2], 'one region')
-    t.equal(await geo.trips(() => copy('z1')), 5, 'a read in another region')
+    t.equal(await geo.trips(() => copy('z1')), 2, 'a read in another region')
+    const copyToBoth = (): Promise<void> =>
+      client.transact(async txn => {
+        const value = text(await txn.get('k2'))!
+        for (const key of ['k1', 'z1']) txn.put(key, value)
+      })
+    t.equal(await geo.trips(copyToBoth), 5, 'writes in two regions')
     await update(client, ['k1'])
     t.equal(await geo.trips(() => update(client, ['k1'], { isolation: 'committed' })), 2)
     t.equal(await geo.trips(() => update(client, ['k1'], { pessimistic: true })), 3)

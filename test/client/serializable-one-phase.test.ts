@@ -16,7 +16,10 @@ async function requestsOf(read: Read, written: string, options: TxnOptions = {})
   await set(written)
   await pause(100)
   const sent = new Set<string>()
-  const txn = clientWith(name => (sent.add(name), 'served')).begin(options)
+  const client = clientWith(name => (sent.add(name), 'served'))
+  // The client must know the region of the written key.
+  await client.snapshot().get(written)
+  const txn = client.begin(options)
   await read(txn)
   txn.put(written, '')
   sent.clear()
@@ -25,7 +28,7 @@ async function requestsOf(read: Read, written: string, options: TxnOptions = {})
 }
 const [onePhase, twoPhases] = ['KvPrewrite', 'KvPrewrite,KvCheckReads,KvCommit']
 
-test('a commit whose reads and writes lie in one region takes one request', async t => {
+test('a commit whose writes lie in one region takes one request', async t => {
   await world.split('one/m')
   const scan =
     (end: string): Read =>
@@ -40,11 +43,49 @@ test('a commit whose reads and writes lie in one region takes one request', asyn
   t.equal(await requestsOf(scan('one/m'), 'one/b'), onePhase)
   const locking: Read = txn => Promise.all([txn.get('one/a'), txn.getForUpdate('one/c')])
   t.equal(await requestsOf(locking, 'one/b', { pessimistic: true }), `KvPessimisticLock,${onePhase}`)
-  t.equal(await requestsOf(many(2), 'one/n'), twoPhases)
-  t.equal(await requestsOf(scan('one/n'), 'one/b'), twoPhases)
+  t.equal(await requestsOf(many(2), 'one/n'), onePhase)
+  t.equal(await requestsOf(scan('one/n'), 'one/b'), onePhase)
+  const writing: Read = async txn => txn.put('one/n', String(await txn.get('one/a')))
+  t.equal(await requestsOf(writing, 'one/b'), twoPhases)
   t.equal(await requestsOf(many(1_025), 'one/b'), twoPhases)
   t.equal(await requestsOf(many(66, 1_000), 'one/b'), twoPhases)
   t.equal(await requestsOf(many(2), 'one/b', { onePc: false }), twoPhases)
+})
+
+test('the leader checks the reads in up to 16 regions, wherever their leaders are', async t => {
+  const names = Array.from({ length: 17 }, (_, at) => `far/${10 + at}`)
+  for (const name of [...names, 'far/out']) await world.split(name)
+  for (const name of names.slice(0, 2)) await world.moveLeader(name)
+  await pause(500)
+  const reads: Record<string, (count: number) => Read> = {
+    keys: count => txn => txn.batchGet(names.slice(0, count)),
+    range: count => txn => txn.scan({ start: names[0]!, end: `${names[count - 1]!}z` }).toArray(),
+    both: count => async txn => [
+      await txn.batchGet(names.slice(1, count)),
+      await txn.scan({ prefix: names[0]! }).toArray(),
+    ],
+  }
+  for (const [name, read] of Object.entries(reads)) {
+    t.equal(await requestsOf(read(16), 'far/out'), onePhase, name)
+    t.equal(await requestsOf(read(17), 'far/out'), twoPhases, name)
+    for (const changed of [0, 1, 2, 15]) {
+      const txn = clientWith().begin()
+      await read(16)(txn)
+      await set(names[changed]!)
+      txn.put('far/out', '')
+      await t.rejects(txn.commit(), { name: 'WriteConflictError' }, `${name}, region ${changed}`)
+    }
+  }
+})
+
+test('reads in a region whose leader has moved are checked by the client', async t => {
+  await world.split('moved/m')
+  const txn = clientWith().begin()
+  await txn.batchGet(['moved/a', 'moved/z'])
+  await world.moveLeader('moved/a')
+  await set('moved/a')
+  txn.put('moved/y', '')
+  await t.rejects(txn.commit(), { name: 'WriteConflictError' })
 })
 
 test('a fence is still checked', async t => {

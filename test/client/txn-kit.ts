@@ -84,7 +84,7 @@ class MeddlingChannel implements RpcChannel {
     else if (fate === 'older')
       this.inner.send(
         name,
-        { ...request, readTs: undefined, readKeys: undefined, readBounds: undefined },
+        { ...request, readTs: undefined, readKeys: undefined, readBounds: undefined, readRegions: undefined },
         options,
         done,
       )

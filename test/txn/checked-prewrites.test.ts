@@ -1,6 +1,7 @@
 /** Prewrites that carry reads, at one region's leader. */
 import t from 'tap'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsMax, tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Requests } from '../../src/wire/messages.js'
@@ -216,6 +217,43 @@ void t.test('the commit is above a snapshot that was taken after the start', asy
   t.ok(kit.send1pc({ ...request, minCommitTs: tsNext(request.startTs) }) > request.readTs)
 })
 
+const elsewhere = {
+  regionId: regionId(99),
+  epoch: { confVer: 1, version: 1 },
+  peerId: peerId(99),
+  storeId: storeId(1),
+  keys: 1,
+  ranges: 0,
+}
+
+void t.test("a commit takes two phases if another region's leader refuses the check, or is silent", async t => {
+  const kit = new Kit()
+  const other = kit.cluster.machines.find(({ id }) => id !== kit.cluster.leader()!.id)!.id
+  const far = (written: string): Prewrite => ({
+    ...kit.derive('a', written),
+    readRegions: [{ ...elsewhere, storeId: other }],
+  })
+  t.equal(kit.send1pc(far('b')), tsZero)
+  kit.responseMs.set(other, 60_000)
+  const sentAtMs = kit.cluster.world.nowMs
+  t.equal(kit.send1pc(far('c')), tsZero)
+  t.ok(kit.cluster.world.nowMs - sentAtMs < 600, 'after half a second')
+})
+
+void t.test('a check for another store raises max_ts only to what PD has issued', async t => {
+  const kit = new Kit()
+  const [early, readTs] = [kit.now(), kit.now()]
+  const commitTs = tsNext(kit.now())
+  const check = { keys: [key('a')], bounds: [], readTs, commitTs, passedLocks: [] }
+  t.strictSame(kit.must('KvCheckCarriedReads', check).errors, [])
+  t.equal(kit.write('a', early), commitTs)
+  t.match(
+    kit.must('KvCheckCarriedReads', check).errors,
+    [{ kind: 'WriteConflict' }],
+    'it includes the commit timestamp',
+  )
+})
+
 void t.test('invalid reads are refused', async t => {
   const kit = new Kit()
   const changes: Partial<Prewrite>[] = [
@@ -227,6 +265,11 @@ void t.test('invalid reads are refused', async t => {
     { readKeys: [new Uint8Array()] },
     { readBounds: [bound('b'), bound('a')] },
     { readBounds: [bound('a')] },
+    { readRegions: [{ ...elsewhere, keys: 2 }] },
+    { readRegions: [elsewhere, { ...elsewhere, keys: 0 }] },
+    { readRegions: [{ ...elsewhere, ranges: 1 }] },
+    { readKeys: [key('a'), key('c')], readRegions: [elsewhere] },
+    { readKeys: Array.from({ length: 17 }, (_, at) => key(`${10 + at}`)), readRegions: Array(17).fill(elsewhere) },
   ]
   for (const change of changes)
     t.match(kit.ask('KvPrewrite', { ...kit.derive('a', 'b'), ...change }).result, {

@@ -1,6 +1,6 @@
 /** Samples of transactions for samples.ts. */
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
-import { peerId, regionId, ts } from '../../src/common/ids.js'
+import { peerId, regionId, storeId, ts } from '../../src/common/ids.js'
 import type { KeyError, LockInfo } from '../../src/common/keys/key-error.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
@@ -72,6 +72,7 @@ const mutations: readonly Mutation[] = [
 ]
 const txn = { startTs, primary }
 const prewrite = {
+  readRegions: [],
   context,
   ...txn,
   mutations,
@@ -159,6 +160,22 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
     { ...prewrite, obtainsTs: true },
     { ...prewrite, secondaries: [], obtainsTs: false },
     { ...prewrite, obtainsTs: false, readTs: commitTs, readKeys: [key], readBounds: [key, primary] },
+    {
+      ...prewrite,
+      obtainsTs: false,
+      readTs: commitTs,
+      readKeys: [key],
+      readRegions: [
+        {
+          regionId: context.regionId,
+          epoch: context.epoch,
+          peerId: context.peerId,
+          storeId: storeId(3),
+          keys: 1,
+          ranges: 0,
+        },
+      ],
+    },
     { ...prewrite, mutations: [], secondaries: undefined, tryOnePc: false, assertionLevel: 'Off', obtainsTs: false },
   ],
   KvPessimisticLock: [
@@ -220,6 +237,7 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
     { context, readTs: startTs, commitTs, keys: [key], bounds: [key, primary], passedLocks: [startTs] },
     { context, readTs: startTs, commitTs, keys: [], bounds: [], passedLocks: [] },
   ],
+  KvCheckCarriedReads: [{ context, readTs: startTs, commitTs, keys: [key], bounds: [], passedLocks: [startTs] }],
   KvBufferGet: [{ context, keys: [key], startTs }],
   KvInspect: [{ context, key, versionsMax: 10 }],
   KvDeleteRange: [
@@ -320,6 +338,7 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
     { ...noErrors, resume: key },
     { errors: keyErrors, resume: undefined },
   ],
+  KvCheckCarriedReads: [{ ...noErrors, resume: undefined }],
   KvBufferGet: [{ rows, keysRead: 3 }],
   KvDeleteRange: [{}],
   SurveyLocks: [

@@ -320,6 +320,7 @@ export class Committer {
       readTs: carried?.readTs,
       readKeys: carried?.readKeys,
       readBounds: carried?.readBounds,
+      readRegions: carried?.readRegions,
     }
   }
 

@@ -1,16 +1,13 @@
 /** The check of a serializable transaction, between its prewrites and its commit. docs/design/serializable.md explains why it suffices. */
-import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { containsKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
-import type { CarriedReads } from '../../wire/txn-messages.js'
 import type { Backoff } from '../flow/backoff.js'
 import { outcomeError } from '../raw-scan.js'
 import { RangeQueue } from '../routing/range-queue.js'
-import type { Router } from '../routing/router.js'
 import type { Deadline } from './calls.js'
 import { isBulkWriteConflict, lockOf, StaleReadError, txnErrorOf, userKey } from './errors.js'
 import type { CheckedReads } from './read-set.js'
@@ -27,7 +24,7 @@ export interface ReadsToCheck extends CheckedReads {
 /** How long the check waits for a younger transaction that it cannot push. It yields to an older one at once, so waits form no cycle. */
 const waitMsMax = 1_000
 /** A store checks this many ranges for one request, so more are cut into parts. */
-const partRangesMax = 64
+export const partRangesMax = 64
 /** The parts that are checked at once. */
 const partsAtOnce = 32
 /** The most transactions whose locks a request passes. Earlier ones are checked again if they are met again. */
@@ -38,28 +35,6 @@ export const readCheck =
   (parts: Parts, reads: ReadsToCheck): CommitCheck =>
   ({ ts }, deadline) =>
     new ReadCheck(parts, reads, ts, deadline).run()
-
-/** What a prewrite may carry. The leader holds the latches of the written keys while it checks. */
-const carriedMax = { keys: 1_024, ranges: partRangesMax, bytes: 64 << 10 }
-
-/** The reads as fields of a prewrite; undefined unless they are few, and in one cached region with the written keys. */
-export function carriedReads(
-  router: Router,
-  { readTs, keys, ranges }: ReadsToCheck,
-  written: readonly { readonly key: Uint8Array }[],
-): CarriedReads | undefined {
-  if (keys.length > carriedMax.keys || ranges.length > carriedMax.ranges) return undefined
-  const route = router.find({ key: engineKeyOf(written[0]!.key), isBefore: false })
-  if (route === undefined || !keys.every(key => route.holds(key)) || !written.every(({ key }) => route.holds(key)))
-    return undefined
-  const readBounds = ranges.flatMap(({ start, end }) => [engineKeyOf(start), engineKeyOf(end)])
-  const { endKey } = route.region
-  const isInside =
-    ranges.length === 0 ||
-    (route.holds(ranges[0]!.start) && (endKey.length === 0 || compareBytes(readBounds.at(-1)!, endKey) <= 0))
-  const bytes = [...keys, ...readBounds].reduce((sum, key) => sum + key.length, 0)
-  return isInside && bytes <= carriedMax.bytes ? { readTs, readKeys: keys, readBounds } : undefined
-}
 
 /** The check at one commit timestamp. */
 class ReadCheck {

@@ -109,7 +109,7 @@ export class ReadChecks {
    * @param ranges  from `checkedRanges`
    * @param issuedTs  the timestamp that max_ts is raised to. PD must have reached it
    */
-  check(request: Request, ranges: readonly KeyRange[], respond: Respond, issuedTs = request.commitTs): void {
+  check(request: Request, ranges: readonly KeyRange[], respond: Respond, issuedTs: Ts): void {
     new ReadCheck(this, request, ranges, respond, issuedTs).start()
   }
 

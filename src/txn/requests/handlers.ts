@@ -1,4 +1,5 @@
 import { storeId } from '../../common/ids.js'
+import { tsPrevious } from '../../common/keys/ts-codec.js'
 import { ok } from '../../common/result.js'
 import { handlersOf } from '../../transport/api.js'
 import type { DeadlockDetector } from '../lock-wait/deadlock-detector.js'
@@ -44,6 +45,9 @@ export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads
     },
     KvCheckReads: (request, respond) => {
       read.checkReads(request, respond)
+    },
+    KvCheckCarriedReads: (request, respond) => {
+      read.checkReads(request, respond, tsPrevious(request.commitTs))
     },
     KvBufferGet: (request, respond) => {
       reads.bufferGet(request, respond)

@@ -128,13 +128,14 @@ export class ReadRequests {
     )
   }
 
-  checkReads(request: Requests['KvCheckReads'], respond: Respond<'KvCheckReads'>): void {
+  /** @param issuedTs  what the sender knows PD to have reached */
+  checkReads(request: Requests['KvCheckReads'], respond: Respond<'KvCheckReads'>, issuedTs = request.commitTs): void {
     const ranges = checkedRanges(request)
     if (!ranges.ok) return respond(ranges)
     const { regionId } = request.context
     const check = (): void => {
-      this.#timestamps.whenKnown(request.commitTs, respond, () => {
-        this.#readChecks.check(request, ranges.value, respond)
+      this.#timestamps.whenKnown(issuedTs, respond, () => {
+        this.#readChecks.check(request, ranges.value, respond, issuedTs)
       })
     }
     this.#delayed.beforeGet(regionId, request.keys, () => {

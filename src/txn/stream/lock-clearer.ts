@@ -6,7 +6,7 @@ import type { OpenTxn } from '../../mvcc/lock-index.js'
 import { lockInfo } from '../../mvcc/lock.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import type { FloorRaiser } from './floor-raiser.js'
-import type { LeaderCalls } from './leader-calls.js'
+import type { LeaderCalls } from '../leader-calls.js'
 import { hasExpired, TxnChecks } from './txn-checks.js'
 import type { Status, TxnCheck } from './txn-checks.js'
 

@@ -5,7 +5,7 @@ import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
-import type { LeaderCalls } from './leader-calls.js'
+import type { LeaderCalls } from '../leader-calls.js'
 
 /** The secondary keys that one request checks. */
 const secondariesMax = 256

@@ -4934,9 +4934,9 @@ export function writeKvPrewriteRequest(w: FrameWriter, v: Requests['KvPrewrite']
   w.bytes(t + 84, v.primary)
   w.setBig(t + 4, v.startTs)
   w.setBig(t + 12, v.forUpdateTs)
-  w.setU8(t + 104, v.skipConstraintCheck ? 1 : 0)
-  w.setU8(t + 105, v.isRetryRequest ? 1 : 0)
-  w.setU8(t + 106, layouts.assertionLevelNumbers[v.assertionLevel])
+  w.setU8(t + 108, v.skipConstraintCheck ? 1 : 0)
+  w.setU8(t + 109, v.isRetryRequest ? 1 : 0)
+  w.setU8(t + 110, layouts.assertionLevelNumbers[v.assertionLevel])
   w.setBig(t + 20, v.generation)
   w.setBig(t + 28, v.lockTtl)
   w.setBig(t + 36, v.txnSize)
@@ -4944,18 +4944,23 @@ export function writeKvPrewriteRequest(w: FrameWriter, v: Requests['KvPrewrite']
   w.setBig(t + 52, v.maxCommitTs)
   if (v.secondaries === undefined) w.absent(t, 30)
   else blocks.writeKeys(w, t + 88, v.secondaries)
-  w.setU8(t + 107, v.tryOnePc ? 1 : 0)
+  w.setU8(t + 111, v.tryOnePc ? 1 : 0)
   w.setBig(t + 60, v.txnSource)
   if (v.waitMs === undefined) w.absent(t, 36)
   else w.setU32(t + 92, v.waitMs)
   if (v.obtainsTs === undefined) w.absent(t, 38)
-  else w.setU8(t + 108, v.obtainsTs ? 1 : 0)
+  else w.setU8(t + 112, v.obtainsTs ? 1 : 0)
   if (v.readTs === undefined) w.absent(t, 40)
   else w.setBig(t + 68, v.readTs)
   if (v.readKeys === undefined) w.absent(t, 42)
   else blocks.writeKeys(w, t + 96, v.readKeys)
   if (v.readBounds === undefined) w.absent(t, 44)
   else blocks.writeKeys(w, t + 100, v.readBounds)
+  if (v.readRegions === undefined) w.absent(t, 46)
+  else {
+    const list = w.offsetVector(t + 104, v.readRegions.length)
+    for (let i = 0; i < v.readRegions.length; i++) w.link(list + i * 4, writeReadRegion(w, v.readRegions[i]!))
+  }
   return t
 }
 
@@ -4983,6 +4988,30 @@ export function readKvPrewriteRequest(r: BodyReader, t: number): Requests['KvPre
     readTs: r.fieldBigOrNone(t, vt, 40) as never,
     readKeys: blocks.readKeys(r, r.target(t, vt, 42)),
     readBounds: blocks.readKeys(r, r.target(t, vt, 44)),
+    readRegions: r.tables(t, vt, 46, readReadRegion),
+  }
+}
+
+export function writeReadRegion(w: FrameWriter, v: NonNullable<Requests['KvPrewrite']['readRegions']>[number]): number {
+  const t = w.table(layouts.readRegionLayout)
+  w.setU64(t + 4, v.regionId)
+  writeEpoch(w, t + 12, v.epoch)
+  w.setU64(t + 28, v.peerId)
+  w.setU64(t + 36, v.storeId)
+  w.setU32(t + 44, v.keys)
+  w.setU32(t + 48, v.ranges)
+  return t
+}
+
+export function readReadRegion(r: BodyReader, t: number): NonNullable<Requests['KvPrewrite']['readRegions']>[number] {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    epoch: readEpoch(r, r.struct(t, vt, 6)),
+    peerId: r.fieldU64(t, vt, 8) as never,
+    storeId: r.fieldU64(t, vt, 10) as never,
+    keys: r.fieldU32(t, vt, 12),
+    ranges: r.fieldU32(t, vt, 14),
   }
 }
 
@@ -7111,6 +7140,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
   },
   KvCheckReads: {
     name: 'KvCheckReads', kind: 300,
+    requestLayout: layouts.kvCheckReadsRequestLayout, responseLayout: layouts.kvCheckReadsResponseLayout,
+    writeRequest: writeKvCheckReadsRequest, readRequest: readKvCheckReadsRequest,
+    writeResponse: writeKvCheckReadsResponse, readResponse: readKvCheckReadsResponse,
+  },
+  KvCheckCarriedReads: {
+    name: 'KvCheckCarriedReads', kind: 301,
     requestLayout: layouts.kvCheckReadsRequestLayout, responseLayout: layouts.kvCheckReadsResponseLayout,
     writeRequest: writeKvCheckReadsRequest, readRequest: readKvCheckReadsRequest,
     writeResponse: writeKvCheckReadsResponse, readResponse: readKvCheckReadsResponse,

@@ -2583,7 +2583,7 @@ export const kvScanResponseLayout: Layout = {
 }
 
 export const kvPrewriteRequestLayout: Layout = {
-  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 112, vtable: [46, 112, 76, 80, 84, 4, 12, 104, 105, 106, 20, 28, 36, 44, 52, 88, 107, 60, 92, 108, 68, 96, 100],
+  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 116, vtable: [48, 116, 76, 80, 84, 4, 12, 108, 109, 110, 20, 28, 36, 44, 52, 88, 111, 60, 92, 112, 68, 96, 100, 104],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'mutations', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -2606,6 +2606,19 @@ export const kvPrewriteRequestLayout: Layout = {
     { path: 'readTs', slot: 40, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'readKeys', slot: 42, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'readBounds', slot: 44, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'readRegions', slot: 46, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => readRegionLayout },
+  ],
+}
+
+export const readRegionLayout: Layout = {
+  name: 'ReadRegion', isResponse: false, tableBytes: 52, vtable: [16, 52, 4, 12, 28, 36, 44, 48],
+  fields: [
+    { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'epoch', slot: 6, bytes: 16, kind: FieldKind.Struct, required: true, names: undefined, struct: epochStruct, table: undefined },
+    { path: 'peerId', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'storeId', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'keys', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'ranges', slot: 14, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -137,6 +137,7 @@ export interface SchemaKinds {
   GetSafeTs: 121
   KvWatch: 122
   KvCheckReads: 300
+  KvCheckCarriedReads: 301
   CheckRegion: 35
   GetDigest: 36
   SurveyReplicas: 37
@@ -269,6 +270,7 @@ export interface SchemaRequests {
   GetSafeTs: GetSafeTsRequest
   KvWatch: KvWatchRequest
   KvCheckReads: KvCheckReadsRequest
+  KvCheckCarriedReads: KvCheckReadsRequest
   CheckRegion: CheckRegionRequest
   GetDigest: GetDigestRequest
   SurveyReplicas: SurveyReplicasRequest
@@ -401,6 +403,7 @@ export interface SchemaResponses {
   GetSafeTs: GetSafeTsResponse
   KvWatch: KvWatchResponse
   KvCheckReads: KvCheckReadsResponse
+  KvCheckCarriedReads: KvCheckReadsResponse
   CheckRegion: CheckRegionResponse
   GetDigest: GetDigestResponse
   SurveyReplicas: SurveyReplicasResponse
@@ -1279,6 +1282,7 @@ export interface KvPrewriteRequest {
   readonly readTs?: bigint | undefined
   readonly readKeys?: readonly Uint8Array[] | undefined
   readonly readBounds?: readonly Uint8Array[] | undefined
+  readonly readRegions?: readonly (NonNullable<Requests['KvPrewrite']['readRegions']>[number])[] | undefined
 }
 export interface KvPrewriteResponse {
   readonly errors: readonly (KeyError)[]
