@@ -108,6 +108,8 @@ export interface StalledReplica {
 
 /** The most stalled replicas that a store heartbeat lists. */
 export const stalledReplicasMax = 16
+/** The most regions whose reads a prewrite may carry. */
+export const carriedRegionsMax = 16
 
 export interface StoreStats {
   readonly storeId: StoreId

@@ -43,8 +43,6 @@ export interface CarriedReads {
   /** The regions of the reads, in key order. If there are none, they all lie in the region of the writes. */
   readonly readRegions?: readonly ReadRegion[] | undefined
 }
-/** The most regions whose reads a prewrite may carry. */
-export const carriedRegionsMax = 16
 /** A region with its leader, and how many of the next keys and ranges lie in it. */
 export interface ReadRegion {
   readonly regionId: RegionId

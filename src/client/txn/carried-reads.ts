@@ -2,7 +2,7 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
-import { carriedRegionsMax } from '../../wire/txn-messages.js'
+import { carriedRegionsMax } from '../../wire/messages.js'
 import type { CarriedReads, ReadRegion } from '../../wire/txn-messages.js'
 import type { Route } from '../routing/route.js'
 import type { Router } from '../routing/router.js'
