@@ -1,6 +1,6 @@
 // @ts-check
 // Bundles the `karst` command into dist/src/cli/bundle. A node needs about 400 modules, and loading them as separate files costs most of
-// its start. The bundle is one script, not an ES module, because Node 20 has a code cache only for scripts (bundle-loader.mjs).
+// its start. The bundle is one script, not an ES module, so that all its functions can be compiled ahead of time (bundle-loader.mjs).
 // A dynamically imported module still runs only when a command needs it.
 import { build } from 'esbuild'
 import { spawnSync } from 'node:child_process'

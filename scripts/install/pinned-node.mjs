@@ -36,5 +36,9 @@ export function requiredNode() {
  * @param {readonly string[]} args  the script and its arguments
  */
 export function continueOn(node, args) {
-  process.execve?.(node, [node, ...process.execArgv, ...args], process.env)
+  if (process.execve === undefined) {
+    process.stderr.write(`karst: this is Node ${process.versions.node}, and karst needs Node 26. Run it with ${node}\n`)
+    process.exit(1)
+  }
+  process.execve(node, [node, ...process.execArgv, ...args], process.env)
 }

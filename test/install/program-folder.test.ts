@@ -8,7 +8,7 @@ import { pinnedNode } from '#scripts/install/pinned-node.mjs'
 import { checkSelfContained, oldestGlibc } from '#scripts/package/binaries.mjs'
 import { nodeAt } from '#scripts/package/node-runtime.mjs'
 import { launcher, writeProgramFolder } from '#scripts/package/program-folder.mjs'
-import { temporaryFolder, writeFiles } from './kit.js'
+import { runNode, temporaryFolder, writeFiles } from './kit.js'
 
 t.test('the folder runs after a move, on its own Node', async t => {
   const top = temporaryFolder(t)
@@ -65,4 +65,13 @@ t.test('the launcher names a C library that is too old', async t => {
   for (const version of ['2.34', '2.41.9000']) t.equal(startWith(`echo glibc ${version}`), 'started\n')
   t.match(startWith('echo glibc 2.31'), /^karst: this build needs glibc 2\.34 or newer, .* has glibc 2\.31\./)
   t.match(startWith('exit 1'), /this system has another C library/)
+})
+
+t.test('a Node that cannot hand over to the required one stops', async t => {
+  const script = `import { continueOn } from '#scripts/install/pinned-node.mjs'
+    process.execve = undefined
+    continueOn('/opt/node', [])
+    console.log('went on')`
+  const { status, stdout, stderr } = runNode(['--input-type=module', '-e', script], {})
+  t.match({ status, stdout, stderr }, { status: 1, stdout: /^$/, stderr: 'Run it with /opt/node' })
 })
