@@ -14,7 +14,7 @@ import { clockOffsetMsMax, sha256Of } from './checks.js'
 import { decoded, isOwnName, migrated, unmigrated } from './migrations/shared-name.js'
 import type { Credentials } from './render.js'
 import type { Topology } from './topology.js'
-import { accessText, addonNamesOf, hasReached, initialTrust, wantedCertificates } from './trust.js'
+import { accessText, addonNamesOf, firstNameOf, hasReached, initialTrust, wantedCertificates } from './trust.js'
 import type { Trust, WantedCertificate } from './trust.js'
 
 /** The folder of a new CA, until it has replaced the old one. */
@@ -85,7 +85,12 @@ export class Certificates {
 
   get credentials(): Omit<Credentials, 'secret'> {
     const { trust, pem } = this
-    return { pem, access: accessText(trust), earlierCas: trust.earlierCas, listed: trust.listed }
+    const withdrawn = new Map(Object.entries({ ...trust.withdrawn, ...trust.pending }))
+    // A CA that was created after a withdrawal has signed none of its certificates.
+    const hasWithdrawnTwin = (name: string): boolean =>
+      withdrawn.has(name) &&
+      certificatesIn(pem('ca')).some(ca => Date.parse(ca.validFrom) <= Date.parse(withdrawn.get(name)!))
+    return { pem, access: accessText(trust), earlierCas: trust.earlierCas, listed: trust.listed, hasWithdrawnTwin }
   }
 
   get wanted(): WantedCertificate[] {
@@ -166,8 +171,10 @@ export class Certificates {
         .toISOString()
         .replace(/\.\d+/, '')
     }
+    // An earlier release issued the first name again after its withdrawal, and that certificate may still be valid.
+    const names = [...commonNames, ...commonNames.map(firstNameOf)]
     this.update({
-      pending: { ...this.trust.pending, ...Object.fromEntries(commonNames.map(name => [name, untilOf(name)])) },
+      pending: { ...this.trust.pending, ...Object.fromEntries(names.map(name => [name, untilOf(name)])) },
     })
   }
 

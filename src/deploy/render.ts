@@ -42,6 +42,8 @@ export interface Credentials {
   readonly listed?: Partial<Topology['clients']>
   /** The SHA-256 of the folder's earlier CA files. */
   readonly earlierCas?: readonly string[]
+  /** Whether a withdrawn certificate has this common name, and a CA that is still trusted. */
+  readonly hasWithdrawnTwin?: (commonName: string) => boolean
 }
 
 export const header = '# Written by `karst cluster` from topology.toml. Edit that file instead of this one.'
@@ -234,12 +236,16 @@ ${jobs.join('')}`
 /**
  * The common names that TiDB's status port accepts. It gives data and control, and TiDB knows no roles. So of the read-only certificates
  * it accepts only those of the monitor hosts.
+ *
+ * TiDB knows no withdrawals either, so an admin whose name has one is left out. `tidb` and the addons get new names instead. `tidb` also
+ * keeps the list from being empty, which would turn the check off.
  */
-export function tidbCallers(topology: Topology, { pem }: Credentials): string[] {
+export function tidbCallers(topology: Topology, { pem, hasWithdrawnTwin }: Credentials): string[] {
+  const admins = topology.clients.admin.filter(name => name === 'tidb' || hasWithdrawnTwin?.(name) !== true)
   const peers = (['tidb', 'monitor'] as const).flatMap(kind =>
     hostsWith(topology, kind).map(({ address }) => addonCertificateOf(address, kind)),
   )
-  return [...topology.clients.admin, ...peers]
+  return [...admins, ...peers]
     .map(pem)
     .filter(Boolean)
     .flatMap(text => /^CN=(.*)$/m.exec(new X509Certificate(text).subject)?.[1] ?? [])

@@ -4,9 +4,11 @@ import type { StepContext } from './executor.js'
 import { isOwnName } from './migrations/shared-name.js'
 import { sharedNameProblems } from './migrations/shared-name-steps.js'
 import { tlsProblem } from './plan-deploy.js'
+import { tidbCallers } from './render.js'
 import { carryOut, checkSkipped, refused, rollingInput } from './session.js'
 import type { Session } from './session.js'
 import { mustState } from './state.js'
+import { hostsWith } from './topology.js'
 import type { Host } from './topology.js'
 import { hasReached } from './trust.js'
 import { clusterTask, publish, reissue, skippedWarning, withdrawPending } from './trust-steps.js'
@@ -58,6 +60,22 @@ async function runRounds(
   return true
 }
 
+/** What a withdrawal means for TiDB and TiCDC, which check only common names. */
+function nameCheckWarnings({ topology, credentials }: Session['folder'], names: readonly string[]): string[] {
+  const callers = tidbCallers(topology, credentials)
+  const restarts = hostsWith(topology, 'tidb').length > 0 && names.some(name => callers.includes(name))
+  const excluded = names.filter(name => name !== 'tidb' && topology.clients.admin.includes(name))
+  const admins = names.filter(name => topology.clients.admin.includes(name) || /^(node-|tidb@|monitor@)/.test(name))
+  return [
+    restarts && 'TiDB restarts, one server at a time, to drop the withdrawn names from its status port',
+    excluded.length > 0 &&
+      `TiDB's status port also refuses the new certificate of ${excluded.join(', ')} until \`karst cluster replace-ca\` has finished`,
+    admins.length > 0 &&
+      'a TiDB that you run by hand accepts the old certificates until you restart it with the new tidb/tidb.toml, and TiCDC until ' +
+        `you restart it without ${admins.join(', ')} in --cert-allowed-cn. If TiCDC needs such a name, replace the CA`,
+  ].filter(text => text !== false)
+}
+
 /**
  * Withdraws every certificate that these clients or hosts have. Those that are in the topology get new ones.
  * @param targets  names of clients, and addresses of hosts
@@ -85,7 +103,7 @@ export async function withdraw(
   }
   const names = [...new Set(targets.flatMap(namesOf))]
   const needsNew = wanted.some(one => names.includes(one.commonName))
-  const isOfHost = wanted.some(one => one.address !== undefined && names.includes(one.commonName))
+  const addresses = wanted.flatMap(one => (names.includes(one.commonName) ? (one.address ?? []) : []))
   const prepare = (): void => {
     certificates.beginWithdrawal(names)
     folder.issue()
@@ -100,21 +118,16 @@ export async function withdraw(
     prepare,
     run: (context, hosts) => publish(context, folder, hosts),
   }
-  return await runRounds(session, skipped, isOfHost ? [replacing, refusing] : [{ ...refusing, prepare }], found => {
-    if (isOfHost) found.problems.push(...sharedNameProblems(folder))
+  // TiDB restarts only in a cluster that serves, so the withdrawal waits for it only if a host within reach needs that.
+  const rounds = addresses.every(one => skipped.includes(one)) ? [{ ...refusing, prepare }] : [replacing, refusing]
+  return await runRounds(session, skipped, rounds, found => {
+    if (addresses.length > 0) found.problems.push(...sharedNameProblems(folder))
     if (needsNew && trust.caPhase === null && !certificates.hasCaKey)
       found.problems.push(
         'the CA cannot sign a new certificate: put tls/ca-key.pem back, or run `karst cluster replace-ca`',
       )
     found.warnings.push(...skipped.map(skippedWarning))
-    // TiDB has no revocation, and checks only the name.
-    const atTidb = names.filter(
-      name => folder.topology.clients.admin.includes(name) || (/^(tidb|monitor)@/.test(name) && needsNew),
-    )
-    if (atTidb.length > 0 && folder.topology.hosts.some(host => host.addons.includes('tidb')))
-      found.warnings.push(
-        `TiDB's status port accepts the old certificates of ${atTidb.join(', ')} until \`karst cluster replace-ca\` has finished`,
-      )
+    found.warnings.push(...nameCheckWarnings(folder, names))
   })
 }
 

@@ -53,6 +53,21 @@ const fitted = (name: string): string =>
     ? name
     : `${name.substring(0, commonNameCharsMax - 17)}.${createHash('sha256').update(name).digest('hex').substring(0, 16)}`
 
+/**
+ * TiDB's status port checks only common names, so it must stop listing one that is withdrawn. TiDB and Prometheus need that port, and
+ * therefore get a new name after each withdrawal: `tidb@10.0.0.1#2`, and `tidb@#2` for the client `tidb`. The access list admits these
+ * names by their beginning.
+ */
+function unusedNameOf({ withdrawn, pending }: Trust, first: string): string {
+  for (let count = 1; ; count++) {
+    const name = fitted(count === 1 ? first : `${first.includes('@') ? first : `${first}@`}#${count}`)
+    if (!Object.hasOwn(withdrawn, name) && !Object.hasOwn(pending, name)) return name
+  }
+}
+
+/** The name that `unusedNameOf` began with. */
+export const firstNameOf = (commonName: string): string => commonName.replace(/@?#\d+$/, '')
+
 export interface WantedCertificate {
   /** Its name in the folder. */
   readonly name: string
@@ -78,10 +93,12 @@ export function wantedCertificates(topology: Topology, trust: Trust): WantedCert
     ...topology.hosts.map(({ address }) =>
       ofHost(instanceOf(address, 'node'), hostNameOf(trust, instanceOf(address, 'node')), address),
     ),
-    ...addonCertificates(topology).map(({ name, kind, address }) => ofHost(name, `${kind}@${address}`, address)),
+    ...addonCertificates(topology).map(({ name, kind, address }) =>
+      ofHost(name, kind === 'exporter' ? `${kind}@${address}` : unusedNameOf(trust, `${kind}@${address}`), address),
+    ),
     ...[...Object.values(topology.clients).flat(), ...tenantsOf(topology.grants)].map(name => ({
       name,
-      commonName: name,
+      commonName: name === 'tidb' ? unusedNameOf(trust, name) : name,
       hosts: hostsOf(name),
     })),
   ]

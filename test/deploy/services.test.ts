@@ -9,6 +9,11 @@ import { expiredCopiesOf } from '../../src/deploy/services/monitor.js'
 import { resetSqlPassword } from '../../src/cli/cluster/reset-password-command.js'
 import { hashOf } from '../../src/deploy/services/sql-password.js'
 import { parseTopology } from '../../src/deploy/topology.js'
+import { beginNewCa, finishNewCa, withdraw } from '../../src/deploy/trust-operations.js'
+import { clientFiles } from '../../src/deploy/render.js'
+import { hostPaths } from '../../src/deploy/layout.js'
+import { listedRoleOf, parseAccessList, withdrawalOf } from '../../src/security/access-list.js'
+import { commonNameOf } from '../../src/transport/tls/credentials.js'
 import { assertSettled, blank, deployed, program, redeploy } from './services-model.js'
 import type { ServicesModel } from './services-model.js'
 
@@ -153,4 +158,81 @@ t.test('what cannot work is refused before any change', async t => {
     [`${withLocation}s3-access-key-id = "a"`]: /needs both/,
   }))
     t.throws(() => parseTopology('t', line + host), reason, line)
+})
+
+t.test("TiDB's status port lists no name of a withdrawn certificate, until the CA is replaced", async t => {
+  const model = await deployed(t, true)
+  const namesIn = (config: string): string[] => JSON.parse(/cluster-verify-cn = (.*)/.exec(config)![1]!) as string[]
+  const lists = (): string[][] =>
+    [
+      ...[1, 2].map(at => model.host(at).files.get('/etc/karst-tidb/tidb.toml')!),
+      clientFiles(model.session.folder.topology, model.session.folder.credentials, '')[0]!.text,
+    ].map(namesIn)
+  const assertLists = async (names: readonly string[]): Promise<void> => {
+    t.strictSame(lists(), [names, names, names])
+    model.assertCurrent()
+    await redeploy(model)
+    t.strictSame(model.plan, [], 'deploy agrees')
+  }
+  await withdraw(model.session, ['app'], [])
+  t.strictSame(
+    [model.events.splice(0).filter(event => event.includes('tidb')), model.warnings],
+    [[], []],
+    'TiDB has never accepted this name',
+  )
+
+  await withdraw(model.session, ['admin'], [])
+  t.match(model.warnings, [
+    /TiDB restarts/,
+    /admin .*karst cluster replace-ca/,
+    /by hand .*tidb\/tidb\.toml.*TiCDC .* admin/,
+  ])
+  t.strictSame(
+    model.events.filter(event => event.includes('tidb')),
+    ['restart karst-tidb 1', 'restart karst-tidb 2'],
+  )
+  await assertLists(['monitor@10.0.0.3', 'tidb', 'tidb@10.0.0.1', 'tidb@10.0.0.2'])
+
+  // These need the port, so they get new names. The command is interrupted between the two TiDB servers.
+  const targets = ['tidb', '10.0.0.2', '10.0.0.3']
+  model.scriptsLeft = 3
+  await t.rejects(withdraw(model.session, targets, []), /killed/)
+  model.scriptsLeft = Infinity
+  await withdraw(model.session, targets, [])
+  const renamed = ['monitor@10.0.0.3#3', 'tidb@#3', 'tidb@10.0.0.1', 'tidb@10.0.0.2#3']
+  await assertLists(renamed)
+  const list = parseAccessList(model.host(1).files.get(hostPaths.access)!)
+  const roleOf = (pem: string): unknown => {
+    const certificate = new X509Certificate(pem)
+    return withdrawalOf(list, certificate) ?? listedRoleOf(list, commonNameOf(certificate))
+  }
+  const installed = [
+    model.host(2).files.get('/etc/karst-tidb/cert.pem')!,
+    model.host(3).files.get('/etc/karst-prometheus/cert.pem')!,
+  ]
+  t.strictSame([model.session.folder.credentials.pem('tidb'), ...installed].map(roleOf), [
+    'admin',
+    'admin',
+    'read-only',
+  ])
+
+  await beginNewCa(model.session, [])
+  t.strictSame(lists()[0], renamed, 'the old CA is still trusted')
+  await finishNewCa(model.session, [])
+  await assertLists(['admin', ...renamed])
+})
+
+t.test('a skipped host is refused before TiDB restarts, with the first name that 0.8.0 has issued again', async t => {
+  const model = await deployed(t, true)
+  const { certificates } = model.session.folder
+  certificates.update({ withdrawn: { ...certificates.trust.withdrawn, 'tidb@10.0.0.2': '2001-01-01T00:00:00Z' } })
+  const leaked = ['node-10.0.0.2', 'tidb-10.0.0.2'].map(name => new X509Certificate(certificates.pem(name)))
+  model.scriptsLeft = 0
+  await t.rejects(withdraw(model.session, ['10.0.0.2'], ['10.0.0.2']), /killed/)
+  const list = parseAccessList(model.host(1).files.get(hostPaths.access)!)
+  for (const certificate of leaked) t.match(withdrawalOf(list, certificate), /was withdrawn/)
+  model.scriptsLeft = Infinity
+  await redeploy(model)
+  await assertSettled(model)
+  t.notMatch(model.host(1).files.get('/etc/karst-tidb/tidb.toml'), '"tidb@10.0.0.2"')
 })

@@ -33,7 +33,8 @@ export function registerTrustCommands({ changing }: Subcommands): void {
         options,
         session => withdraw(session, names, options.skip ?? []),
         false,
-        `withdrawn. Names that are in the topology have new certificates in ${tlsFolder(options.cluster)}`,
+        `withdrawn on the cluster's hosts${options.skip?.length ? ', except those that were skipped' : ''}. ` +
+          `Names that are in the topology have new certificates in ${tlsFolder(options.cluster)}`,
       ),
     )
   skipping(changing('replace-ca', 'move to a new CA without an outage, also if the key of the old one is lost'))

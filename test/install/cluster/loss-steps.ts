@@ -156,6 +156,20 @@ async function checkPortsRefuse(refused: Record<string, Credential>, what: strin
   await ok(`all ${count} listening ports refuse ${what}`)
 }
 
+/** TiDB's status port checks only names, and those of an admin and of a host's TiDB stay in the topology. */
+export async function withdrawKeys(): Promise<void> {
+  const leaked = ['admin', 'tidb-10.0.0.2'].map(credentialOf)
+  await type('karst cluster withdraw admin 10.0.0.2 --yes')
+  for (const host of [second, fourth]) {
+    assert.notDeepEqual(await servedTo(credentialOf('tidb-10.0.0.2'), host, 10080, harmlessMethods), [])
+    for (const credential of leaked) assert.deepEqual(await servedTo(credential, host, 10080, harmlessMethods), [])
+  }
+  await assertWell()
+  await ok(
+    "TiDB's status port refuses the withdrawn certificates of an admin and a host, and accepts the host's new one",
+  )
+}
+
 export async function recoverFolder(): Promise<void> {
   if ((await operator.shell(`test -e ${keptPath}/lost-admin.json`)).code !== 0)
     operator.write(`${keptPath}/lost-admin.json`, JSON.stringify(credentialOf('admin')))

@@ -5,7 +5,15 @@ import { join } from 'node:path'
 import { connect } from '../../../src/index.js'
 import { boot, deployFirst, prepare, useServices } from './first-steps.js'
 import { Load } from './load.js'
-import { addHost, checkPorts, loseHost, recoverFolder, removeHost, restoreIntoOldCluster } from './loss-steps.js'
+import {
+  addHost,
+  checkPorts,
+  loseHost,
+  recoverFolder,
+  removeHost,
+  restoreIntoOldCluster,
+  withdrawKeys,
+} from './loss-steps.js'
 import {
   clusterPath,
   first,
@@ -50,6 +58,7 @@ const steps = [
   expire,
   stopAndStart,
   checkPorts,
+  withdrawKeys,
   restoreIntoOldCluster,
   addTenants,
   loseSite,
