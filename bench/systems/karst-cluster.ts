@@ -87,8 +87,20 @@ export const oneReplica = { stores: 1, pdSettings: ['replication.max-replicas=1'
 export const asFlags = (settings: readonly string[]): string[] => settings.flatMap(setting => ['--set', setting])
 export const newCertificate = (folder: string): CertificateFiles =>
   new TestAuthority(join(folder, 'certificates')).create().issue('node')
+/** Servers and clients share the certificate `node`. */
 export const tlsFlags = (tls: CertificateFiles | undefined): string[] =>
-  tls === undefined ? [] : ['--ca-path', tls.caPath, '--cert-path', tls.certPath, '--key-path', tls.keyPath]
+  tls === undefined
+    ? []
+    : [
+        '--ca-path',
+        tls.caPath,
+        '--cert-path',
+        tls.certPath,
+        '--key-path',
+        tls.keyPath,
+        '--set',
+        'security.admin-cn=node',
+      ]
 
 /** The karst cluster under measurement. One that the benchmark has started ends with it, and its data is deleted. */
 export class KarstCluster {

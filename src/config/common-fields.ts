@@ -1,6 +1,7 @@
 import { parseNetwork } from '../runtime/network/host-list.js'
 import { encryptionFields } from './encryption-fields.js'
 import type { Field, Rule } from './fields.js'
+import { anyNameField } from './any-name.js'
 import { plaintextField } from './plaintext.js'
 import { tlsFields } from './security-fields.js'
 
@@ -29,6 +30,7 @@ export const securityFields: readonly Field[] = [
       'A TiDB on another host needs this for SET CONFIG, CLUSTER_LOG and CLUSTER_LOAD. Empty: loopback only.',
   },
   ...tlsFields,
+  anyNameField,
   plaintextField,
   ...encryptionFields,
 ]

@@ -29,15 +29,20 @@ function listenerKeys(values: ConfigValues): readonly string[] {
   return ['server.addr', 'server.status-addr', 'server.grpc-addr', ...standard]
 }
 
-/** @param values  of a store, a node or a PD member. A listener that they do not name takes the host of one that they do. */
-export function plaintextMistakes(values: ConfigValues): ConfigMistake[] {
-  if (hasTls(values) || values.boolean(key)) return []
-  const exposed = listenerKeys(values).flatMap(name =>
+/**
+ * The addresses beyond loopback, each with its key.
+ * @param values  of a store, a node or a PD member. A listener that they do not name takes the host of one that they do.
+ */
+export const exposedListeners = (values: ConfigValues): string[] =>
+  listenerKeys(values).flatMap(name =>
     [values.list(name)]
       .flat()
       .map(withoutScheme)
       .flatMap(address => (address === '' || isLoopback(address) ? [] : `${address} (${name})`)),
   )
+
+export function plaintextMistakes(values: ConfigValues): ConfigMistake[] {
+  const exposed = hasTls(values) || values.boolean(key) ? [] : exposedListeners(values)
   if (exposed.length === 0) return []
   const text =
     `TLS is off, so anyone who can reach ${exposed.join(', ')} could read and change all data. Set security.ca-path, ` +

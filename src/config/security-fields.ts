@@ -35,15 +35,15 @@ export const tlsFields: readonly Field[] = [
     key: 'security.cert-allowed-cn',
     kind: 'list',
     default: [],
-    doc: "Common names of the client certificates that may connect, besides the node's own. Empty: any name.",
+    doc: "Common names of the client certificates that may connect, besides the node's own. Empty: the role lists alone decide.",
   },
   {
     key: 'security.admin-cn',
     kind: 'list',
     default: [],
     doc:
-      "Common names with the role admin, which nodes and TiDB need. The node's own name is always admin. If all three role lists are " +
-      'empty, every certificate is admin. Otherwise a name in none of them is refused.',
+      "Common names with the role admin, which nodes and TiDB need. The node's own name is always admin. A name in no role list is " +
+      'refused. If all three are empty, the names in cert-allowed-cn are admin; if that is empty too, see allow-any-cn.',
   },
   {
     key: 'security.read-write-cn',
@@ -63,6 +63,8 @@ export interface TlsSettings {
   readonly names: Readonly<Record<Role, readonly string[]>>
   /** The hosts that the certificate must name. */
   readonly hosts: NodeHosts
+  /** For a store of `karst node`: the node has an access list, so the store must not start without it. */
+  readonly needsAccessList?: boolean | undefined
 }
 
 export const hasTls = (values: Values): boolean => values.text('security.cert-path') !== ''

@@ -8,11 +8,13 @@
  */
 import { createHash } from 'node:crypto'
 import type { X509Certificate } from 'node:crypto'
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { roles } from '../common/roles.js'
 import type { Role } from '../common/roles.js'
+import { accessMarkerName } from '../runtime/files/data-folder.js'
+import { writeFileDurably } from '../runtime/files/files.js'
 import { commonNameOf, TlsConfigError } from '../transport/tls/credentials.js'
 
 export const accessFileName = 'karst-access.json'
@@ -78,28 +80,84 @@ export const tlsFilesChecksum = (certificates: readonly X509Certificate[], acces
     .digest()
     .readUIntBE(0, 6)
 
-/** The list of a node. A file that has become invalid or has vanished never readmits a certificate: the earlier list stays in use. */
+/**
+ * The list of a node. A file that has become invalid or has vanished never readmits a certificate. While the node runs, the earlier list
+ * stays in use. A marker in the data folder keeps it from starting again without a file. A copy of the list there would lack the
+ * withdrawals that were made while the node was down.
+ */
 export class AccessFile {
   readonly path: string
   list = noAccessList
   /** '' without a file. */
   text = ''
-  /** Why the latest file is not in use. */
-  failure: string | undefined
+  #readFailure: string | undefined
+  #markerFailure: string | undefined
+  /** The data folder, until it has the marker. */
+  #unmarked: string | undefined
 
-  /** @throws TlsConfigError */
-  constructor(caPath: string) {
+  /** @param isNeeded  the file must exist @throws TlsConfigError */
+  constructor(caPath: string, isNeeded = false) {
     this.path = join(dirname(caPath), accessFileName)
     this.reload()
     if (this.failure !== undefined) throw new TlsConfigError(this.failure)
+    if (isNeeded && !this.isInUse) throw this.#missing('its node uses one')
+  }
+
+  get isInUse(): boolean {
+    return this.text !== ''
+  }
+
+  /** Why the latest file is not in use, or why the data folder does not know of it. */
+  get failure(): string | undefined {
+    return this.#readFailure ?? this.#markerFailure
+  }
+
+  /** @throws TlsConfigError if there is no file, although one of these data folders has been used with one */
+  checkAgainst(folders: readonly string[]): void {
+    const marked = this.isInUse ? undefined : folders.find(folder => existsSync(join(folder, accessMarkerName)))
+    if (marked !== undefined) throw this.#missing(`the server in ${marked} has used one`)
+  }
+
+  /** Checks a data folder that this process has locked, and marks it as soon as there is a list. @throws TlsConfigError */
+  bindTo(folder: string): void {
+    this.checkAgainst([folder])
+    this.#unmarked = existsSync(join(folder, accessMarkerName)) ? undefined : folder
+    this.#mark()
+  }
+
+  #missing(evidence: string): TlsConfigError {
+    return new TlsConfigError(
+      `the TLS access list ${this.path} is missing, but ${evidence}. Put it back; \`karst cluster deploy\` does that on its hosts. ` +
+        'To accept all withdrawn certificates again, write {} into it',
+    )
+  }
+
+  /** A full disk must not delay a withdrawal, so a failure is only reported, and the next reload tries again. */
+  #mark(): void {
+    if (this.#unmarked === undefined || !this.isInUse) return
+    try {
+      writeFileDurably(
+        join(this.#unmarked, accessMarkerName),
+        `With TLS, this server needs ${accessFileName} to start.\n`,
+      )
+      this.#unmarked = this.#markerFailure = undefined
+    } catch (error) {
+      this.#markerFailure = `the use of the TLS access list cannot be recorded in ${this.#unmarked}: ${(error as Error).message}`
+    }
   }
 
   /** @returns whether the list has changed */
   reload(): boolean {
-    this.failure = undefined
+    const hasChanged = this.#read()
+    this.#mark()
+    return hasChanged
+  }
+
+  #read(): boolean {
+    this.#readFailure = undefined
     try {
       const found = statSync(this.path, { throwIfNoEntry: false })
-      if (found === undefined && this.text === '') return false
+      if (found === undefined && !this.isInUse) return false
       if (found === undefined) throw new Error('it is gone. Put it back, or write {} into it')
       if (!found.isFile() || found.size > fileBytesMax)
         throw new Error(`it must be a file of at most ${fileBytesMax} bytes`)
@@ -109,7 +167,7 @@ export class AccessFile {
       this.text = text
       return true
     } catch (error) {
-      this.failure = `the TLS access list ${this.path} cannot be used: ${(error as Error).message}`
+      this.#readFailure = `the TLS access list ${this.path} cannot be used: ${(error as Error).message}`
       return false
     }
   }

@@ -78,14 +78,17 @@ export async function checkNodeCertificate(
   if (failure !== undefined) throw problem(`and the CA ${caPath} fail a handshake with themselves: ${failure}`)
 }
 
-/** Checks the certificate files, for `--config-check`. */
+/** Checks the certificate files, for `--config-check`. @param folders  lists the server's data folders */
 export async function checkTlsFiles(
   settings: TlsSettings,
+  folders = (): readonly string[] => [],
 ): Promise<{ readonly mistake?: string; readonly warnings: readonly string[] }> {
   try {
     const loaded = new TlsCredentials(settings).current
     await checkNodeCertificate(loaded, settings)
-    new AccessFile(settings.caPath)
+    const access = new AccessFile(settings.caPath)
+    // A disk may hang, so the folders are read only if they matter.
+    if (!access.isInUse) access.checkAgainst(folders())
     return { warnings: certificateWarnings(loaded, settings) }
   } catch (error) {
     if (error instanceof TlsConfigError) return { mistake: error.message, warnings: [] }

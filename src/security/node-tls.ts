@@ -43,7 +43,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     this.#denials = new CountedLog(log, 'security.denied')
     try {
       this.credentials = this.#open()
-      this.#access = new AccessFile(settings.caPath)
+      this.#access = new AccessFile(settings.caPath, settings.needsAccessList)
     } catch (error) {
       throw startupErrorOf(error)
     }
@@ -104,6 +104,20 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     await this.#check(this.credentials.current).catch((error: unknown) => {
       throw startupErrorOf(error)
     })
+  }
+
+  /** Call it before the server listens. @param folder  undefined for data in memory @throws StartupError('config') */
+  useDataFolder(folder: string | undefined): void {
+    if (folder !== undefined) atStartup(() => this.#access.bindTo(folder))
+  }
+
+  /** For `karst node`, whose stores each use their own folder. Call it before the node listens. @throws StartupError('config') */
+  checkDataFolders(folders: readonly string[]): void {
+    atStartup(() => this.#access.checkAgainst(folders))
+  }
+
+  get hasAccessList(): boolean {
+    return this.#access.isInUse
   }
 
   close(): void {
@@ -202,7 +216,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     const listed = this.#listedRole(name, access)
     if (listed !== undefined || !this.#isAllowed(name)) return listed
     if (this.#grants.tenant(name) !== undefined) return 'tenant'
-    // Without role lists every other allowed certificate may do everything, as in TiKV.
+    // Without role lists every other allowed certificate may do everything, as in TiKV. config/any-name.ts asks for the consent.
     return this.#hasRoleLists || this.#unconfirmed.tenant(name) !== undefined ? undefined : 'admin'
   }
 
@@ -237,6 +251,14 @@ const startingText = (name: string): string =>
 
 const startupErrorOf = (error: unknown): unknown =>
   error instanceof TlsConfigError ? new StartupError('config', error.message, { cause: error }) : error
+
+function atStartup(check: () => void): void {
+  try {
+    check()
+  } catch (error) {
+    throw startupErrorOf(error)
+  }
+}
 
 /** Logs one warning if a node without TLS listens beyond loopback. @param addresses  '': that listener is off */
 export function warnIfExposed(env: Pick<Env, 'log'>, addresses: readonly string[]): void {

@@ -12,6 +12,7 @@ import { pdSchema, pdSettings } from '../config/pd-schema.js'
 import { drawClusterSecret, openClusterSecret } from '../security/cluster-secret.js'
 import { LiveConfig } from '../config/live.js'
 import { mustLoadConfig } from '../config/load.js'
+import { refuseAnyNameIfExposed } from '../config/any-name.js'
 import { refusePlaintext } from '../config/plaintext.js'
 import { tlsSettings } from '../config/security-fields.js'
 import { storeSchema, storeSettings } from '../config/store-schema.js'
@@ -456,6 +457,7 @@ class StoreSlot implements ClusterStore {
       },
     })
     refusePlaintext(values)
+    refuseAnyNameIfExposed(values)
     const settings = storeSettings(values)
     const node: StoreNode = new StoreNode({
       name: this.name,
@@ -530,6 +532,7 @@ class PdSlot {
       keys: { ...this.keys, name: this.name, ...(this.folder !== undefined && { 'data-dir': this.folder }) },
     })
     refusePlaintext(values)
+    refuseAnyNameIfExposed(values)
     const settings = pdSettings(values)
     this.maxReplicas = settings.config.maxReplicas ?? 1
     const node: PdProcess = new PdProcess({

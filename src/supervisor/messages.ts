@@ -26,6 +26,8 @@ export interface StartMessage extends StoreSettings {
   readonly isCrashReported?: boolean
   /** The store may start even if its folder is an earlier copy. */
   readonly acceptsDataLoss?: boolean
+  /** The node uses an access list. The folder of a new store does not know that yet. */
+  readonly needsAccessList?: boolean
 }
 
 export interface Pages {

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../common/encoding/json.js'
-import { folderNames, keysFileName, runMarkerName } from '../runtime/files/data-folder.js'
+import { accessMarkerName, folderNames, keysFileName, runMarkerName } from '../runtime/files/data-folder.js'
 import { refuseNewerIdentity, storeFormatMax } from '../runtime/files/data-version.js'
 import { readFileIfThere } from '../runtime/files/files.js'
 import { LockFile } from '../runtime/files/lock-file.js'
@@ -12,7 +12,7 @@ import { recordFile } from './record.js'
 
 const [identityFile, ...dataEntries] = folderNames.store
 /** What a store writes beside its data. */
-const otherEntries = ['online-config.json', 'space_placeholder_file', keysFileName, runMarkerName]
+const otherEntries = ['online-config.json', 'space_placeholder_file', keysFileName, runMarkerName, accessMarkerName]
 
 export interface FolderIdentity {
   readonly clusterId: string

@@ -224,6 +224,8 @@ export class Supervisor implements NodeFace {
     })
     await this.#tls?.start()
     await layout.open()
+    const present = layout.usable.filter(store => !layout.lost.includes(store))
+    this.#tls?.checkDataFolders(present.map(store => layout.folderOf(store)))
     if (this.statusAddress !== '') {
       const hosts = values.list('security.admin-hosts')
       const canStop = canStopPage(() => ({
@@ -367,6 +369,7 @@ export class Supervisor implements NodeFace {
               failpoints: this.#options.failpoints,
               isCrashReported: this.#exited.has(number),
               acceptsDataLoss,
+              needsAccessList: this.#tls?.hasAccessList === true,
             }
           },
           onServing: ({ storeId, clusterId }) => {

@@ -156,6 +156,8 @@ t.test('--config-check reports the files', async t => {
   const flags = [
     '--config-check',
     '--json',
+    '--set',
+    'security.admin-cn=node',
     '--ca-path',
     expiredCa.caPath,
     '--cert-path',

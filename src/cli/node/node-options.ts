@@ -6,6 +6,7 @@ import type { Field, Schema, Value } from '../../config/fields.js'
 import { LiveConfig } from '../../config/live.js'
 import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../config/load.js'
 import type { ConfigInput, ConfigMistake, ConfigValues } from '../../config/load.js'
+import { anyNameMistakes } from '../../config/any-name.js'
 import { plaintextMistakes } from '../../config/plaintext.js'
 import { tlsSettings } from '../../config/security-fields.js'
 import { createFilesPrivately } from '../../runtime/files/private-files.js'
@@ -147,7 +148,7 @@ export async function readNodeOptions(
     ownsProcess: true,
   })
   if (!loaded.ok) mistakes.push(...loaded.mistakes)
-  else if (listens) mistakes.push(...plaintextMistakes(loaded.values))
+  else if (listens) mistakes.push(...plaintextMistakes(loaded.values), ...anyNameMistakes(loaded.values))
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
   if (options.configCheck === undefined && options.startCheck === undefined) {
     createFilesPrivately()
@@ -177,7 +178,8 @@ async function checkTls(values: ConfigValues): Promise<readonly string[]> {
   const tls = tlsSettings(values)
   if (tls === undefined) return []
   const { checkTlsFiles } = await import('../../security/node-certificate.js')
-  const { mistake, warnings } = await checkTlsFiles(tls)
+  const { dataFoldersOf } = await import('./start-check.js')
+  const { mistake, warnings } = await checkTlsFiles(tls, () => dataFoldersOf(values))
   if (mistake !== undefined) throw mistakesError([{ where: 'security', text: mistake }])
   return warnings
 }

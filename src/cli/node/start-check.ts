@@ -1,6 +1,7 @@
 /** `--start-check`: tries what a start needs from the host. It writes nothing and takes no lock, so the server may be running. */
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { ignore } from '../../common/assert.js'
 import { encryptionSettings } from '../../config/encryption-fields.js'
 import type { ConfigMistake, ConfigValues } from '../../config/load.js'
 import { DataKeys } from '../../security/encryption/data-keys.js'
@@ -21,10 +22,37 @@ function checkWritable(path: string, mode = W_OK): void {
   }
 }
 
+const hasKey = (values: ConfigValues, key: string): boolean => values.schema.fields.some(field => field.key === key)
+
+function dataDirsOf(values: ConfigValues): { isNode: boolean; dataKey: string; dataDirs: readonly string[] } {
+  const [isNode, dataKey] = [
+    hasKey(values, 'node.stores'),
+    hasKey(values, 'data-dir') ? 'data-dir' : 'storage.data-dir',
+  ]
+  return { isNode, dataKey, dataDirs: isNode ? values.list(dataKey) : [values.text(dataKey)] }
+}
+
+const foldersIn = (dataDir: string, isNode: boolean): string[] => [
+  dataDir,
+  ...(isNode ? readdirSync(dataDir).filter(name => slotPattern.test(name)) : []).map(name => join(dataDir, name)),
+]
+
+/** The folders that may hold a store or a PD member, as far as this user can read them. */
+export function dataFoldersOf(values: ConfigValues): string[] {
+  const { isNode, dataDirs } = dataDirsOf(values)
+  return dataDirs.flatMap(dataDir => {
+    try {
+      return foldersIn(dataDir, isNode)
+    } catch (error) {
+      ignore(error, '--start-check reports a folder that cannot be used')
+      return []
+    }
+  })
+}
+
 /** @returns what would keep the server from starting */
 export async function startMistakes(values: ConfigValues): Promise<ConfigMistake[]> {
   const mistakes = new Map<string, ConfigMistake>()
-  const has = (key: string): boolean => values.schema.fields.some(field => field.key === key)
   const attempt = async (where: string, run: () => unknown, isTolerated = (_code?: string) => false): Promise<void> => {
     try {
       await run()
@@ -38,16 +66,14 @@ export async function startMistakes(values: ConfigValues): Promise<ConfigMistake
     ['security.cluster-secret-file', 'the cluster secret'],
     ['security.status-token-file', 'the status token'],
   ] as const)
-    if (has(key) && values.text(key) !== '') await attempt(key, () => readSecretFile(values.text(key), name))
+    if (hasKey(values, key) && values.text(key) !== '') await attempt(key, () => readSecretFile(values.text(key), name))
 
-  const [isNode, dataKey] = [has('node.stores'), has('data-dir') ? 'data-dir' : 'storage.data-dir']
-  const dataDirs = isNode ? values.list(dataKey) : [values.text(dataKey)]
+  const { isNode, dataKey, dataDirs } = dataDirsOf(values)
   const folders: string[] = []
   for (const dataDir of dataDirs) {
     const open = (): void => {
       accessSync(dataDir, R_OK | W_OK | X_OK)
-      const slots = isNode ? readdirSync(dataDir).filter(name => slotPattern.test(name)) : []
-      folders.push(dataDir, ...slots.map(name => join(dataDir, name)))
+      folders.push(...foldersIn(dataDir, isNode))
     }
     // The start creates a missing folder, and a node starts without a disk that has failed.
     await attempt(dataKey, open, code => code === 'ENOENT' || (isNode && dataDirs.length > 1 && code !== 'EACCES'))

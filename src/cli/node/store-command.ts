@@ -115,7 +115,7 @@ async function run(
         settings,
         log,
         secret,
-        tls,
+        tls: tls && { ...tls, needsAccessList: link?.start.needsAccessList },
         failpoints: options.failpoint ?? [],
         config,
         cores: link?.start.cores,

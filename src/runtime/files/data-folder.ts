@@ -20,8 +20,11 @@ export type FolderKind = keyof typeof folderNames
 /** The file that exists while a store or PD member runs (events/run-marker.ts). */
 export const runMarkerName = 'RUNNING'
 
+/** The file that says that a store or PD member has used an access list (security/access-list.ts). */
+export const accessMarkerName = 'ACCESS-LIST'
+
 /** Files that do not make a folder foreign, such as those that an interrupted first start leaves. */
-const anybodys = /^(LOCK|RUNNING|NODE\.lock|space_placeholder_file|lost\+found|.*\.(log|new))$/
+const anybodys = /^(LOCK|RUNNING|ACCESS-LIST|NODE\.lock|space_placeholder_file|lost\+found|.*\.(log|new))$/
 
 /**
  * Creates the folder if needed, locks it, and closes it to other users. Refuses a folder of another program or of the other kind of node.

@@ -278,6 +278,7 @@ export class PdProcess implements PdPageSource {
     const configured = isJoining ? [] : membersOf(settings)
     const storage = await this.#options.openStorage(env)
     this.#closers.add(() => storage.close())
+    this.#tls?.useDataFolder(storage.folder)
     this.#closers.add(() => this.#assembly.close())
     this.#followEncryption(storage)
     this.#goOn()

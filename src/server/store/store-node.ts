@@ -260,6 +260,7 @@ export class StoreNode implements StorePageSource {
     const storage = await this.#options.openStorage(env, this.#options.onFatal)
     this.#closers.add(() => storage.close())
     this.#folder = storage.folder
+    this.#tls?.useDataFolder(storage.folder)
     storage.encryption?.start(env.log.bind(env))
     return storage
   }
