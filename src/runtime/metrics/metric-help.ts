@@ -335,7 +335,7 @@ const sentences: Readonly<Record<string, string>> = {
   raft_log_kept_limit_bytes: 'Size up to which the Raft log keeps entries for absent or lagging replicas.',
   raft_log_kept_index_bytes: 'Memory for the index of the entries that are kept for absent or lagging replicas.',
   raft_log_given_up_total:
-    'Regions whose kept entries were truncated at a limit, so that a replica may need a snapshot.',
+    'Regions whose kept entries were truncated at a limit, or because a snapshot is much cheaper.',
   raft_catch_up_bytes_total: 'Bytes of old entries sent to followers that were catching up.',
   raft_log_pinned_bytes: 'Size of Raft log segments that cannot be freed because they contain live records.',
   store_parked_votes: 'Vote requests held until a pending split creates their region on this store.',

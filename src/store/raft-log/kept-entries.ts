@@ -30,6 +30,8 @@ const remaining = { bytes: 1 / 4, indexBytes: 3 / 4 } as const
 export const rewriteCostMax = 16 << 20
 /** A key rotation cannot move a log above `bytesMax` (kMovedRegionBytesMax in native/raft_log), and waits this long for its member. */
 const rotation = { bytesMax: 32 << 20, waitMs: 30 * 60_000 } as const
+/** A snapshot is much cheaper than a log of this multiple of the region's size. A shorter log than `bytesMin` is sent in seconds. */
+const cheaperSnapshot = { multiple: 4, bytesMin: 32 << 20 } as const
 /** A member is behind if it still lacks an entry after this long. Shorter lags are normal. */
 const behindMs = 1_000
 const regionsPerEstimate = 128
@@ -43,6 +45,8 @@ interface Lag {
   /** The region's size, and the number of entries in its log when that was measured. */
   snapshotBytes: number
   measuredEntries: number
+  /** What the member lacked when the size was last measured. */
+  lackedBytes: number
   /** The log's `appendedBytes` when the region's entries were last rewritten. */
   rewrittenAt: number
 }
@@ -61,7 +65,7 @@ export class KeptEntries {
   readonly #lags = new Map<Peer, Lag>()
   /** Nothing is kept for a member that lacks this index. */
   readonly #givenUp = new WeakMap<Peer, number>()
-  readonly #unmeasured: { readonly lag: Lag; readonly region: Region }[] = []
+  readonly #unmeasured: { readonly lag: Lag; readonly region: Region; readonly lackedBytes: number }[] = []
   #givenUpCount = 0
   #logBytes = 0
   #entries = 0
@@ -130,7 +134,12 @@ export class KeptEntries {
     const isRotationLate = env.clock.monotonicMs() - this.#rotatingSinceMs > rotation.waitMs
     const due: Peer[] = []
     this.#entries = 0
-    for (const [peer, { isBehind }] of this.#lags) {
+    for (const [peer, lag] of this.#lags) {
+      const { isBehind, lackedBytes, snapshotBytes } = lag
+      const isCheaper =
+        isBehind && lackedBytes > Math.max(cheaperSnapshot.bytesMin, cheaperSnapshot.multiple * snapshotBytes)
+      // Writes could outrun one snapshot after another, so a member that responds continues with the log.
+      if (isCheaper && !this.#needs.hasLiveReader(peer, lag.index)) this.#giveUp(peer)
       if (isRotationLate && isBehind && log.entryBytes(peer.regionId) > rotation.bytesMax) this.#giveUp(peer)
       if (peer.isRemoved) this.#lags.delete(peer)
       else if (!this.isChecked(peer)) due.push(peer)
@@ -182,7 +191,7 @@ export class KeptEntries {
     const atMs = this.#shared.env.clock.monotonicMs()
     const lag = this.#lags.get(peer)
     if (lag === undefined) {
-      const unmeasured = { snapshotBytes: 0, measuredEntries: 0, rewrittenAt: -Infinity }
+      const unmeasured = { snapshotBytes: 0, measuredEntries: 0, lackedBytes: 0, rewrittenAt: -Infinity }
       this.#lags.set(peer, { index, atMs, isBehind: false, ...unmeasured })
       return
     }
@@ -191,9 +200,16 @@ export class KeptEntries {
     lag.index = index
     lag.atMs = atMs
     const entries = this.#entriesOf(peer)
-    if (!lag.isBehind || entries < 2 * lag.measuredEntries) return
+    if (!lag.isBehind) {
+      lag.lackedBytes = 0
+      return
+    }
+    const lackedShare = Math.min(1, (index - unneeded) / Math.max(1, entries))
+    const lackedBytes = lackedShare * this.#shared.log.entryBytes(peer.regionId)
+    // The estimate counts overwritten rows until they are flushed and compacted, so that of a long log is repeated at each check.
+    if (entries < 2 * lag.measuredEntries && Math.max(lackedBytes, lag.lackedBytes) <= cheaperSnapshot.bytesMin) return
     lag.measuredEntries = entries
-    this.#unmeasured.push({ lag, region: peer.region! })
+    this.#unmeasured.push({ lag, region: peer.region!, lackedBytes })
   }
 
   /** Has the engine estimate the sizes that `review` found outdated. A region that cannot be read keeps its last size. */
@@ -202,7 +218,9 @@ export class KeptEntries {
       const some = this.#unmeasured.splice(0, regionsPerEstimate)
       const regions = some.map(({ region }) => region)
       estimateSizes(this.#shared, regions, sizes => {
-        if (sizes.ok) for (const [at, { lag }] of some.entries()) lag.snapshotBytes = sizes.value[at]!.bytes
+        if (!sizes.ok) return
+        for (const [at, { lag, lackedBytes }] of some.entries())
+          Object.assign(lag, { snapshotBytes: sizes.value[at]!.countedBytes, lackedBytes })
       })
     }
   }

@@ -18,6 +18,7 @@ import { Stores } from '../situation-kit.js'
 
 const [kib, mib] = [1 << 10, 1 << 20]
 const limit = 16 * kib
+const usualLog = { logGcBytesLimit: defaultStoreConfig.logGcBytesLimit, logGcTickMs: defaultStoreConfig.logGcTickMs }
 
 /** Store 1 leads the regions of the keys a, b and c. Its log has segments of half its size limit. */
 class Away extends Stores {
@@ -166,6 +167,43 @@ await t.test('at a budget, the region whose snapshot is cheapest beside its log 
     t.same(stores.comeBack(t, position), [stores.ids[0]])
   }
 })
+
+await t.test('a store that was away gets a snapshot where that is much cheaper than the log', async t => {
+  const cases = [
+    { what: '40 MiB for a region of 1 MiB', keys: 1, writes: 40, isCheaper: true },
+    { what: '30 MiB for a region of 1 MiB', keys: 1, writes: 30, isCheaper: false },
+    { what: '40 MiB for a region of 11 MiB', keys: 11, writes: 40, isCheaper: false },
+    { what: '48 MiB for a region of 11 MiB', keys: 11, writes: 48, isCheaper: true },
+  ]
+  for (const { what, keys, writes, isCheaper } of cases) {
+    const stores = new Away({ ...usualLog, checksInvariants: false })
+    const id = stores.ids[0]!
+    stores.kill(stores.on(3))
+    for (let at = 0; at < writes; at++) stores.mustPut(`a${at % keys}`, 'v'.padEnd(mib))
+    stores.world.runFor(45_000)
+    // The followers have decided the same as the leader.
+    stores.lead(id, 2)
+    stores.start(stores.on(3))
+    stores.must(what, () => stores.infoOn(3, id)!.applied === stores.infoOn(2, id)!.lastIndex)
+    const sentMib = Math.round(stores.figure('raft_catch_up_bytes_total') / mib)
+    t.equal(stores.snapshots, isCheaper ? 1 : 0, what)
+    t.ok(sentMib <= (isCheaper ? 0 : 1.2 * writes), `${what}: ${sentMib} MiB of the log were sent`)
+  }
+})
+
+await t.test(
+  'a member that responds keeps its log, because writes could outrun one snapshot after another',
+  async t => {
+    const stores = new Away({ ...usualLog, checksInvariants: false })
+    const id = stores.ids[0]!
+    stores.keeps = ({ to, message }) => to.storeId === 3 && message.entries.length > 0
+    stores.fill('a', 40, { bytes: mib, pauseMs: 0 })
+    stores.world.runFor(45_000)
+    stores.keeps = undefined
+    stores.must('all entries', () => stores.infoOn(3, id)!.applied === stores.infoOn(1, id)!.lastIndex)
+    t.equal(stores.snapshots, 0)
+  },
+)
 
 await t.test("nothing is kept for a store that PD counts as down, or beyond an operator's limit", async t => {
   const cases: readonly (readonly [Partial<StoreConfig>, boolean])[] = [
