@@ -131,8 +131,6 @@ export const storeLimits = {
   followerKeepEntries: 4096,
   /** An old entry needs a disk read of its own, which takes as long as reading this many more bytes. */
   entryReadBytes: 4 << 10,
-  /** If the disk allows it, a live follower loses no entries below this multiple of the log's size limit. */
-  logGcPatience: 4,
   /** An oversized log triggers an engine flush when 1/n of its size limit was appended since the last flush. */
   logGcFlushShare: 8,
   /** The pause between the slices in which log GC visits regions. */

@@ -26,7 +26,7 @@ void t.test('the default limit on the debt follows the size of the store and its
 void t.test("the limits of the Raft log follow the log's volume", async t => {
   const limitsOf = (freeGib: number, stores: number): number[] => {
     const kept = new KeptEntries({ config } as never, {} as never, { logVolume: { freeBytes: freeGib * gib, stores } })
-    return [kept.healthyBytesMax / mib, kept.usage.bytesMax / mib]
+    return [kept.budget.healthyBytes / mib, kept.usage.bytesMax / mib]
   }
   t.same(limitsOf(0, 1), [16, 16])
   t.same(limitsOf(0.25, 1), [64, 64])

@@ -1,6 +1,5 @@
 import type { Region } from '../../common/cluster/region.js'
-import type { RegionId } from '../../common/ids.js'
-import type { LogSpace } from '../../engine/api.js'
+import type { LogSpace, RaftLog } from '../../engine/api.js'
 import type { KeptLog } from '../../wire/raft-messages.js'
 import { storeLimits } from '../config.js'
 import type { DiskWatch } from '../health/disk-watch.js'
@@ -8,56 +7,55 @@ import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { estimateSizes } from '../context/region-size.js'
 import type { LogNeeds } from './log-needs.js'
+import { entriesIn } from './log-rewriter.js'
 import type { LogRewriter } from './log-rewriter.js'
+import {
+  budgetOf,
+  cheaperSnapshot,
+  indexBytesPerEntry,
+  regionsToGiveUp,
+  rewriteCost,
+  rewriteCostMax,
+} from './retention.js'
+import type { Budget, KeptRegion } from './retention.js'
 
 type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log'>
 
-/** The memory of an entry in the log's index, with the allocator's overhead. */
-export const indexBytesPerEntry = 32
-/** The logs on a disk may take 1/n of the space that would be free without them. */
-const freeSpaceShare = 10
-/** The same for a log without kept entries, whose limit the disk lowers no further than to `bytesMin`. */
-const healthy = { freeSpaceShare: 16, bytesMin: 128 << 20 } as const
-/** On a nearly full volume, that limit and what is spared for live members shrink to these shares of the space, or to `bytesMin`. */
-const scarce = { healthyShare: 1 / 4, patientShare: 1 / 2, bytesMin: 16 << 20 } as const
-/** A member that responds is catching up, or installing a Raft snapshot. Its leader spares it up to this multiple of a budget. */
-const sparedOver = 1.25
-/** At this multiple of the disk budget, the oldest entries are truncated whoever needs them. */
-const farOver = 1.5
-/** The shares of the budgets that stay in use after regions were given up. What stays on disk must be rewritten, so that is little. */
-const remaining = { bytes: 1 / 4, indexBytes: 3 / 4 } as const
-/** A region's log is read and rewritten in one step, on the event loop. One with a higher `rewriteCost` is given up instead. */
-export const rewriteCostMax = 16 << 20
-/** A key rotation cannot move a log above `bytesMax` (kMovedRegionBytesMax in native/raft_log), and waits this long for its member. */
-const rotation = { bytesMax: 32 << 20, waitMs: 30 * 60_000 } as const
-/** A snapshot is much cheaper than a log of this multiple of the region's size. A shorter log than `bytesMin` is sent in seconds. */
-const cheaperSnapshot = { multiple: 4, bytesMin: 32 << 20 } as const
 /** A member is behind if it still lacks an entry after this long. Shorter lags are normal. */
 const behindMs = 1_000
 const regionsPerEstimate = 128
 
 /** A region in which some member lacked an entry that log GC wanted to truncate. */
-interface Lag {
-  /** That entry, and when it was checked. */
-  index: number
-  atMs: number
-  isBehind: boolean
-  /** The region's size, and the number of entries in its log when that was measured. */
-  snapshotBytes: number
-  measuredEntries: number
-  /** What the member lacked when the size was last measured. */
-  lackedBytes: number
+class Lag implements KeptRegion {
+  isBehind = false
+  snapshotBytes = 0
+  lackedBytes = 0
+  /** The number of entries in the log when the region's size was measured. */
+  measuredEntries = 0
   /** The log's `appendedBytes` when the region's entries were last rewritten. */
-  rewrittenAt: number
+  rewrittenAt = -Infinity
+
+  /** @param index  that entry, which was checked at `atMs` */
+  constructor(
+    readonly peer: Peer,
+    public index: number,
+    public atMs: number,
+    readonly log: RaftLog,
+    readonly needs: LogNeeds,
+  ) {}
+
+  get logBytes(): number {
+    return this.log.entryBytes(this.peer.regionId)
+  }
+  get entries(): number {
+    return entriesIn(this.log, this.peer.regionId)
+  }
+  get hasLiveReader(): boolean {
+    return this.needs.hasLiveReader(this.peer, this.index)
+  }
 }
 
-/**
- * The budget for the entries that a store keeps for absent or lagging members (docs/design/recovery.md).
- *
- * The log frees only its oldest segment, so one kept entry pins all that is written after it. The disk budget therefore counts the
- * pinned segments. When they exceed it, some regions are *given up*: their logs are truncated, and the member needs Raft snapshots of
- * them. The others are rewritten, which frees the segments.
- */
+/** Tracks the regions whose entries are kept for absent or lagging members, and applies the decisions of retention.ts to them. */
 export class KeptEntries {
   readonly #shared: Shared
   readonly #needs: LogNeeds
@@ -87,38 +85,14 @@ export class KeptEntries {
     return this.#lags.size
   }
 
-  /** The size limit of a log without kept entries: the configured one, or less on a small or nearly full volume. */
-  get healthyBytesMax(): number {
-    const ofDisk = Math.max(healthy.bytesMin, this.#spaceBytes / healthy.freeSpaceShare)
-    return Math.floor(Math.min(this.#shared.config.logGcBytesLimit, ofDisk, this.#ceiling(scarce.healthyShare)))
-  }
-
-  /** The store's share of the space that would be free without the logs. */
-  get #spaceBytes(): number {
-    const { freeBytes, stores } = this.#disk.logVolume
-    return freeBytes / stores + this.#logBytes
-  }
-
-  /** What no lower bound of a budget may exceed: a share of the space, and the operator's limit. */
-  #ceiling(share: number): number {
-    const stated = this.#shared.config.statedLogBytesMax / this.#disk.logVolume.stores
-    return Math.min(stated, Math.max(scarce.bytesMin, share * this.#spaceBytes))
-  }
-
-  get #bytesMax(): number {
-    const configured = this.#shared.config.keptLogBytesMax / this.#disk.logVolume.stores
-    return Math.max(this.healthyBytesMax, Math.floor(Math.min(configured, this.#spaceBytes / freeSpaceShare)))
+  get budget(): Budget {
+    return budgetOf(this.#shared.config, this.#disk.logVolume, this.#logBytes)
   }
   get isOver(): boolean {
-    return this.#logBytes > this.#bytesMax
+    return this.#logBytes > this.budget.keptBytes
   }
   get isFarOver(): boolean {
-    return this.#isOverBy(farOver)
-  }
-
-  #isOverBy(multiple: number): boolean {
-    const patientBytes = Math.min(storeLimits.logGcPatience * this.healthyBytesMax, this.#ceiling(scarce.patientShare))
-    return this.#logBytes > Math.max(multiple * this.#bytesMax, patientBytes)
+    return this.#logBytes > this.budget.hardBytes
   }
 
   /** The size of the log's files is no guide, because reused files do not shrink. */
@@ -130,33 +104,17 @@ export class KeptEntries {
 
   /** Enforces the budgets. @returns the peers that log GC should visit: those that are given up, and those whose lag is due for a check */
   poll(): Peer[] {
-    const { log, env } = this.#shared
-    const isRotationLate = env.clock.monotonicMs() - this.#rotatingSinceMs > rotation.waitMs
-    const due: Peer[] = []
-    this.#entries = 0
-    for (const [peer, lag] of this.#lags) {
-      const { isBehind, lackedBytes, snapshotBytes } = lag
-      const isCheaper =
-        isBehind && lackedBytes > Math.max(cheaperSnapshot.bytesMin, cheaperSnapshot.multiple * snapshotBytes)
-      // Writes could outrun one snapshot after another, so a member that responds continues with the log.
-      if (isCheaper && !this.#needs.hasLiveReader(peer, lag.index)) this.#giveUp(peer)
-      if (isRotationLate && isBehind && log.entryBytes(peer.regionId) > rotation.bytesMax) this.#giveUp(peer)
-      if (peer.isRemoved) this.#lags.delete(peer)
-      else if (!this.isChecked(peer)) due.push(peer)
-      if (isBehind) this.#entries += this.#entriesOf(peer)
-    }
-    const isOver = this.isOver || this.#entries * indexBytesPerEntry > this.#shared.config.keptIndexBytesMax
-    return isOver ? [...this.#giveUpCheapest(), ...due] : due
-  }
-
-  #entriesOf({ regionId }: Pick<Peer, 'regionId'>): number {
-    const known = this.#shared.log.region(regionId)
-    return known === undefined ? 0 : known.lastIndex - known.truncatedIndex
-  }
-
-  /** The work of rewriting a region's log, in bytes. */
-  rewriteCost(regionId: RegionId): number {
-    return this.#shared.log.entryBytes(regionId) + this.#entriesOf({ regionId }) * storeLimits.entryReadBytes
+    const { env } = this.#shared
+    for (const peer of this.#lags.keys()) if (peer.isRemoved) this.#lags.delete(peer)
+    const behind = [...this.#lags.values()].filter(({ isBehind }) => isBehind)
+    this.#entries = behind.reduce((sum, { entries }) => sum + entries, 0)
+    const log = { bytes: this.#logBytes, rotationMs: env.clock.monotonicMs() - this.#rotatingSinceMs }
+    const givenUp = regionsToGiveUp(this.budget, log, behind)
+    for (const [reason, { length }] of Map.groupBy(givenUp.values(), reason => reason))
+      env.log('info', 'raft-log.given-up', { regions: length, reason })
+    const peers = [...givenUp.keys()].map(({ peer }) => peer)
+    for (const peer of peers) this.#giveUp(peer)
+    return [...peers, ...this.#lags.keys().filter(peer => !this.isChecked(peer))]
   }
 
   /** Whether the region has a lag that was checked so recently that another visit would find the same. */
@@ -190,22 +148,17 @@ export class KeptEntries {
   #onLag(peer: Peer, index: number, unneeded: number): void {
     const atMs = this.#shared.env.clock.monotonicMs()
     const lag = this.#lags.get(peer)
-    if (lag === undefined) {
-      const unmeasured = { snapshotBytes: 0, measuredEntries: 0, lackedBytes: 0, rewrittenAt: -Infinity }
-      this.#lags.set(peer, { index, atMs, isBehind: false, ...unmeasured })
-      return
-    }
-    if (atMs - lag.atMs < behindMs) return
+    if (lag === undefined) this.#lags.set(peer, new Lag(peer, index, atMs, this.#shared.log, this.#needs))
+    if (lag === undefined || atMs - lag.atMs < behindMs) return
     lag.isBehind = unneeded < lag.index
     lag.index = index
     lag.atMs = atMs
-    const entries = this.#entriesOf(peer)
     if (!lag.isBehind) {
       lag.lackedBytes = 0
       return
     }
-    const lackedShare = Math.min(1, (index - unneeded) / Math.max(1, entries))
-    const lackedBytes = lackedShare * this.#shared.log.entryBytes(peer.regionId)
+    const { entries } = lag
+    const lackedBytes = lag.logBytes * Math.min(1, (index - unneeded) / Math.max(1, entries))
     // The estimate counts overwritten rows until they are flushed and compacted, so that of a long log is repeated at each check.
     if (entries < 2 * lag.measuredEntries && Math.max(lackedBytes, lag.lackedBytes) <= cheaperSnapshot.bytesMin) return
     lag.measuredEntries = entries
@@ -225,66 +178,22 @@ export class KeptEntries {
     }
   }
 
-  /**
-   * Gives up the regions whose snapshot is smallest beside what they use of the exceeded budget. Logs that cannot be rewritten come
-   * first, because `unpin` gives them up in any case, and what they free may save the others.
-   */
-  #giveUpCheapest(): Peer[] {
-    const { log, config, env } = this.#shared
-    const { isOver } = this
-    const useOf = (peer: Peer): number =>
-      isOver ? log.entryBytes(peer.regionId) : this.#entriesOf(peer) * indexBytesPerEntry
-    const isLost = (peer: Peer): boolean => isOver && this.rewriteCost(peer.regionId) > rewriteCostMax
-    const regions = [...this.#lags]
-      .filter(([, { isBehind }]) => isBehind)
-      .map(([peer, { snapshotBytes }]) => ({ peer, snapshotBytes, isLost: isLost(peer), use: useOf(peer) }))
-      .filter(({ use }) => use > 0)
-      .sort(
-        (left, right) =>
-          Number(right.isLost) - Number(left.isLost) ||
-          left.snapshotBytes / left.use - right.snapshotBytes / right.use ||
-          right.use - left.use,
-      )
-    const limit = isOver ? this.#bytesMax : config.keptIndexBytesMax
-    let used = regions.reduce((sum, { use }) => sum + use, 0)
-    const chosen: Peer[] = []
-    for (const { peer, use } of regions) {
-      if (used <= limit * (isOver ? remaining.bytes : remaining.indexBytes)) break
-      // No costlier region is given up in place of one that is spared.
-      used -= use
-      if (this.#isSpared(peer)) continue
-      this.#giveUp(peer)
-      chosen.push(peer)
-    }
-    if (chosen.length > 0)
-      env.log('info', 'raft-log.given-up', { regions: chosen.length, budget: isOver ? 'disk' : 'memory', limit })
-    return chosen
-  }
-
-  #isSpared(peer: Peer): boolean {
-    const fitsMemory = this.#entries * indexBytesPerEntry <= sparedOver * this.#shared.config.keptIndexBytesMax
-    return fitsMemory && !this.#isOverBy(sparedOver) && this.#needs.hasLiveReader(peer, this.#lags.get(peer)!.index)
-  }
-
   #giveUp(peer: Peer): void {
     if (this.#lags.delete(peer)) this.#givenUpCount++
     this.#givenUp.set(peer, peer.node.applied)
   }
 
   /**
-   * Takes a region's kept entries out of the oldest segments, if the log is over its budget and mostly dead. It rewrites them, or
-   * gives the region up. No entry is rewritten again before half the budget has been appended.
+   * Takes a region's kept entries out of the oldest segments, if the log is over its budget and mostly dead. No entry is rewritten again
+   * before half the budget has been appended.
    * @returns the `rewriteCost` of what it rewrote
    */
   unpin(peer: Peer, { liveBytes, appendedBytes }: LogSpace, rewriter: Pick<LogRewriter, 'rewrite'>): number {
     const lag = this.#lags.get(peer)
-    const half = this.#bytesMax / 2
+    const half = this.budget.keptBytes / 2
     if (lag?.isBehind !== true || !this.isOver || liveBytes > half || appendedBytes - lag.rewrittenAt < half) return 0
-    const cost = this.rewriteCost(peer.regionId)
-    if (cost > rewriteCostMax) {
-      if (!this.#isSpared(peer)) this.#giveUp(peer)
-      return 0
-    }
+    const cost = rewriteCost(lag)
+    if (cost > rewriteCostMax) return 0
     const outcome = rewriter.rewrite(peer.regionId)
     if (outcome === 'postponed' || outcome === 'noSpace') return 0
     lag.rewrittenAt = appendedBytes
@@ -294,7 +203,7 @@ export class KeptEntries {
 
   /** Whether to keep the staged files of the entry at `index` for a member. All staged files together must fit the disk budget. */
   keepsFiles(peer: Peer, index: number, stagedBytes: number): boolean {
-    if (stagedBytes > this.#bytesMax || index < peer.node.firstIndex) return false
+    if (stagedBytes > this.budget.keptBytes || index < peer.node.firstIndex) return false
     this.#needs.ask(peer, index)
     const unneeded = this.#needs.unneededIndex(peer)
     return unneeded < index && !this.#isGivenUp(peer, unneeded)
@@ -303,7 +212,7 @@ export class KeptEntries {
   get usage(): Omit<KeptLog, 'behind'> {
     return {
       bytes: this.isKeeping ? this.#logBytes : 0,
-      bytesMax: this.#bytesMax,
+      bytesMax: this.budget.keptBytes,
       indexBytes: this.#entries * indexBytesPerEntry,
       indexBytesMax: this.#shared.config.keptIndexBytesMax,
     }

@@ -9,10 +9,11 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { applyKey, decodeApplyState } from '../replica/apply/state-records.js'
-import { rewriteCostMax } from './kept-entries.js'
 import type { KeptEntries } from './kept-entries.js'
 import type { LogNeeds } from './log-needs.js'
+import { entriesIn } from './log-rewriter.js'
 import type { LogRewriter } from './log-rewriter.js'
+import { rewriteCost, rewriteCostMax } from './retention.js'
 
 export const logGcKnobs = {
   /** Log GC visits regions in slices: the regions and the engine reads of one slice. */
@@ -30,7 +31,7 @@ const truncatedBytesMax = 128 << 20
  */
 const afterFlush = { truncatedBytesMax: 32 << 20, runs: oldestShare + 2 } as const
 const fullDiskMemtableBytes = 32 << 20
-/** What one slice rewrites, by `KeptEntries.rewriteCost`. */
+/** What one slice rewrites, by `rewriteCost`. */
 const sliceRewrittenBytes = 1 << 20
 /** Above the disk budget, a log that cannot be truncated is rewritten up to this size. One long step is better than a full disk. */
 const overBudgetBytesMax = 128 << 20
@@ -139,7 +140,7 @@ export class LogGc {
   /** A larger size limit only saves flushes. What is flushed already is truncated from this size on. */
   get #truncatedBytes(): number {
     const bytesMax = this.#runsSinceFlush <= afterFlush.runs ? afterFlush.truncatedBytesMax : truncatedBytesMax
-    return Math.min(this.#kept.healthyBytesMax, bytesMax)
+    return Math.min(this.#kept.budget.healthyBytes, bytesMax)
   }
 
   /** Regions with kept entries stay the oldest, and must not hide the others. */
@@ -164,7 +165,7 @@ export class LogGc {
       return peer.node.applied > (this.#logToCut(peer, 1)?.truncatedIndex ?? Infinity)
     }
     const isTooLong = (id: RegionId): boolean =>
-      this.#kept.isOver ? log.entryBytes(id) > overBudgetBytesMax : this.#kept.rewriteCost(id) > rewriteCostMax
+      this.#kept.isOver ? log.entryBytes(id) > overBudgetBytesMax : this.#rewriteCost(id) > rewriteCostMax
     const end = oldest.findIndex(id => canTruncate(peers.get(id)) || isTooLong(id))
     return oldest.slice(0, end < 0 ? oldest.length : end).reverse()
   }
@@ -179,11 +180,16 @@ export class LogGc {
       const id = this.#blocking.at(-1)!
       const outcome = this.#rewriter.rewrite(id)
       if (outcome === 'postponed') break
-      if (outcome !== 'noSpace') cost += this.#kept.rewriteCost(id)
+      if (outcome !== 'noSpace') cost += this.#rewriteCost(id)
       if (outcome === 'moved') this.#blocking.pop()
       else this.#blocking = []
     }
     return cost
+  }
+
+  #rewriteCost(id: RegionId): number {
+    const { log } = this.#shared
+    return rewriteCost({ logBytes: log.entryBytes(id), entries: entriesIn(log, id) })
   }
 
   #enqueue(peer: Peer, reason: Reason): void {
@@ -242,8 +248,7 @@ export class LogGc {
   }
 
   #isLong(peer: Peer): boolean {
-    const known = this.#shared.log.region(peer.regionId)
-    return !peer.isRemoved && known !== undefined && known.lastIndex - known.truncatedIndex >= this.#leastEntries
+    return !peer.isRemoved && entriesIn(this.#shared.log, peer.regionId) >= this.#leastEntries
   }
 
   /** Truncating fewer entries is not worth a log record. */
@@ -357,9 +362,9 @@ export class LogGc {
     const { env, config } = this.#shared
     const now = env.clock.monotonicMs()
     if (!this.#canFlush) return
-    const isLarge = Math.max(liveBytes, pinnedBytes) > this.#kept.healthyBytesMax || isRewriting === true
+    const isLarge = Math.max(liveBytes, pinnedBytes) > this.#kept.budget.healthyBytes || isRewriting === true
     const limits = this.#kept.isKeeping && !this.#kept.isOver ? healthyFlushLimits : 1 / storeLimits.logGcFlushShare
-    const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= limits * this.#kept.healthyBytesMax
+    const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= limits * this.#kept.budget.healthyBytes
     if (!isDue && now - this.#flushedAtMs < config.idleFlushMs) return
     this.#startFlush(appendedBytes)
   }

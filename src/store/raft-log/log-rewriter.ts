@@ -1,9 +1,15 @@
 import { isUnreadable } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
+import type { RaftLog } from '../../engine/api.js'
 import type { StoreShared } from '../context/shared.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 
 type Shared = Pick<StoreShared, 'log' | 'warnUnreadable'>
+
+export function entriesIn(log: RaftLog, regionId: RegionId): number {
+  const known = log.region(regionId)
+  return known === undefined ? 0 : known.lastIndex - known.truncatedIndex
+}
 
 /**
  * - `postponed`: the log's writer is busy with the region. Try again soon.
