@@ -11,8 +11,12 @@ import type { VoteGuard } from './vote-guard.js'
 /** `safe`: a quorum confirms the leader for each round of reads (Ongaro §6.4). `leaseBased`: relies on ticks; needs checkQuorum. */
 export type ReadOnlyOption = 'safe' | 'leaseBased'
 
-/** Reads the entries for the next append, within both limits. */
-export type ReadEntries = (bytesMax: number, entriesMax: number) => readonly Entry[] | 'compacted'
+/** Reads the entries for the next append, within both limits. It reads fewer if `hasTime` returns false meanwhile. */
+export type ReadEntries = (
+  bytesMax: number,
+  entriesMax: number,
+  hasTime: () => boolean,
+) => readonly Entry[] | 'compacted'
 
 /**
  * Limits the appends to a follower that is catching up: from a probe until it has been sent all committed entries.

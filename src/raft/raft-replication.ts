@@ -4,6 +4,7 @@ import { emptyBytes } from '../common/encoding/bytes.js'
 import { withHorizon } from './horizon.js'
 import { draft, entry, noEntries, payloadBytes } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
+import { readInSteps } from './stepped-read.js'
 import { MessageType } from './types.js'
 import type { Entry, NodeId } from './types.js'
 import type { Raft } from './raft.js'
@@ -44,9 +45,15 @@ function nextEntries({ log, config }: Raft, to: Progress): readonly Entry[] | 'c
   if (to.state === 'probe') to.isCatchingUp = to.next <= log.committed
   if (!to.isCatchingUp || catchUp === undefined || to.next > log.committed)
     return log.entriesFrom(to.next, maxSizePerMessage)
-  return catchUp(to.id, to.state === 'probe', (bytesMax, entriesMax) =>
-    log.slice(to.next, Math.min(to.next + entriesMax, log.lastIndex() + 1), Math.min(bytesMax, maxSizePerMessage)),
-  )
+  return catchUp(to.id, to.state === 'probe', (bytesMax, entriesMax, hasTime) => {
+    const read = (low: number, high: number, bytes: number): readonly Entry[] => {
+      const entries = log.slice(low, high, bytes)
+      return entries === 'compacted' ? noEntries : entries
+    }
+    const end = Math.min(to.next + entriesMax, log.lastIndex() + 1)
+    const entries = readInSteps(read, to.next, end, Math.min(bytesMax, maxSizePerMessage), hasTime)
+    return entries.length === 0 ? 'compacted' : entries
+  })
 }
 
 export function sendAppend(raft: Raft, to: Progress): void {

@@ -131,6 +131,8 @@ export const storeLimits = {
   followerKeepEntries: 4096,
   /** An old entry needs a disk read of its own, which takes as long as reading this many more bytes. */
   entryReadBytes: 4 << 10,
+  /** Old entries may have left the page cache, so a job that reads them on the event loop pauses after this long. */
+  logReadMsMax: 20,
   /** An oversized log triggers an engine flush when 1/n of its size limit was appended since the last flush. */
   logGcFlushShare: 8,
   /** The pause between the slices in which log GC visits regions. */

@@ -5,6 +5,7 @@
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, RegionId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
+import { readInSteps } from '../../raft/stepped-read.js'
 import type { Entry } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
@@ -19,15 +20,24 @@ const warmMsMax = 1_000
 const sliceBytes = 256 << 10
 /** The limit over all regions being warmed: a quarter of the log's cache. What was read of a longer log stays in the page cache. */
 const heldBytesMax = 8 << 20
+/** The pause for all regions, once their reads have taken `storeLimits.logReadMsMax`. */
+const pauseMs = 10
 const entryOverheadBytes = 96
 
 export class LogWarming {
   readonly #shared: Shared
   readonly #regions = new Set<RegionId>()
   #heldBytes = 0
+  /** The time that reads have taken since the last pause, and the end of that pause. */
+  #readMs = 0
+  #pausedUntilMs = -Infinity
 
   constructor(shared: Shared) {
     this.#shared = shared
+  }
+
+  get #nowMs(): number {
+    return this.#shared.env.clock.monotonicMs()
   }
 
   /**
@@ -37,7 +47,7 @@ export class LogWarming {
    */
   request(peer: Peer, to: PeerRef, silentMsMax: number, done: () => void): boolean {
     const { node, regionId } = peer
-    const nowMs = this.#shared.env.clock.monotonicMs()
+    const nowMs = this.#nowMs
     const needed = [...node.status().progress].filter(
       ([id, { match }]) => id !== to.peerId && match + 1 >= node.firstIndex && peer.isAlive(id, nowMs, silentMsMax),
     )
@@ -58,6 +68,7 @@ export class LogWarming {
     const entries: Entry[] = []
     let bytes = 0
     const step = (from: LogIndex): void => {
+      if (this.#nowMs < this.#pausedUntilMs) return this.#shared.later(pauseMs, () => step(from))
       const slice = this.#slice(regionId, from)
       const weight = slice.reduce((sum, { data }) => sum + data.length + entryOverheadBytes, 0)
       for (const entry of slice) entries.push(entry)
@@ -82,7 +93,16 @@ export class LogWarming {
     const { log } = this.#shared
     const known = log.region(regionId)
     if (known === undefined || from <= known.truncatedIndex || this.#heldBytes >= heldBytesMax) return []
-    const end = log.firstCached(regionId)
-    return from < end ? log.entries(regionId, from, end, sliceBytes) : []
+    const sinceMs = this.#nowMs - this.#readMs
+    const hasTime = (): boolean => this.#nowMs - sinceMs < storeLimits.logReadMsMax
+    const read = (low: number, high: number, bytesMax: number): Entry[] =>
+      log.entries(regionId, logIndex(low), logIndex(high), bytesMax)
+    const slice = readInSteps(read, from, log.firstCached(regionId), sliceBytes, hasTime)
+    this.#readMs = this.#nowMs - sinceMs
+    if (this.#readMs >= storeLimits.logReadMsMax) {
+      this.#readMs = 0
+      this.#pausedUntilMs = this.#nowMs + pauseMs
+    }
+    return slice
   }
 }

@@ -40,8 +40,6 @@ const appendEntriesMax = 256
 const pollMs = 10
 /** Limits what the store reads for all followers in one poll, with `storeLimits.entryReadBytes` added for each entry. */
 const pollReadBytesMax = 8 << 20
-/** Old entries may have left the page cache, so the reads of a poll also end after this long. */
-const pollReadMsMax = 20
 /** The share of the rate that remains while clients saturate the event loop. */
 const saturatedShare = 1 / 4
 
@@ -157,8 +155,10 @@ export class CatchUp {
 
   #nextEntries(peer: Peer, to: PeerId, isProbe: boolean, read: ReadEntries): ReturnType<CatchUpPace> {
     const readBytesMax = isProbe ? bytesMax.probe : bytesMax.append
+    const startMs = this.#nowMs
+    const hasTime = (): boolean => this.#pollReadMs + this.#nowMs - startMs < storeLimits.logReadMsMax
     const recipient = this.#recipientOf(peer, to)
-    if (recipient === undefined) return read(readBytesMax, appendEntriesMax)
+    if (recipient === undefined) return read(readBytesMax, appendEntriesMax, hasTime)
     const priority = this.#isUrgent(peer, to) ? 'urgent' : 'paced'
     const isFirst = recipient.waiting.urgent.size + recipient.waiting[priority].size === 0
     this.#setTimer()
@@ -168,8 +168,7 @@ export class CatchUp {
     }
     this.#resumed = undefined
     try {
-      const startMs = this.#nowMs
-      const entries = read(readBytesMax, appendEntriesMax)
+      const entries = read(readBytesMax, appendEntriesMax, hasTime)
       this.#pollReadMs += this.#nowMs - startMs
       if (entries !== 'compacted') this.#onSent(recipient, priority, { peer, to, isProbe }, entries)
       return entries
@@ -229,7 +228,7 @@ export class CatchUp {
   }
 
   #admits({ storeId, inFlight, inFlightCost }: Recipient, priority: Priority): boolean {
-    if (this.#pollReadBytes >= pollReadBytesMax || this.#pollReadMs >= pollReadMsMax) return false
+    if (this.#pollReadBytes >= pollReadBytesMax || this.#pollReadMs >= storeLimits.logReadMsMax) return false
     // The window holds twice what the rate allows until an acknowledgement is noticed.
     const roundTripBytes = (this.#bytesPerSecond * (this.#shared.neighbours.rttMs(storeId) + pollMs)) / 1_000
     const windows = Math.max(1, (2 * roundTripBytes) / nearWindow.bytes) * (priority === 'urgent' ? urgentWindows : 1)
@@ -262,7 +261,7 @@ export class CatchUp {
     this.#isTimerSet = true
     this.#shared.later(pollMs, () => {
       this.#isTimerSet = false
-      const isOverdue = this.#pollReadMs >= pollReadMsMax
+      const isOverdue = this.#pollReadMs >= storeLimits.logReadMsMax
       this.#pollReadBytes = this.#pollReadMs = 0
       // The timer was set before the reads, so they have used up the pause.
       if (isOverdue) return this.#setTimer()

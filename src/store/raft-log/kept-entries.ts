@@ -188,13 +188,18 @@ export class KeptEntries {
    * before half the budget has been appended.
    * @returns the `rewriteCost` of what it rewrote
    */
-  unpin(peer: Peer, { liveBytes, appendedBytes }: LogSpace, rewriter: Pick<LogRewriter, 'rewrite'>): number {
+  unpin(
+    peer: Peer,
+    { liveBytes, appendedBytes }: LogSpace,
+    rewriter: Pick<LogRewriter, 'rewrite'>,
+  ): number | 'unfinished' {
     const lag = this.#lags.get(peer)
     const half = this.budget.keptBytes / 2
     if (lag?.isBehind !== true || !this.isOver || liveBytes > half || appendedBytes - lag.rewrittenAt < half) return 0
     const cost = rewriteCost(lag)
     if (cost > rewriteCostMax) return 0
     const outcome = rewriter.rewrite(peer.regionId)
+    if (outcome === 'unfinished') return outcome
     if (outcome === 'postponed' || outcome === 'noSpace') return 0
     lag.rewrittenAt = appendedBytes
     if (outcome === 'unreadable') this.#giveUp(peer)

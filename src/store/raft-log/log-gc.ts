@@ -33,6 +33,8 @@ const afterFlush = { truncatedBytesMax: 32 << 20, runs: oldestShare + 2 } as con
 const fullDiskMemtableBytes = 32 << 20
 /** What one slice rewrites, by `rewriteCost`. */
 const sliceRewrittenBytes = 1 << 20
+/** How many kept logs may wait at a time to be read ahead. */
+const unfinishedRewritesMax = 64
 /** Above the disk budget, a log that cannot be truncated is rewritten up to this size. One long step is better than a full disk. */
 const overBudgetBytesMax = 128 << 20
 /** A healthy log is flushed for about once in this multiple of its size limit. */
@@ -90,6 +92,8 @@ export class LogGc {
   readonly #queue = new Map<Peer, Reason>()
   /** The regions to rewrite before any visit, oldest last. */
   #blocking: RegionId[] = []
+  /** The peers whose kept entries may have to be rewritten, in order. */
+  readonly #pinning = new Set<Peer>()
   /** A slice is scheduled, or waits for the engine. */
   #isSliceDue = false
   #appendedAtRun = 0
@@ -179,12 +183,26 @@ export class LogGc {
     while (this.#blocking.length > 0 && cost < sliceRewrittenBytes) {
       const id = this.#blocking.at(-1)!
       const outcome = this.#rewriter.rewrite(id)
-      if (outcome === 'postponed') break
+      if (outcome === 'unfinished' || outcome === 'postponed') break
       if (outcome !== 'noSpace') cost += this.#rewriteCost(id)
       if (outcome === 'moved') this.#blocking.pop()
       else this.#blocking = []
     }
     return cost
+  }
+
+  /** @param cost  what the slice has rewritten already */
+  #rewriteKept(space: LogSpace, cost: number): void {
+    let unfinished = 0
+    for (const peer of this.#pinning) {
+      if (cost >= sliceRewrittenBytes || unfinished === unfinishedRewritesMax) return
+      const outcome = this.#kept.unpin(peer, space, this.#rewriter)
+      if (outcome === 'unfinished') unfinished++
+      else {
+        this.#pinning.delete(peer)
+        cost += outcome
+      }
+    }
   }
 
   #rewriteCost(id: RegionId): number {
@@ -210,15 +228,12 @@ export class LogGc {
     const isOversized = this.#isOversized(space)
     this.#kept.measure(space)
     const cuts = new Map<Peer, Cut>()
-    this.#rewriter.beginSlice()
-    let rewrittenBytes = this.#rewriteBlocking()
     for (let seen = 0; seen < this.#limits.sliceRegions; seen++) {
-      const isFull = cuts.size === this.#limits.sliceChecks || rewrittenBytes >= sliceRewrittenBytes
-      const next = isFull ? undefined : this.#next()
+      const next = cuts.size === this.#limits.sliceChecks ? undefined : this.#next()
       if (next === undefined) break
       const [peer, reason] = next
       if (cuts.has(peer) || (reason === 'oldest' && !isOversized)) continue
-      if (reason === 'oldest') rewrittenBytes += this.#kept.unpin(peer, space, this.#rewriter)
+      if (reason === 'oldest') this.#pinning.add(peer)
       if (reason === 'oldest' && this.#kept.isChecked(peer)) continue
       if (reason === 'grown' && !this.#isLong(peer)) {
         this.#shared.grown.delete(peer)
@@ -227,12 +242,15 @@ export class LogGc {
       const cut = this.#cutFor(peer, reason, isOversized && reason !== 'grown')
       if (cut !== undefined) cuts.set(peer, cut)
     }
+    this.#rewriter.beginSlice()
+    this.#rewriteKept(space, this.#rewriteBlocking())
     this.#kept.measureRegions()
     this.#isSliceDue = true
     this.#cutAll([...cuts], () => {
       this.#isSliceDue = false
-      if (this.#round !== undefined || this.#queue.size + this.#blocking.length > 0) this.#planSlice()
-      else this.#needs.send()
+      if (this.#round !== undefined || this.#queue.size > 0) return this.#planSlice()
+      if (this.#blocking.length + this.#pinning.size > 0) this.#planSlice()
+      this.#needs.send()
     })
   }
 

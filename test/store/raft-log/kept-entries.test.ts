@@ -476,7 +476,7 @@ await t.test('a kept log whose rewrite is postponed is not given up, and is rewr
   for (const outcome of ['postponed', 'noSpace'] as const)
     t.equal(kept.unpin(peers[0]!, space, { rewrite: () => outcome }), 0)
   t.same(givenUp(), [])
-  t.ok(kept.unpin(peers[0]!, space, { rewrite: () => 'moved' }) > mib)
+  t.ok(Number(kept.unpin(peers[0]!, space, { rewrite: () => 'moved' })) > mib)
 })
 
 await t.test('a key rotation waits half an hour for a kept log that it cannot move', async t => {
