@@ -223,9 +223,10 @@ export class FakeCluster {
     return partial as PdClient
   }
 
+  readonly openChannel = (address: string): RpcChannel => new FakeChannel(this, address, Number(address.split(':')[1]))
+
   client(options: ClientOptions = {}): KarstClient {
-    const openChannel = (address: string): RpcChannel => new FakeChannel(this, address, Number(address.split(':')[1]))
-    return new KarstClient({ env: this.env, pd: this.pd, openChannel }, options)
+    return new KarstClient({ env: this.env, pd: this.pd, openChannel: this.openChannel }, options)
   }
 
   /** Store ids that were asked since the last call, in order. */

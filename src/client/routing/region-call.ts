@@ -39,6 +39,8 @@ import type { Counts } from '../counts.js'
 import { Flight, isOverload, mayWaitForLock } from '../flow/flight.js'
 import type { Lane } from '../flow/lane.js'
 import type { CallDeadlines, WaitingCall } from './call-deadlines.js'
+import { CallState } from './call-state.js'
+import type { CallKind, Wait } from './call-state.js'
 import type { LocalStores } from './local-stores.js'
 import { countRequest, Rank, sameDeadlineMs, sharesDeadline } from '../progress.js'
 import type { FirstCall } from '../progress.js'
@@ -54,11 +56,7 @@ import type { LaneChoice } from '../flow/store-window.js'
 import type { ResponseTime } from '../flow/response-time.js'
 import type { RequestMessage, Tracing } from '../tracing.js'
 
-/**
- * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
- * its outcome is unknown.
- */
-export type CallKind = 'read' | 'write' | 'idempotentWrite'
+export type { CallKind }
 
 /** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
 export type ReadSource = ReadFrom | 'local'
@@ -160,7 +158,7 @@ const refusalText = (storeId: StoreId, reason: string): string => `ServerIsBusy 
 
 /**
  * One request to one region, retried until it succeeds or times out. `#attempt` finds a route and a channel, and sends. Each
- * response leads to `#finish`, or to another `#attempt`, at once or after a back-off.
+ * response leads to `#finish`, or to another `#attempt`, at once or after a back-off. CallState has the states.
  */
 export class RegionCall<N extends RpcName> implements WaitingCall {
   readonly #parts: CallParts
@@ -169,22 +167,19 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   readonly #build: Build<N>
   readonly #settings: CallSettings
   readonly #done: (outcome: Outcome<N>) => void
+  readonly #state: CallState
   #message: RequestMessage | undefined
   #deadlineMs: number
   #backoff: Backoff | undefined
   #hops = 0
   /** The attempts that ran out of time. */
   #lateAttempts = 0
-  #isFinished = false
-  #isSent = false
   /** The last attempt went to an overloaded store, with less than half of the call's time. */
   #isSentLate = false
   /** Set while the attempt is a replica read, which the peer serves whether or not it leads. */
   #replica: PeerRef | undefined
   #replicaAtMs = 0
   #skipsReplicas = false
-  /** An earlier attempt of an idempotent write has an unknown outcome. */
-  #mayHaveHappened = false
   #obstacle = noResponse
   #pdError: unknown
   /** The lane of the last attempt. */
@@ -214,6 +209,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     this.#build = build
     this.#settings = settings
     this.#done = done
+    this.#state = new CallState(settings.kind)
     this.#deadlineMs = parts.env.clock.monotonicMs() + settings.timeoutMs
   }
 
@@ -265,9 +261,9 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   #connect(route: Route, peer: PeerRef): void {
-    this.#arm()
+    this.#arm('connecting')
     this.#parts.pool.connect(peer.storeId, connected => {
-      if (this.#isFinished) return
+      if (!this.#state.resumes('connecting')) return
       if (connected !== undefined) return this.#send(connected, route, peer)
       const { pool, finder } = this.#parts
       if (pool.isClosed) return this.#fail(new ClosedError())
@@ -300,11 +296,11 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   #load(): void {
-    this.#arm()
+    this.#arm('locating')
     this.#parts.finder.load(
       this.#place,
       (route, error) => {
-        if (this.#isFinished) return
+        if (!this.#state.resumes('locating')) return
         this.#pdError = error
         if (route !== undefined) return this.#approach(route)
         if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
@@ -328,9 +324,9 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     if (lane?.admits(rank) === false) return this.#enqueue(lane, rank, route, peer)
     if (window.isFull) {
       this.#obstacle = `too many requests to store ${peer.storeId} are in flight`
-      this.#arm()
+      this.#arm('windowFull')
       return window.wait(() => {
-        if (!this.#isFinished) this.#attempt()
+        if (this.#state.resumes('windowFull')) this.#attempt()
       })
     }
     let timeoutMs = this.#settings.timeoutMs
@@ -339,7 +335,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
       if (timeoutMs < attemptMsMin) return this.#expire()
     }
     // Once the outcome is unknown, another attempt can only help.
-    if (responseTime !== undefined && !this.#mayHaveHappened) {
+    if (responseTime !== undefined && !this.#state.mayHaveHappened) {
       if (timeoutMs < responseTime.marginMs(givenMsOf(this.#settings))) {
         if (this.#obstacle === noResponse) this.#obstacle = 'too little time was left to commit'
         return this.#expire()
@@ -351,8 +347,8 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     const context = route.context(peer, timeoutMs, limitMs)
     const extras = this.#extrasFor(lane, rank)
     const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
-    if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
-    this.#isSent = true
+    if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#state.mayHaveHappened })
+    this.#state.send()
     if (this.#message !== undefined) {
       this.#message.attempts++
       Object.assign(this.#message, { regionId: route.region.regionId, storeId: peer.storeId })
@@ -378,12 +374,13 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     const dueAtMs = waitMs === undefined ? undefined : nowMs + timeoutMs
     if (waitMs !== undefined) timeoutMs = limitMs = waitMs
     channel.send(this.#name, request, { timeoutMs, limitMs, signal, upload: flight }, result => {
-      this.#isSent = false
       const endMs = this.#nowMs
       if (result.answered && result.result.ok) this.#settings.responseTime?.observe(endMs - nowMs)
-      if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
       flight?.observe(result, endMs)
-      if (!this.#isFinished) this.#take(result, route, peer)
+      if (this.#state.resumes('sent')) {
+        if (dueAtMs !== undefined) this.#discountSince(dueAtMs)
+        this.#take(result, route, peer)
+      }
       window.leave()
       flight?.leave()
     })
@@ -443,10 +440,11 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     if (!isQueued) return this.#refuse(storeId)
     this.#queued = queued
     this.#obstacle = lane.isLimited ? queueIsLong : `too many requests to store ${storeId} are in flight`
-    this.#arm()
+    this.#arm('queued')
   }
 
   onTurn(isInTime: boolean): void {
+    if (!this.#state.resumes('queued')) return
     const { lane, route, peer } = this.#queued!
     this.#queued = undefined
     if (!isInTime) return this.#refuse(peer.storeId)
@@ -459,8 +457,9 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     this.#obstacle = queueIsLong
     this.#refusedBy = storeId
     const fail = (): void => {
-      if (!this.#isFinished) this.#overloaded(storeId, queueIsLong)
+      if (this.#state.resumes('refused')) this.#overloaded(storeId, queueIsLong)
     }
+    this.#state.wait('refused')
     this.#parts.refusals.add(fail, !this.#isArmed)
   }
 
@@ -468,9 +467,9 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   #follow({ storeId, deadlineMs, followers }: FirstCall, route: Route, peer: PeerRef): void {
     this.#obstacle = queueIsLong
     this.#refusedBy = storeId
-    this.#arm()
+    this.#arm('following')
     followers.push(isRefused => {
-      if (this.#isFinished) return
+      if (!this.#state.resumes('following')) return
       this.#refusedBy = undefined
       if (isRefused && this.#deadlineMs < deadlineMs + sameDeadlineMs) this.#overloaded(storeId, queueIsLong)
       else this.#resume(route, peer)
@@ -523,7 +522,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     const reason = `${failure.kind} at store ${peer.storeId}: ${failure.reason}`
     const isOpen = failure.sent && this.#settings.kind !== 'read'
     if (failure.kind === 'Aborted') {
-      if (isOpen) this.#mayHaveHappened = true
+      if (isOpen) this.#state.onUnknownOutcome()
       return this.#abort()
     }
     if (failure.kind === 'Timeout') this.#lateAttempts++
@@ -557,7 +556,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     }
     if (error.kind === 'Undetermined') {
       this.#settings.onUndetermined?.()
-      if (this.#settings.kind === 'read' || this.#outlives(error.reason)) this.#wait('undetermined', error.reason)
+      if (this.#outlives(error.reason)) this.#wait('undetermined', error.reason)
       return
     }
     if (error.kind === 'DeadlineExceeded' && this.#attemptMs < Infinity) {
@@ -592,9 +591,8 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
 
   /** Records an attempt with an unknown outcome. @returns false if that ends the call */
   #outlives(reason: string): boolean {
-    this.#mayHaveHappened = true
-    if (this.#settings.kind === 'idempotentWrite') return true
-    this.#finish({ kind: 'failed', error: new UndeterminedError(reason) })
+    if (this.#state.onUnknownOutcome()) return true
+    this.#fail(new UndeterminedError(reason))
     return false
   }
 
@@ -619,18 +617,19 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     this.#backoff ??= new Backoff(this.#parts.env.random, this.#parts.retries)
     const leftMs = this.#deadlineMs - this.#parts.env.clock.monotonicMs()
     if (leftMs <= attemptMsMin) return this.#expire()
-    this.#arm()
+    this.#arm('backingOff')
     if (kind === 'diskFull' && leftMs < diskFullLeftMsMin) return
     // Delays shrink towards the deadline, so that a late recovery is not missed.
     const pauseMs = Math.min(this.#backoff.nextMs(kind, leastMs), leftMs / 2)
     this.#pause = this.#parts.env.setTimer(pauseMs, () => {
       this.#pause = undefined
-      if (!this.#isFinished) this.#attempt()
+      if (this.#state.resumes('backingOff')) this.#attempt()
     })
   }
 
-  /** From the first wait on, the call watches its deadline and signal itself. While a request is in flight, the channel does. */
-  #arm(): void {
+  /** Begins a wait. From the first on, the call watches its deadline and signal itself. While a request is in flight, the channel does. */
+  #arm(wait: Wait): void {
+    this.#state.wait(wait)
     if (this.#isArmed) return
     this.#isArmed = true
     this.#parts.deadlines.add(this)
@@ -639,7 +638,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
 
   #watchSignal(signal: AbortSignal): void {
     this.#onAbort = () => {
-      if (!this.#isSent && !this.#isFinished) this.#abort()
+      if (this.#state.interrupts()) this.#abort()
     }
     this.#parts.aborts.add(signal, this.#onAbort)
   }
@@ -649,11 +648,11 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   onDeadline(): void {
-    if (!this.#isSent && !this.#isFinished) this.#expire()
+    if (this.#state.expires()) this.#expire()
   }
 
   onClientClosed(): void {
-    if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
+    if (this.#state.interrupts()) this.#fail(new ClosedError())
   }
 
   #abort(): void {
@@ -676,12 +675,11 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   #fail(error: KarstError): void {
-    const isOpen = this.#mayHaveHappened && !error.isUndetermined
-    this.#finish({ kind: 'failed', error: isOpen ? new UndeterminedError(error.message, { cause: error }) : error })
+    this.#finish({ kind: 'failed', error: this.#state.errorFor(error) })
   }
 
   #finish(outcome: Outcome<N>): void {
-    this.#isFinished = true
+    this.#state.finish()
     this.#queued?.lane.withdraw(this.#queued)
     this.#queued = undefined
     if (this.#isArmed) this.#parts.deadlines.delete(this)
