@@ -497,6 +497,48 @@ t.test('a reader removes the locks of an abandoned transaction, in each way that
   }),
 )
 
+t.test('a reader that tries to roll back the primary key of an abandoned async commit learns of the commit', t =>
+  withGrant(t, 'read-only', 1, async ({ c, admin, now }) => {
+    const reader = new Sender(c, 'read-only')
+    const startTs = await now()
+    const primary = key('a')
+    await admin.prewrite('a', startTs, { primary, secondaries: [key('b')], lockTtl: 300n })
+    const { minCommitTs: commitTs } = await admin.prewrite('b', startTs, { primary, secondaries: [], lockTtl: 300n })
+    await c.sleep(400)
+    // client-rust 0.3 resolves an expired lock with Cleanup, and then ResolveLock.
+    t.match(await reader.send('KvCleanup', 'a', { key: primary, startTs, currentTs: tsZero }), {
+      errors: [{ kind: 'Committed', commitTs }],
+    })
+    const forced = {
+      primary,
+      lockTs: startTs,
+      callerStartTs: tsZero,
+      currentTs: await now(),
+      rollbackIfNotExist: true,
+      forceSyncCommit: true,
+      resolvingPessimisticLock: false,
+      verifyIsPrimary: true,
+    }
+    t.match(await reader.send('KvCheckTxnStatus', 'a', forced), { ...succeeded, commitTs })
+    t.match(await reader.resolve('b', startTs, commitTs, false), succeeded)
+  }),
+)
+
+t.test('a reader rolls back an abandoned async commit that lacks a key, or has fallen back to two phases', t =>
+  withGrant(t, 'read-only', 1, async ({ c, admin, now }) => {
+    const reader = new Sender(c, 'read-only')
+    for (const [name, hasFallenBack] of [['a', false] as const, ['b', true] as const]) {
+      const [startTs, primary, other] = [await now(), key(name), `${name}2`]
+      await admin.prewrite(name, startTs, { primary, secondaries: [key(other)], lockTtl: 300n })
+      if (hasFallenBack) await admin.prewrite(other, startTs, { primary, lockTtl: 300n })
+      await c.sleep(400)
+      t.match(await reader.resolve(name, startTs, tsZero, false), succeeded)
+    }
+    const all = { start: engineKey('a', 'x'), end: engineKey('z', 'x'), maxTs: tsMax, locksMax: 10 }
+    t.strictSame((await admin.send('KvScanLock', 'a', all)).locks, [])
+  }),
+)
+
 t.test("a tenant's key is no primary of an async commit with keys in another keyspace", t =>
   withGrant(t, 'read-write', 1, async ({ admin, now }) => {
     const foreign = Uint8Array.of(0x78, 0, 0, 1, 0x61)

@@ -6,6 +6,7 @@
  * repeats the status check. That costs a request per transaction, on a path that only slow, large and abandoned transactions take.
  */
 import type { ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
@@ -14,6 +15,7 @@ import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { txnNameOf, withClaims } from '../actions/claims.js'
 import type { Claimed, Doubt, PlainAction } from '../actions/claims.js'
+import type { Outcome } from '../actions/decide.js'
 import { abort } from '../actions/key-errors.js'
 import type { ResolvedLock } from '../actions/resolve-lock.js'
 import type { TxnChecks } from '../stream/txn-checks.js'
@@ -37,6 +39,8 @@ export interface Removal<Request, Value> {
   /** Shared by the pages of one request. */
   readonly confirmed?: Set<string>
   readonly adapt?: Adapt<Request>
+  /** For a command that also asks for the outcome: its response if the transaction turns out to have committed. Default: a refusal. */
+  readonly ifCommitted?: (commitTs: Ts) => Outcome<Value>
 }
 
 const unknown = err<ServerError>({
@@ -53,7 +57,7 @@ export const isReaderOf = ({ identity }: RpcHandlerContext, key: Uint8Array): bo
 /** Runs the command, after a check of the outcomes unless the client has the role read-write. */
 export function removeLocks<Request extends { readonly context: RequestContext }, Value>(
   { commands, timestamps, checks }: ConfirmedResolvePorts,
-  { action, request, locks, confirmed = new Set(), adapt }: Removal<Request, Value>,
+  { action, request, locks, confirmed = new Set(), adapt, ifCommitted }: Removal<Request, Value>,
   rpc: RpcHandlerContext,
   done: Done<Value>,
 ): void {
@@ -68,7 +72,10 @@ export function removeLocks<Request extends { readonly context: RequestContext }
       if (now === undefined) return done(unknown)
       checks.check({ lock, now, pushes: false }, status => {
         if (status === undefined) return done(unknown)
-        if (!('commitTs' in status) || status.commitTs !== commitTs) return done(ok(err([refusalOf(doubt)])))
+        const foundTs = 'commitTs' in status ? status.commitTs : undefined
+        if (ifCommitted !== undefined && foundTs !== undefined && foundTs !== tsZero)
+          return done(ok(ifCommitted(foundTs)))
+        if (foundTs !== commitTs) return done(ok(err([refusalOf(doubt)])))
         confirmed.add(txnNameOf(lock.lockVersion, lock.primaryLock))
         confirm(doubts)
       })

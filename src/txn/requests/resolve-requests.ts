@@ -1,4 +1,5 @@
 import type { Env } from '../../common/env.js'
+import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import { tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { TxnStatus } from '../../mvcc/commands.js'
@@ -7,6 +8,7 @@ import type { RequestContext, Requests } from '../../wire/messages.js'
 import { checkSecondaryLocks } from '../actions/check-secondary-locks.js'
 import { checkTxnStatus } from '../actions/check-txn-status.js'
 import { batchRollback, cleanup } from '../actions/cleanup.js'
+import type { Outcome } from '../actions/decide.js'
 import { pessimisticRollback } from '../actions/pessimistic-rollback.js'
 import { resolveLock, resolvedLocks } from '../actions/resolve-lock.js'
 import type { ResolvedLock } from '../actions/resolve-lock.js'
@@ -73,7 +75,8 @@ export class ResolveRequests {
     if (!check.forceSyncCommit)
       return this.#commands.run(checkTxnStatus, check, [key], rpc, done, true, adapt, ofWaiter)
     const locks = [{ key, startTs, commitTs: tsZero }]
-    removeLocks(this.#forConfirming, { action: checkTxnStatus, request: check, locks, adapt }, rpc, done)
+    const ifCommitted = (commitTs: Ts): Outcome<TxnStatus> => ok({ ...nothing, commitTs })
+    removeLocks(this.#forConfirming, { action: checkTxnStatus, request: check, locks, adapt, ifCommitted }, rpc, done)
   }
 
   checkSecondaryLocks(
@@ -94,8 +97,10 @@ export class ResolveRequests {
   }
 
   cleanup(request: Requests['KvCleanup'], respond: Respond<'KvCleanup'>, rpc: RpcHandlerContext): void {
-    const locks = [{ key: request.key, startTs: request.startTs, commitTs: tsZero }]
-    removeLocks(this.#forConfirming, { action: cleanup, request, locks }, rpc, replyErrors(respond))
+    const { key, startTs } = request
+    const locks = [{ key, startTs, commitTs: tsZero }]
+    const ifCommitted = (commitTs: Ts): Outcome<undefined> => err([{ kind: 'Committed', startTs, commitTs, key }])
+    removeLocks(this.#forConfirming, { action: cleanup, request, locks, ifCommitted }, rpc, replyErrors(respond))
   }
 
   batchRollback(
