@@ -240,6 +240,23 @@ void t.test("a commit takes two phases if another region's leader refuses the ch
   t.ok(kit.cluster.world.nowMs - sentAtMs < 600, 'after half a second')
 })
 
+void t.test('commits do not keep waiting for a silent store, and try it again later', async t => {
+  const kit = new Kit()
+  const { world, machines } = kit.cluster
+  const [silent, healthy] = machines.map(({ id }) => id).filter(id => id !== kit.cluster.leader()!.id)
+  kit.responseMs.set(silent!, 60_000)
+  kit.responseMs.set(healthy!, 200)
+  const commitMs = (written: string, storeId = silent!): number => {
+    const sentAtMs = world.nowMs
+    kit.send1pc({ ...kit.derive('a', written), readRegions: [{ ...elsewhere, storeId }] })
+    return Math.round((world.nowMs - sentAtMs) / 100) * 100
+  }
+  t.strictSame([commitMs('b'), commitMs('c'), commitMs('d')], [500, 0, 0])
+  t.strictSame([commitMs('e', healthy), commitMs('f', healthy)], [200, 200], 'other stores still get the check')
+  world.runFor(10_000)
+  t.strictSame([commitMs('g'), commitMs('h')], [500, 0])
+})
+
 void t.test('a check for another store raises max_ts only to what PD has issued', async t => {
   const kit = new Kit()
   const [early, readTs] = [kit.now(), kit.now()]

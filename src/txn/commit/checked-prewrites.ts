@@ -48,6 +48,8 @@ export interface CheckedPrewritePorts {
 
 /** How long a commit holds its latches and memory locks for the checks in other regions. Then it takes two phases. */
 const otherRegionsMsMax = 500
+/** How long commits take two phases at once if they have read from a store that has missed that limit. */
+const avoidedMs = 10_000
 
 export const carriesReads = ({ readTs, readKeys, readBounds, readRegions }: Prewrite): boolean =>
   readTs !== undefined || readKeys !== undefined || readBounds !== undefined || (readRegions?.length ?? 0) > 0
@@ -78,7 +80,8 @@ function partsOf(request: Prewrite, readTs: Ts): Result<readonly Part[], ServerE
     const isOwn = regionId === context.regionId
     const check = {
       ...all,
-      context: isOwn ? context : { regionId, epoch, peerId, timeoutMs: otherRegionsMsMax },
+      // The call outlasts the commit's own limit, whose expiry tells a silent store from a refusal.
+      context: isOwn ? context : { regionId, epoch, peerId, timeoutMs: 2 * otherRegionsMsMax },
       keys: keys.slice(keysAt, keysAt + counts.keys),
       bounds: bounds.slice(2 * rangesAt, 2 * (rangesAt + counts.ranges)),
     }
@@ -95,6 +98,8 @@ function partsOf(request: Prewrite, readTs: Ts): Result<readonly Part[], ServerE
 
 export class CheckedPrewrites {
   readonly #ports: CheckedPrewritePorts
+  /** The stores that have recently been too slow, or out of this store's reach. */
+  readonly #avoided = new Set<StoreId>()
   #passed = 0
   #fellBack = 0
 
@@ -163,6 +168,7 @@ export class CheckedPrewrites {
 
   #checkParts(parts: readonly Part[], commitTs: Ts, done: (passes: boolean) => void): void {
     const { env, readChecks, calls } = this.#ports
+    if (parts.some(({ storeId }) => storeId !== undefined && this.#avoided.has(storeId))) return done(false)
     const unchecked = new Set(parts)
     const finish = (passes: boolean): void => {
       unchecked.clear()
@@ -170,7 +176,11 @@ export class CheckedPrewrites {
       done(passes)
     }
     const isAllOwn = parts.every(({ storeId }) => storeId === undefined)
-    const timer = isAllOwn ? undefined : env.setTimer(otherRegionsMsMax, () => finish(false))
+    const giveUp = (): void => {
+      for (const { storeId } of unchecked) if (storeId !== undefined) this.#avoid(storeId)
+      finish(false)
+    }
+    const timer = isAllOwn ? undefined : env.setTimer(otherRegionsMsMax, giveUp)
     for (const part of parts) {
       const onResponse = (response: Responses['KvCheckReads'] | undefined): void => {
         // The outcome is already known, or the store calls back a second time after an exception.
@@ -189,5 +199,11 @@ export class CheckedPrewrites {
           tsPrevious(commitTs),
         )
     }
+  }
+
+  #avoid(storeId: StoreId): void {
+    if (this.#avoided.has(storeId)) return
+    this.#avoided.add(storeId)
+    this.#ports.env.setTimer(avoidedMs, () => this.#avoided.delete(storeId))
   }
 }
