@@ -69,7 +69,10 @@ test('the leader checks the reads in up to 16 regions, wherever their leaders ar
     t.equal(await requestsOf(read(16), 'far/out'), onePhase, name)
     t.equal(await requestsOf(read(17), 'far/out'), twoPhases, name)
     for (const changed of [0, 1, 2, 15]) {
-      const txn = clientWith().begin()
+      const client = clientWith()
+      // Without the region of the written key, the client would check the reads itself.
+      await client.snapshot().get('far/out')
+      const txn = client.begin()
       await read(16)(txn)
       await set(names[changed]!)
       txn.put('far/out', '')
