@@ -524,6 +524,24 @@ t.test('a reader that tries to roll back the primary key of an abandoned async c
   }),
 )
 
+t.test('Cleanup does not undo an acknowledged async commit for a client that may write either', t =>
+  withGrant(t, 'read-write', 1, async ({ c, admin, now }) => {
+    const [startTs, primary] = [await now(), key('a')]
+    await admin.prewrite('a', startTs, { primary, secondaries: [key('b')], lockTtl: 300n })
+    const { minCommitTs: commitTs } = await admin.prewrite('b', startTs, { primary, secondaries: [], lockTtl: 300n })
+    const cleanup = (currentTs: Ts): Promise<unknown> =>
+      admin.send('KvCleanup', 'a', { key: primary, startTs, currentTs })
+    t.match(await cleanup(await now()), { errors: [{ kind: 'Locked' }] })
+    await c.sleep(400)
+    t.match(await cleanup(tsZero), { errors: [{ kind: 'Committed', commitTs }] })
+    const values = await c.client().snapshot().batchGet(['a', 'b'])
+    t.strictSame(
+      values.map(value => value && fromUtf8(value)),
+      ['v', 'v'],
+    )
+  }),
+)
+
 t.test('a reader rolls back an abandoned async commit that lacks a key, or has fallen back to two phases', t =>
   withGrant(t, 'read-only', 1, async ({ c, admin, now }) => {
     const reader = new Sender(c, 'read-only')

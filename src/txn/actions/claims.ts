@@ -5,15 +5,16 @@ import { tsZero } from '../../common/keys/ts-codec.js'
 import { ok } from '../../common/result.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { lockInfo, LockType } from '../../mvcc/lock.js'
+import type { Lock } from '../../mvcc/lock.js'
 import type { Action } from './decide.js'
 import type { ResolvedLock } from './resolve-lock.js'
 
-/** What an untrusted client says of the outcomes of the transactions whose locks its command would remove. */
+/** What a client says of the outcomes of the transactions whose locks its command would remove. */
 export interface Claims {
   /** One for each of the command's keys, in order. */
   readonly locks: readonly ResolvedLock[]
-  /** The client may write these keys, so it could roll their locks back with `KvBatchRollback` too. */
-  readonly mayRollBack: boolean
+  /** Whether the claim of a rollback needs no confirmation for this lock. */
+  readonly isExempt: (lock: Lock) => boolean
   /** The `txnNameOf` of each transaction whose outcome the store has confirmed. */
   readonly confirmed: Set<string>
 }
@@ -44,14 +45,14 @@ export const withClaims = <Request, Value>(
   },
 })
 
-function doubtsOf({ locks, mayRollBack, confirmed }: Claims, views: readonly KeyView[]): Doubt[] {
+function doubtsOf({ locks, isExempt, confirmed }: Claims, views: readonly KeyView[]): Doubt[] {
   const found = new Map<string, Doubt>()
   for (const [at, { startTs, commitTs }] of locks.entries()) {
     const { key, lock } = views[at]!
     if (lock?.startTs !== startTs || lock.type === LockType.Pessimistic) continue
     // While the primary key of a two-phase commit is locked, its transaction has not committed.
     const isUndecided = !lock.useAsyncCommit && equalBytes(key, lock.primary)
-    if (commitTs === tsZero && (mayRollBack || isUndecided)) continue
+    if (commitTs === tsZero && (isUndecided || isExempt(lock))) continue
     const name = txnNameOf(startTs, lock.primary)
     if (!confirmed.has(name)) found.set(name, { lock: lockInfo(key, lock), commitTs })
   }

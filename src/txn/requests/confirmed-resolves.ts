@@ -14,7 +14,7 @@ import { keyspaceIn } from '../../common/tenant.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { txnNameOf, withClaims } from '../actions/claims.js'
-import type { Claimed, Doubt, PlainAction } from '../actions/claims.js'
+import type { Claimed, Claims, Doubt, PlainAction } from '../actions/claims.js'
 import type { Outcome } from '../actions/decide.js'
 import { abort } from '../actions/key-errors.js'
 import type { ResolvedLock } from '../actions/resolve-lock.js'
@@ -39,6 +39,8 @@ export interface Removal<Request, Value> {
   /** Shared by the pages of one request. */
   readonly confirmed?: Set<string>
   readonly adapt?: Adapt<Request>
+  /** Applies to every client. Default: a client that may write the keys is exempt, because it could send `KvBatchRollback` too. */
+  readonly isExempt?: Claims['isExempt']
   /** For a command that also asks for the outcome: its response if the transaction turns out to have committed. Default: a refusal. */
   readonly ifCommitted?: (commitTs: Ts) => Outcome<Value>
 }
@@ -54,16 +56,18 @@ export const isReaderOf = ({ identity }: RpcHandlerContext, key: Uint8Array): bo
   identity?.role === 'read-only' &&
   (identity.standing !== 'tenant' || identity.tenant!.lacks(keyspaceIn('txn', key), 'read-write') !== undefined)
 
-/** Runs the command, after a check of the outcomes unless the client has the role read-write. */
+/** Runs the command, after a check of the outcomes unless the client is exempt. */
 export function removeLocks<Request extends { readonly context: RequestContext }, Value>(
   { commands, timestamps, checks }: ConfirmedResolvePorts,
-  { action, request, locks, confirmed = new Set(), adapt, ifCommitted }: Removal<Request, Value>,
+  { action, request, locks, confirmed = new Set(), adapt, isExempt, ifCommitted }: Removal<Request, Value>,
   rpc: RpcHandlerContext,
   done: Done<Value>,
 ): void {
   const keys = locks.map(({ key }) => key)
-  if (rpc.identity?.role !== 'read-only') return commands.run(action, request, keys, rpc, done, true, adapt, ofWaiter)
-  const checked = withClaims(action, { locks, confirmed, mayRollBack: !keys.some(key => isReaderOf(rpc, key)) })
+  if (isExempt === undefined && rpc.identity?.role !== 'read-only')
+    return commands.run(action, request, keys, rpc, done, true, adapt, ofWaiter)
+  const isWriter = !keys.some(key => isReaderOf(rpc, key))
+  const checked = withClaims(action, { locks, confirmed, isExempt: isExempt ?? (() => isWriter) })
   const confirm = (doubts: Doubt[]): void => {
     const doubt = doubts.pop()
     if (doubt === undefined) return attempt()

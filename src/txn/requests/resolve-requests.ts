@@ -3,11 +3,12 @@ import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import { tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { TxnStatus } from '../../mvcc/commands.js'
+import type { Lock } from '../../mvcc/lock.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import { checkSecondaryLocks } from '../actions/check-secondary-locks.js'
 import { checkTxnStatus } from '../actions/check-txn-status.js'
-import { batchRollback, cleanup } from '../actions/cleanup.js'
+import { batchRollback, cleanup, isExpired } from '../actions/cleanup.js'
 import type { Outcome } from '../actions/decide.js'
 import { pessimisticRollback } from '../actions/pessimistic-rollback.js'
 import { resolveLock, resolvedLocks } from '../actions/resolve-lock.js'
@@ -97,10 +98,18 @@ export class ResolveRequests {
   }
 
   cleanup(request: Requests['KvCleanup'], respond: Respond<'KvCleanup'>, rpc: RpcHandlerContext): void {
-    const { key, startTs } = request
+    const { key, startTs, currentTs } = request
     const locks = [{ key, startTs, commitTs: tsZero }]
     const ifCommitted = (commitTs: Ts): Outcome<undefined> => err([{ kind: 'Committed', startTs, commitTs, key }])
-    removeLocks(this.#forConfirming, { action: cleanup, request, locks, ifCommitted }, rpc, replyErrors(respond))
+    // The senders of Cleanup do not know async commit, whose primary key can be locked after the commit. A live lock is only reported.
+    const isExempt = (lock: Lock): boolean =>
+      (currentTs !== tsZero && !isExpired(lock, currentTs)) || (!lock.useAsyncCommit && !isReaderOf(rpc, key))
+    removeLocks(
+      this.#forConfirming,
+      { action: cleanup, request, locks, isExempt, ifCommitted },
+      rpc,
+      replyErrors(respond),
+    )
   }
 
   batchRollback(
