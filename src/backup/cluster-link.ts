@@ -215,8 +215,7 @@ export class ClusterLink {
     request: Requests[N],
     waitMs = this.timeoutMs,
   ): Promise<RpcResult<N> | undefined> {
-    const { pool } = this.router
-    const channel = pool.ready(storeId) ?? (await pool.reach(storeId))
+    const channel = await this.router.pool.reach(storeId)
     const called = await channel?.call(name, request, { timeoutMs: waitMs })
     return called?.answered === true ? called.result : undefined
   }

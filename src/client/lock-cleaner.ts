@@ -143,8 +143,7 @@ export class LockCleaner {
     storeId: StoreId,
     request: Requests['SurveyLocks'],
   ): Promise<Responses['SurveyLocks'] | undefined> => {
-    const ready = this.#pool.ready(storeId)
-    const channel = ready === undefined || ready.isSilent === true ? await this.#pool.reach(storeId) : ready
+    const channel = await this.#pool.reach(storeId)
     const response = await channel?.call('SurveyLocks', request, { timeoutMs: surveyMsMax })
     return response?.answered === true && response.result.ok ? response.result.value : undefined
   }

@@ -170,8 +170,13 @@ export class StorePool {
     else this.#dial(storeId, link, [done])
   }
 
-  /** Like `connect`, for a caller that needs this very store. It also waits while the store's name is being resolved. */
+  /**
+   * The channel for a caller that needs this very store. Unless it is connected and responsive, the store must respond to a ping first.
+   * It also waits while the store's name is being resolved.
+   */
   async reach(storeId: StoreId): Promise<RpcChannel | undefined> {
+    const ready = this.ready(storeId)
+    if (ready !== undefined && ready.isSilent !== true) return ready
     for (;;) {
       const channel = await new Promise<RpcChannel | undefined>(resolve => {
         this.connect(storeId, resolve)
