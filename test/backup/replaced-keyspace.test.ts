@@ -95,6 +95,26 @@ await t.test('the holder of a lock stops when its keyspace is replaced, exchange
   }
 })
 
+await t.test('nobody gets a lock of a replaced keyspace while its earlier holder trusts it', async t => {
+  const { site, base } = await openShop()
+  const apps: Record<number, ReturnType<typeof lastingClient>> = {
+    1: lastingClient(site, undefined, 1),
+    3: lastingClient(site, undefined, 3),
+  }
+  const ways: [from: number, to: number, replace: () => Promise<unknown>][] = [
+    [1, 3, () => restore(site, { name: base, replaces: true })],
+    [3, 1, () => site.operate('undo', ({ pd }) => pd.changeKeyspace({ action: 'exchange', name: 'shop', id: 1 }))],
+  ]
+  for (const [from, to, replace] of ways) {
+    const [name, ttlMs] = [`leader-${from}`, 600_000]
+    const { signal } = (await apps[from]!(client => client.lock(name, { ttlMs }))) as Lock
+    let isLost = false
+    signal.addEventListener('abort', () => (isLost = true))
+    await replace()
+    t.equal(await apps[to]!(client => client.lock(name).then(() => isLost)), true)
+  }
+})
+
 await t.test('a lock outlasts a short time in which its keyspace is disabled', async t => {
   const { site } = await openShop()
   const { signal } = (await lastingClient(site, 'shop', 1)(client => client.lock('leader', { ttlMs: 20_000 }))) as Lock

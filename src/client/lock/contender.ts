@@ -5,6 +5,8 @@
  * makes unknown outcomes harmless: the next transaction either sees the earlier one or keeps it from committing.
  */
 import type { Timer } from '../../common/env.js'
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
 import { ClosedError, KeyspaceReplacedError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import type { Transaction } from '../txn/transaction.js'
@@ -24,6 +26,11 @@ const slowGrantsMax = 2
 const withdrawMsMax = 500
 /** How often a holder checks whether the client has learnt of a new history, which may have ended its tenure. That sends nothing. */
 const historyCheckMs = 1_000
+/**
+ * No lock is granted for this long after a restore. An earlier holder learns of the restore within 7 s. If it is cut off, its lease of the
+ * default TTL ends within 8 s.
+ */
+const afterRestoreMs = 10_000
 
 export class Contender {
   readonly #queue: LockQueue
@@ -122,7 +129,7 @@ export class Contender {
         signal.throwIfAborted()
         try {
           if (this.#ticket === 0n) {
-            this.#ticket = await calls.timestamp(calls.deadline(timeoutMs, signal))
+            this.#ticket = await this.#newTicket()
             signal.throwIfAborted()
             queue.enter(this.#ticket)
           } else if (mustRead || queue.isTurn(this.#ticket)) {
@@ -147,6 +154,21 @@ export class Contender {
     } finally {
       unfollow?.()
     }
+  }
+
+  /**
+   * Waits first if the keyspace has just been restored. A holder in the rows that were replaced has no record here, and trusts its lock
+   * until it learns of the restore. Like the wait for a dead holder, this is not limited by `waitMs`.
+   */
+  async #newTicket(): Promise<bigint> {
+    const { calls, keyspace, timeoutMs } = this.#queue.services
+    const { signal } = this.#stop
+    const deadline = calls.deadline(timeoutMs, signal)
+    const ticket = await calls.timestamp(deadline)
+    const { beganTs, pointTs } = await calls.history(keyspace, deadline)
+    const leftMs = afterRestoreMs - (physicalOf(ticket) - physicalOf(beganTs as Ts))
+    if (pointTs !== 0n && leftMs > 0) await this.#queue.sleep(Math.min(leftMs, afterRestoreMs), signal)
+    return ticket
   }
 
   /** Takes the lock, or else a place in the queue. @returns the token if this contender is the holder */
