@@ -10,6 +10,7 @@ import type { PdClient } from '../pd/api.js'
 import type { LogTask } from '../wire/log-backup-messages.js'
 import type { Responses } from '../wire/messages.js'
 import { nameOf } from './catalog.js'
+import { checkNotClone, homesOf } from './clone-check.js'
 import type { ClusterLink } from './cluster-link.js'
 import { checkNotRestoring, createBackup } from './create.js'
 import type { Created, CreateOptions } from './create.js'
@@ -193,7 +194,7 @@ function otherTask(task: LogTask): BackupError {
 async function ensureTask(
   link: ClusterLink,
   storage: BackupStorage,
-  usesNodeCredentials: boolean,
+  { usesNodeCredentials, hasMoved = false }: ContinuousOptions,
   warnings: string[],
 ): Promise<boolean> {
   const { pd } = link
@@ -201,6 +202,8 @@ async function ensureTask(
   if (task !== undefined && task.name !== continuousTaskName) throw otherTask(task)
   const clusterId = String(pd.clusterId)
   const identity = await checkOwner(storage, clusterId)
+  if ((task === undefined || task.endReason !== undefined) && !hasMoved)
+    await checkNotClone(link, storage, await homesOf(link))
   const shared = await sharedLocation(link, storage.encryption?.inner ?? storage)
   if (task?.endReason !== undefined) {
     await pd.controlLogBackup({ action: 'stop', revision: task.revision })
@@ -280,7 +283,7 @@ export async function createContinuous(
   const warnings: string[] = []
   // A copy of a cluster must not start a second log beside the one that the original is writing.
   await runningLog(link, storage)
-  const isNew = await ensureTask(link, storage, options.usesNodeCredentials, warnings)
+  const isNew = await ensureTask(link, storage, options, warnings)
   const stillRuns = 'The task goes on trying: run this command again, or end it with `karst backup stop`'
   const { fromTs } = await storedPast(link, await pd.tso(1), isNew ? 'The task was removed' : stillRuns).catch(
     async (error: unknown) => {

@@ -4,6 +4,7 @@ import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-r
 import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
+import { checkNotClone, homesOf } from './clone-check.js'
 import { copyCluster } from './copy-cluster.js'
 import type { Route } from './copy-cluster.js'
 import { BackupError, undefinedIfDamaged } from './errors.js'
@@ -30,6 +31,8 @@ export interface CreateOptions extends WorkOptions {
   readonly karstVersion: string
   /** Whether stores may write the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean
+  /** The operator says that this cluster is no clone of the one that took the location's newest backup. */
+  readonly hasMoved?: boolean
 }
 
 export interface Created extends Summary {
@@ -44,7 +47,7 @@ const notABase =
   'Check `karst backup status`, and take another when the log advances'
 const lateIndex =
   "TiDB's ADD INDEX or an import has ingested index entries during the backup, which may not match its rows. " +
-  'Run the command again when that has finished, or use --continuous'
+  'Run the command again when that has finished'
 const lostWrites = 'an unsafe recovery, or a start from a copy of the folders, may have lost writes'
 
 /** Takes a backup, or finishes the one that was interrupted. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
@@ -59,6 +62,8 @@ export async function createBackup(
   await checkNotRestoring(link)
   const identity = await checkOwner(storage, clusterId)
   const log = await runningLog(link, storage)
+  const homes = await homesOf(link)
+  if (log === null && options.hasMoved !== true) await checkNotClone(link, storage, homes)
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
   if (base !== undefined && (await isHistoryBroken(link.pd, tsOf(base.manifest.ts))))
     throw new BackupError('BaseUnusable', `${lostWrites} since backup ${base.folder.name}. ${fullAdvice}`)
@@ -89,8 +94,8 @@ export async function createBackup(
       if (await hasLateIndexRows(link, range, written, tsOf(plan.ts)))
         await barrier.dropAndThrow(new BackupError('BaseUnusable', lateIndex))
     }
-    // A log adds the rows that such entries belong to.
-    const route = { link, folder, access, check: log === null ? checkIndexes : undefined }
+    // A log adds the rows that such entries belong to, but its earlier points would lack them.
+    const route = { link, folder, access, check: checkIndexes }
     const { files, pieces, digest, baseDigest } = await copyCluster(route, plan, options)
     if (base !== undefined && !sameVersions(baseDigest, base.manifest.digest)) {
       await barrier.dropAndThrow(
@@ -112,6 +117,7 @@ export async function createBackup(
       karstVersion: options.karstVersion,
       log,
       ...(isAheadOfLog && { isAheadOfLog }),
+      ...(Object.keys(homes).length > 0 && { homes }),
       keyView: await link.keyView(),
       placement: await link.pd.getPlacement(),
       ...(registry.length > 0 && { registry }),

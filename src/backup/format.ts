@@ -98,6 +98,8 @@ export interface Manifest extends Header {
   readonly log?: string | null
   /** That log had not advanced past the backup's timestamp when the backup was finished, so the backup is not a base of it. */
   readonly isAheadOfLog?: true
+  /** Where the folders of PD's members lay (clone-check.ts). Absent if they had none, or did not report it. */
+  readonly homes?: Readonly<Record<string, string>>
   /** The API version of the standard ports. */
   readonly keyView: string
   /** Placement rule groups, in PD's JSON format. */

@@ -136,5 +136,7 @@ export interface LogBackupResponses {
     readonly rewoundMs?: number | undefined
     /** That the log has no base, or only an old one. */
     readonly baseProblem?: string | undefined
+    /** Where the folders of PD's running members lie: `MEMBER=DIGEST`. */
+    readonly homes?: readonly string[] | undefined
   }
 }

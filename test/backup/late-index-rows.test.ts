@@ -2,6 +2,7 @@
 import t from 'tap'
 import { listBackups } from '../../src/backup/catalog.js'
 import type { ClusterLink } from '../../src/backup/cluster-link.js'
+import { createContinuous, stopTask } from '../../src/backup/continuous.js'
 import { createBackup } from '../../src/backup/create.js'
 import { writeRows } from '../../src/backup/ingest-file.js'
 import { presplit } from '../../src/backup/presplit.js'
@@ -32,6 +33,7 @@ const beside = (
   began: 'before' | 'after',
   isDirect: boolean,
   meanwhile?: (link: ClusterLink) => Promise<unknown>,
+  create: (...args: Parameters<typeof createContinuous>) => Promise<unknown> = createBackup,
 ): Promise<string[]> =>
   onCluster(cluster, async link => {
     const storage = new DirectoryStorage(folder(t))
@@ -44,9 +46,16 @@ const beside = (
       await ingest(link, commitTs, key)
       await meanwhile?.(link)
     }
-    const options = { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', isDirect }
-    const failure = await createBackup(link, storage, options).then(() => '', String)
-    await createBackup(link, storage, options)
+    const options = {
+      ...work,
+      isIncremental: false,
+      holdMs: 0,
+      karstVersion: 'test',
+      isDirect,
+      usesNodeCredentials: false,
+    }
+    const failure = await create(link, storage, options).then(() => '', String)
+    await create(link, storage, options)
     return [failure, ...(await listBackups(storage)).map(({ status }) => status)]
   })
 
@@ -69,6 +78,12 @@ await t.test('it fails, and the next one starts anew', async t => {
   }
   for (const [name, key] of Object.entries(layouts))
     t.match(await beside(key, 'before', name !== 'keyspace'), [/ADD INDEX/, 'incomplete', 'complete'], name)
+})
+
+await t.test("so does the base of a log, whose first points would lack the entries' rows", async t => {
+  t.teardown(() => onCluster(cluster, stopTask))
+  const outcomes = await beside(keyOf(2, '_i'), 'before', true, undefined, createContinuous)
+  t.match(outcomes, [/ADD INDEX/, 'incomplete', 'complete'])
 })
 
 await t.test('an index that is begun later, and an import of rows, do not stop it', async t => {

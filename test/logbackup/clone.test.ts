@@ -108,16 +108,30 @@ async function stopStoresAndAdvance(c: Cluster, log: SimLog): Promise<string[]> 
   return stores
 }
 
+async function running(dataDir: string, use: (backup: (...args: string[]) => Promise<unknown>) => Promise<void>) {
+  const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
+  const cluster = await startCluster({ stores: 1, dataDir, storeConfig })
+  await use((...args) => karst(['backup', ...args, '--pd', cluster.pdAddresses.join()])).finally(() => cluster.close())
+}
+
+await t.test("a clone without a log adds no backup to its original's location", async t => {
+  const root = folder(t)
+  const [original, copy, location] = [join(root, 'original'), join(root, 'copy'), join(root, 'location')]
+  await running(original, async backup => void t.match(await backup('create', location), { code: 0 }))
+  cpSync(original, copy, { recursive: true })
+  const files = readdirSync(location, { recursive: true })
+  await running(copy, async backup => {
+    for (const flags of [[], ['--continuous']])
+      t.match(await backup('create', location, ...flags), { code: 1, err: /may be a clone.*--moved/ })
+    t.same(readdirSync(location, { recursive: true }), files)
+    t.match(await backup('create', location, '--moved'), { code: 0 })
+    t.match(await backup('create', location), { code: 0 })
+  })
+})
+
 await t.test('the commands, on real folders', async t => {
   const root = folder(t)
   const [original, copy, location] = [join(root, 'original'), join(root, 'copy'), join(root, 'location')]
-  const running = async (dataDir: string, use: (backup: (...args: string[]) => Promise<unknown>) => Promise<void>) => {
-    const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
-    const cluster = await startCluster({ stores: 1, dataDir, storeConfig })
-    await use((...args) => karst(['backup', ...args, '--pd', cluster.pdAddresses.join()])).finally(() =>
-      cluster.close(),
-    )
-  }
   await running(original, async backup => void t.match(await backup('create', location, '--continuous'), { code: 0 }))
   await running(original, async backup => void t.match(await backup('status'), { code: 0 }, 'a restart'))
   cpSync(original, copy, { recursive: true })

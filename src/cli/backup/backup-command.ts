@@ -49,6 +49,7 @@ interface Options extends LinkOptions {
   readonly rate?: number
   readonly incremental?: true
   readonly continuous?: true
+  readonly moved?: true
   readonly plaintext?: true
   readonly nodeCredentials?: true
   readonly hold?: number
@@ -115,6 +116,7 @@ function addCreateOptions(command: Command): void {
     .addOption(
       new Option('--plaintext', 'let an encrypted cluster begin a location without a key').conflicts('keyFile'),
     )
+    .option('--moved', "this cluster took the location's newest backup from other folders or hosts, and is no clone")
     .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
     .addOption(
       new Option('--continuous', 'also start a log of all later transactions, until `karst backup stop`').conflicts(
@@ -286,6 +288,7 @@ const working = <T>(unit: string, { concurrency, rate }: Options, work: Work<T>,
 const create: Action = async (storage, options) => {
   const settings = {
     isIncremental: options.incremental === true,
+    hasMoved: options.moved === true,
     holdMs: options.hold ?? 0,
     karstVersion: karstVersion(),
     isDirect: options.direct,

@@ -293,6 +293,7 @@ export class LogCoordinator {
       recoveredMs: this.#breaks.recoveredMs,
       rewoundMs: this.#breaks.rewoundMs,
       tsoGapsMs: boundsOfGaps(leadership.tsoGaps.gaps),
+      homes: Object.entries(this.#homes()).map(([id, home]) => `${id}=${home}`),
     })
   }
 

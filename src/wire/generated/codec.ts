@@ -2026,6 +2026,8 @@ export function writeControlLogBackupResponse(w: FrameWriter, v: Responses['Cont
   else w.setU64(t + 12, v.rewoundMs)
   if (v.baseProblem === undefined) w.absent(t, 18)
   else w.string(t + 40, v.baseProblem)
+  if (v.homes === undefined) w.absent(t, 20)
+  else w.strings(t + 44, v.homes)
   return t
 }
 
@@ -2039,6 +2041,7 @@ export function readControlLogBackupResponse(r: BodyReader, t: number): Response
     tsoGapsMs: r.u64sOrNone(t, vt, 14) as never,
     rewoundMs: r.fieldU64OrNone(t, vt, 16) as never,
     baseProblem: r.stringOrNone(t, vt, 18),
+    homes: r.strings(t, vt, 20),
   }
 }
 

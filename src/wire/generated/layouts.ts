@@ -1192,7 +1192,7 @@ export const controlLogBackupRequestLayout: Layout = {
 }
 
 export const controlLogBackupResponseLayout: Layout = {
-  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 44, vtable: [20, 44, 20, 24, 28, 32, 4, 36, 12, 40],
+  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 48, vtable: [22, 48, 20, 24, 28, 32, 4, 36, 12, 40, 44],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'task', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logTaskLayout },
@@ -1202,6 +1202,7 @@ export const controlLogBackupResponseLayout: Layout = {
     { path: 'tsoGapsMs', slot: 14, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rewoundMs', slot: 16, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'baseProblem', slot: 18, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'homes', slot: 20, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -764,6 +764,7 @@ export interface ControlLogBackupResponse {
   readonly tsoGapsMs?: readonly number[] | undefined
   readonly rewoundMs?: number | undefined
   readonly baseProblem?: string | undefined
+  readonly homes?: readonly string[] | undefined
 }
 export interface BackgroundJobs {
   readonly group: string
