@@ -2,6 +2,7 @@
 import { KarstError } from '../client/errors.js'
 import { ignore } from '../common/assert.js'
 import { toHex } from '../common/encoding/bytes.js'
+import { heldIngestMsMax } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { PdRefusedError } from '../pd/api.js'
 import { attemptMs } from './cluster-link.js'
@@ -92,7 +93,7 @@ export class IngestAttempts {
     const owner = (this.#owner ??= `restore-${toHex(env.random.bytes(6))}`)
     const reason = 'a restore may write the rows of a file again'
     try {
-      await pd.setGcBarrier({ owner, ts: this.#sentTs!, ttlMs: timeoutMs + barrierSlackMs, reason })
+      await pd.setGcBarrier({ owner, ts: this.#sentTs!, ttlMs: timeoutMs + heldIngestMsMax + barrierSlackMs, reason })
     } catch (cause) {
       if (!(cause instanceof PdRefusedError && cause.error.kind === 'BelowSafePoint')) throw cause
       throw new BackupError(

@@ -80,6 +80,13 @@ export type BusyCode =
   | 'Throttled'
   /** The recipient of a delegated Raft snapshot is busy, and not the delegate. */
   | 'RecipientBusy'
+  /** An ingest waits for compaction or for the log backup. That ends by itself, but can outlast a request's time limit. */
+  | 'IngestHeld'
+
+export const isHeldIngest = (error: ServerError): boolean =>
+  error.kind === 'ServerIsBusy' && error.code === 'IngestHeld'
+/** How long a restore or an import repeats an ingest that is held. That time does not count against its time limit. */
+export const heldIngestMsMax = 600_000
 
 /** Why a connection failed, if the cause is one that an operator must fix. */
 export type DialRefusal =

@@ -46,7 +46,21 @@ export interface NewerPage {
  * A page of the changes above a timestamp. The reference reads every version. The addon has indexes that skip most of
  * the older ones.
  */
-export const packedNewer = (scan: NewerScan): PackedRead<NewerPage> => ({
+export function packedNewer(scan: NewerScan): PackedRead<NewerPage> {
+  const { request, decode, reference } = packedNewerRows(scan)
+  const pageOf = ({ rows, resume, examined, rowsRead }: NewerRows): NewerPage => ({
+    changes: changesAbove(rows, scan.afterTs),
+    resume,
+    examined,
+    rowsRead,
+  })
+  return { request, decode: output => pageOf(decode(output)), reference: source => pageOf(reference(source)) }
+}
+
+export type NewerRows = Omit<NewerPage, 'changes'> & { readonly rows: readonly Row[] }
+
+/** The same page as rows of CF write. It may also have older ones. */
+export const packedNewerRows = (scan: NewerScan): PackedRead<NewerRows> => ({
   request: () => {
     const { start, end, afterTs, rowsMax } = scan
     const at = { ...latestRead, ts: afterTs }
@@ -63,16 +77,16 @@ export const packedNewer = (scan: NewerScan): PackedRead<NewerPage> => ({
     return request
   },
   decode: output => ({
-    changes: changesAbove(rowsOf(output), scan.afterTs),
+    rows: rowsOf(output),
     resume: readU32(output, 20) & outputFlag.resume ? output.slice(outputHeaderBytes + readU32(output, 4)) : undefined,
     examined: readU32(output, 16),
     rowsRead: readU32(output, 12),
   }),
   reference: source => {
-    const { start, end, afterTs, rowsMax } = scan
+    const { start, end, rowsMax } = scan
     const { rows, more } = source.scan({ cf: Cf.Write, start, end, rowsMax, bytesMax: pageBytes })
     const resume = more ? afterKey(rows.at(-1)!.key) : undefined
-    return { changes: changesAbove(rows, afterTs), resume, examined: rows.length, rowsRead: rows.length }
+    return { rows, resume, examined: rows.length, rowsRead: rows.length }
   },
 })
 

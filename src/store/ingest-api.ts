@@ -90,6 +90,8 @@ export interface StoreIngests {
   open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError>
   /** The number of different staged files with this id. An ingest takes the latest. */
   countOf(fileId: Uint8Array): number
+  /** The size of the rows of staged files, or 0 if they have no commit record. */
+  versionBytesOf(fileIds: readonly Uint8Array[]): number
   /** The expiry time of a raw row that gets this TTL now, in seconds since 1970. */
   expiryAfter(ttlSeconds: number): number
   /** On the leader: copies the files to a majority of the region's replicas. */

@@ -9,9 +9,8 @@ import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { ServerError } from '../../src/common/errors.js'
 import type { Ts } from '../../src/common/ids.js'
 import { err } from '../../src/common/result.js'
+import { MemEngine } from '../../src/engine/mem-engine.js'
 import { startCluster } from '../../src/server/cluster.js'
-import { storeLimits } from '../../src/store/config.js'
-import { backlogLimits, CompactionBacklog } from '../../src/store/context/compaction-backlog.js'
 import { ingestLimits } from '../../src/store/ingest/limits.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -214,17 +213,17 @@ await t.test('a repetition that has lost its barrier is reported', async t => {
   await t.rejects(load('lost', 2, fault), { code: 'TargetMismatch', message: /may have returned/ })
 })
 
-await t.test('an ingest waits for as long as its flushes would stall the engine', async t => {
-  const update = Reflect.get(CompactionBacklog.prototype, 'update')
-  let level0Files: number = backlogLimits.ingestFilesMax
-  t.capture(CompactionBacklog.prototype, 'update', function (this: CompactionBacklog<unknown>, stats) {
-    update.call(this, { ...stats, level0Files })
+await t.test('an ingest waits beyond its time limit for as long as its flushes would stall the engine', async t => {
+  const stats = Reflect.get(MemEngine.prototype, 'stats')
+  let level0Files: number = ingestLimits.level0.proposeFilesMax
+  t.capture(MemEngine.prototype, 'stats', function (this: MemEngine) {
+    return { ...stats.call(this), level0Files }
   })
-  await sleep(2 * storeLimits.pollMs)
-  const loaded = load('stall', 1, () => undefined)
-  await sleep(ingestLimits.backlogMsMax + 1_500)
+  const timeoutMs = 3_000
+  const loaded = load('stall', 1, () => undefined, timeoutMs)
+  await Promise.race([loaded, sleep(1.5 * timeoutMs)])
   t.strictSame(await rowsOf('stall'), [])
-  level0Files--
+  level0Files = 0
   await loaded
   t.strictSame(await rowsOf('stall'), ['stall/1000=old'])
 })

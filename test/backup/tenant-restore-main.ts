@@ -1,6 +1,7 @@
 /**
  * `npm test -- --tenant-restore`: under TLS and a running log, a tenant is replaced by its earlier state while a neighbour works. Then
- * the site is restored to a point before that, and to one after it. Every row is compared each time.
+ * the site is restored to a point before that, and to one after it. Every row is compared each time. `--only-tenant` leaves out the
+ * site's restores.
  *
  * The cluster runs in this process, with RocksDB and default settings. The commands run in processes of their own.
  */
@@ -35,6 +36,7 @@ const { values: flags } = parseArgs({
     size: { type: 'string', default: '1GiB' },
     age: { type: 'string', default: '60' },
     stores: { type: 'string', default: '3' },
+    'only-tenant': { type: 'boolean', default: false },
   },
 })
 const [valueBytes, rowsPerFile, closedMsMax, accounts, largeRows] = [1_000, 16_384, 15_000, 8, 12_000]
@@ -310,7 +312,8 @@ try {
     const source = await openCluster('source', Number(flags.stores))
     const points = await replaceTenant(source).finally(() => source.cluster.close())
     rmSync(join(root, 'source'), { recursive: true })
-    const checks = Object.entries(points).map(([name, point]) => checkInChild({ name, location, noise, ...point }))
+    const sites = flags['only-tenant'] ? [] : Object.entries(points)
+    const checks = sites.map(([name, point]) => checkInChild({ name, location, noise, ...point }))
     await Promise.allSettled(checks)
     await Promise.all(checks)
     say('passed')

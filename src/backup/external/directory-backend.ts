@@ -14,6 +14,7 @@ import type { Backend, Consumer } from './backend.js'
 export type PathCheck = (path: string, shown: string) => Promise<void>
 
 const chunkBytes = 512 << 10
+const writeBytesMax = 16 << 20
 const asFolder = constants.O_RDONLY | constants.O_DIRECTORY
 /** Open without blocking, because opening a named pipe would otherwise block a thread. */
 const asFile = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY
@@ -93,7 +94,8 @@ export class DirectoryBackend implements Backend {
     let refusal: unknown
     try {
       folders.push(await this.#open(this.#root, asFolder, shown))
-      for (const part of parts) {
+      folders.push(...(await this.#openExisting(folders[0]!, parts, shown)))
+      for (const part of parts.slice(folders.length - 1)) {
         const path = join(pathOf(folders.at(-1)!), part)
         await makeBackupFolder(path)
         folders.push(await this.#open(path, asFolder, shown))
@@ -106,7 +108,7 @@ export class DirectoryBackend implements Backend {
           throw error
         })
       })
-      for (const folder of folders) await folder.sync()
+      await Promise.all(folders.map(folder => folder.sync()))
       if (!isPlaced) throw new ExternalStorageError('exists', `cannot write ${shown}: it exists, with other contents`)
     } catch (error) {
       throw error === refusal ? error : failure('write', shown, error)
@@ -128,6 +130,18 @@ export class DirectoryBackend implements Backend {
   }
 
   close(): void {}
+
+  /**
+   * Opens the folders of a path below the root, up to the first that fails. They are opened together, because each step waits for an
+   * iteration of the event loop, and the checkpoint of a log backup waits for the steps of three writes.
+   */
+  async #openExisting(root: FileHandle, parts: readonly string[], shown: string): Promise<FileHandle[]> {
+    const paths = parts.map((_part, at) => join(pathOf(root), ...parts.slice(0, at + 1)))
+    const all = await Promise.all(paths.map(path => this.#open(path, asFolder, shown).catch(() => undefined)))
+    const failed = all.indexOf(undefined)
+    if (failed >= 0) await Promise.all(all.splice(failed).map(async folder => await folder?.close()))
+    return all as FileHandle[]
+  }
 
   async #open(path: string, flags: number, shown: string): Promise<FileHandle> {
     const expected = await realpath(path)
@@ -175,7 +189,11 @@ async function placeFile(
   const temporary = join(target, '..', `${randomUUID()}.tmp`)
   const file = await openFile(temporary, 'wx', 0o600)
   try {
-    await file.writeFile(bytes, { signal })
+    // `writeFile` would take an iteration of the event loop for every 512 KiB.
+    for (let at = 0; at < bytes.length;) {
+      signal.throwIfAborted()
+      at += (await file.write(bytes, at, Math.min(writeBytesMax, bytes.length - at))).bytesWritten
+    }
     await file.sync()
     await confirm()
     // A sync can hang for long, and the caller may have written a newer file of this name since it gave up.

@@ -17,6 +17,7 @@ import { isBelow, parseAllowed, s3Url } from '../../config/allowed-locations.js'
 import type { Backend } from './backend.js'
 import { DirectoryBackend } from './directory-backend.js'
 import type { PathCheck } from './directory-backend.js'
+import { loopShare } from './loop-share.js'
 import { OwnPaths } from './own-paths.js'
 import { S3Backend } from './s3-backend.js'
 
@@ -132,6 +133,13 @@ function checked(name: string): string {
   )
 }
 
+/** A wait on a node's timer never ends once the node has stopped, and its caller has files open. */
+async function untilAborted(wait: Promise<void> | undefined, signal: AbortSignal): Promise<void> {
+  const aborted = Promise.withResolvers<unknown>()
+  signal.addEventListener('abort', aborted.resolve)
+  await Promise.race([wait, aborted.promise]).finally(() => signal.removeEventListener('abort', aborted.resolve))
+}
+
 /** What all kinds of storage share. */
 class CheckedStorage implements ExternalStorage {
   readonly #backend: Backend
@@ -190,6 +198,7 @@ class CheckedStorage implements ExternalStorage {
             const hash = options.sha256 && createHash('sha256')
             size = 0
             for await (const chunk of this.#limited(name, chunks, options)) {
+              await loopShare(chunk.length)
               const plain = decipher?.update(chunk) ?? chunk
               await file.writeFile(cipher?.encrypt(plain) ?? plain).catch(failLocally)
               hash?.update(chunk)
@@ -231,7 +240,7 @@ class CheckedStorage implements ExternalStorage {
       bytes += chunk.length
       if (bytes > bytesMax)
         throw new ExternalStorageError('invalid', `${this.describe(name)} has more than the limit of ${bytesMax} bytes`)
-      await pace?.(chunk.length, bytes - chunk.length)
+      if (pace !== undefined && !signal.aborted) await untilAborted(pace(chunk.length, bytes - chunk.length), signal)
       if (signal.aborted)
         throw new ExternalStorageError('failed', `cannot read ${this.describe(name)}: the request was cancelled`)
       yield chunk

@@ -1,6 +1,6 @@
 import { unreachable } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
-import { isRegionError, refusesCertificate } from '../../common/errors.js'
+import { heldIngestMsMax, isHeldIngest, isRegionError, refusesCertificate } from '../../common/errors.js'
 import type { RequestError, ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { StoreId } from '../../common/ids.js'
@@ -170,6 +170,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   readonly #state: CallState
   #message: RequestMessage | undefined
   #deadlineMs: number
+  #heldUntilMs: number | undefined
   #backoff: Backoff | undefined
   #hops = 0
   /** The attempts that ran out of time. */
@@ -378,7 +379,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
       if (result.answered && result.result.ok) this.#settings.responseTime?.observe(endMs - nowMs)
       flight?.observe(result, endMs)
       if (this.#state.resumes('sent')) {
-        if (dueAtMs !== undefined) this.#discountSince(dueAtMs)
+        if (dueAtMs !== undefined) this.#postpone(endMs - dueAtMs)
         this.#take(result, route, peer)
       }
       window.leave()
@@ -500,12 +501,17 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     this.#fail(pool.window(storeId).overloadedError(this.#nowMs, givenMsOf(this.#settings), `store ${storeId}`, cause))
   }
 
-  /** Postpones the deadline by the time that has passed since `dueAtMs`. */
-  #discountSince(dueAtMs: number): void {
+  #postpone(byMs: number): void {
     const { deadlines } = this.#parts
     if (this.#isArmed) deadlines.delete(this)
-    this.#deadlineMs += Math.max(0, this.#nowMs - dueAtMs)
+    this.#deadlineMs += Math.max(0, byMs)
     if (this.#isArmed) deadlines.add(this)
+  }
+
+  /** A store that holds an ingest is working, so the call gets its whole time again, within `heldIngestMsMax`. */
+  #restartTimeLimit(): void {
+    const fromMs = Math.min(this.#nowMs, (this.#heldUntilMs ??= this.#nowMs + heldIngestMsMax))
+    this.#postpone(fromMs + this.#settings.timeoutMs - this.#deadlineMs)
   }
 
   #take(result: CallResult<N>, route: Route, peer: PeerRef): void {
@@ -548,6 +554,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
       this.#refusedBy = peer.storeId
       return this.#wait('busy', refusalText(peer.storeId, error.reason), error.backoffMs)
     }
+    if (isHeldIngest(error)) this.#restartTimeLimit()
     if (isRegionError(error)) {
       const reaction = reactTo(error, route, peer, this.#parts, isReplicaRead)
       // The cached route was stale and the replica is not at fault, so try replica reads again.

@@ -1,7 +1,7 @@
 /** TiKV's ImportSST service, on the store's staged files. See docs/design/ingest.md. */
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
-import { isRegionError } from '../../common/errors.js'
+import { heldIngestMsMax, isHeldIngest, isRegionError } from '../../common/errors.js'
 import { rawMode } from '../../rawkv/codec.js'
 import { ttlSecondsMax } from '../../rawkv/limits.js'
 import type * as errorpb from '../../kvproto/generated/errorpb.js'
@@ -143,8 +143,8 @@ class ImportService {
     { call }: Caller,
   ): Promise<Sent<pb.IngestResponse>> {
     if (metas.length === 0) return {}
-    const untilMs = this.env.clock.monotonicMs() + busyMsMax
-    for (;;) {
+    const startedMs = this.env.clock.monotonicMs()
+    for (let untilMs = startedMs + busyMsMax; ;) {
       let files: readonly IngestedFile[] = []
       try {
         for (const meta of metas) this.#checkFormat(meta)
@@ -158,7 +158,9 @@ class ImportService {
         return {}
       } catch (error) {
         const isBusy = error instanceof Refused && error.refusal.kind === 'ServerIsBusy'
-        if (!isBusy || call?.isEnded === true || this.env.clock.monotonicMs() >= untilMs) {
+        const nowMs = this.env.clock.monotonicMs()
+        if (isBusy && isHeldIngest(error.refusal)) untilMs = Math.min(nowMs, startedMs + heldIngestMsMax) + busyMsMax
+        if (!isBusy || call?.isEnded === true || nowMs >= untilMs) {
           const out = this.errorOut(error)
           return { error: out.message === undefined ? out : { ...out, message: withFileNames(out.message, files) } }
         }

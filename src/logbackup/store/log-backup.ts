@@ -14,6 +14,7 @@ import { packSpans, unpackedBytesMax, unpackedBytesOf } from '../packed-spans.js
 import { sleep } from './api.js'
 import type { FlushedCheckpoints, RegionCheckpoint } from './api.js'
 import { BackupStatus } from './backup-status.js'
+import { IngestBudget } from './ingest-budget.js'
 import type { RunPorts, TaskRun } from './task-run.js'
 
 export interface LogBackupPorts
@@ -76,9 +77,12 @@ export class LogBackup implements FlushedCheckpoints {
   state: Responses['SyncLogBackup'] | undefined
   /** The range destructions that are under way without being recorded. A task starts only after them. */
   unrecordedDestructions = 0
+  readonly ingests: IngestBudget
 
   constructor(ports: LogBackupPorts) {
     this.#ports = ports
+    const feeds = () => (this.#writing?.problem === '' ? this.#writing.feeds : undefined)
+    this.ingests = new IngestBudget({ clock: ports.env.clock, store: ports.store, feeds })
     ports.store.observe({
       onLeading: region => {
         this.#led.set(region.regionId, region)
@@ -266,6 +270,7 @@ export class LogBackup implements FlushedCheckpoints {
 
   #tick(): void {
     const { env } = this.#ports
+    this.ingests.onTick()
     this.#isTicking = this.#status.hasTask
     if (!this.#isTicking) return
     env.setTimer(tickMs, () => {

@@ -8,7 +8,7 @@ import type { Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { readTs } from '../../common/keys/ts-codec.js'
+import { readTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { ok } from '../../common/result.js'
@@ -16,17 +16,19 @@ import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { ScanPage, ValuesPage } from '../../engine/api.js'
 import { engineKeyOfVersion, versionBound, versionKey } from '../../mvcc/keys.js'
+import { packedNewerRows } from '../../mvcc/packed-changes.js'
+import type { NewerRows } from '../../mvcc/packed-changes.js'
 import { decodeWrite, isBehindFence, isData, WriteType } from '../../mvcc/write.js'
 import { readLater } from '../../store/api.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
-import { readValues } from '../../txn/records.js'
+import { readPacked, readValues } from '../../txn/records.js'
 import type { LoggedChange } from '../format/entries.js'
 
 export const imageKnobs = {
   pageRows: knob('logbackup.image.page-rows', { usual: 4_096, least: 1 }),
-  pageBytes: knob('logbackup.image.page-bytes', { usual: 1 << 20, least: 1 }),
-  /** The long values that one read requests. */
-  pageValues: knob('logbackup.image.page-values', { usual: 256, least: 1 }),
+  pageBytes: knob('logbackup.image.page-bytes', { usual: 2 << 20, least: 1 }),
+  /** The long values that one read requests. Each read costs a round trip to a quorum, and the checkpoint waits for all of them. */
+  pageValues: knob('logbackup.image.page-values', { usual: 2_048, least: 1 }),
 }
 const readTimeoutMs = 10_000
 
@@ -60,25 +62,38 @@ function read<T>({ store, region, ts }: ImageRequest, run: Read<T>): Promise<T> 
   })
 }
 
+type Limits = KnobValues<typeof imageKnobs>
+type Records = Pick<NewerRows, 'rows' | 'resume'>
+
+/**
+ * Reads a page of CF write that has at least the records from `oldestTs` on. A few ingested rows may span a whole region, so the engine's
+ * indexes skip the older ones. A plain scan is cheaper if all are wanted, because it passes over a destroyed range.
+ */
+const recordsFrom =
+  (start: Uint8Array, { range, oldestTs }: ImageRequest, { pageRows: rowsMax, pageBytes }: Limits): Read<Records> =>
+  (view, done) => {
+    const end = versionBound(range.end)
+    if (oldestTs > tsZero)
+      return readPacked(view, packedNewerRows({ start, end, afterTs: tsPrevious(oldestTs), rowsMax }), done)
+    readLater<ScanPage>(
+      view,
+      then => view.reader.scanLater({ cf: Cf.Write, start, end, rowsMax, bytesMax: pageBytes, isOnce: true }, then),
+      ({ rows, more, resume }) => done(ok({ rows, resume: resume ?? (more ? afterKey(rows.at(-1)!.key) : undefined) })),
+      done,
+    )
+  }
+
 /** Yields pages with the last put or delete of each key, under its engine key. A page may be empty. @throws Error */
 export async function* rangeImage(
   request: ImageRequest,
-  { pageRows, pageBytes, pageValues }: KnobValues<typeof imageKnobs>,
+  limits: Limits,
 ): AsyncGenerator<readonly LoggedChange[], void> {
   const { range, ts, oldestTs, isStamped = false } = request
-  const end = versionBound(range.end)
+  const { pageBytes, pageValues } = limits
   /** The key whose last change has been found. Its older versions are skipped. */
   let found: Uint8Array = emptyBytes
   for (let from: Uint8Array | undefined = range.start; from !== undefined;) {
-    const scan = { cf: Cf.Write, start: from, end, rowsMax: pageRows, bytesMax: pageBytes, isOnce: true }
-    const page: ScanPage = await read<ScanPage>(request, (view, done) => {
-      readLater<ScanPage>(
-        view,
-        then => view.reader.scanLater(scan, then),
-        rows => done(ok(rows)),
-        done,
-      )
-    })
+    const page: Records = await read(request, recordsFrom(from, request, limits))
     const [complete, long]: [LoggedChange[], Omit<LoggedChange, 'value'>[]] = [[], []]
     for (const row of page.rows) {
       const key = engineKeyOfVersion(row.key)
@@ -108,6 +123,6 @@ export async function* rangeImage(
         return { ...change, value }
       })
     }
-    from = page.resume ?? (page.more ? afterKey(page.rows.at(-1)!.key) : undefined)
+    from = page.resume
   }
 }

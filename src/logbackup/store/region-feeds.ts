@@ -153,6 +153,14 @@ export class RegionFeeds {
     return this.#feeds.get(regionId)
   }
 
+  /** Whether this store has yet to log the changes of a region up to a timestamp. */
+  lacks(regionId: RegionId, ts: Ts): boolean {
+    const { led, keys, checkpointTs } = this.#ports
+    const region = led.get(regionId)
+    if (region === undefined || !overlaps({ start: region.startKey, end: region.endKey }, keys.hull)) return false
+    return (this.#feeds.get(regionId)?.position.loggedTs ?? checkpointTs()) < ts
+  }
+
   resume(): void {
     this.#session.resume()
   }

@@ -62,10 +62,11 @@ export function openServices(registered: RegisteredStore, replication: Replicati
   }
   const own = { ...storeHandlers(store, serviceEnv, txns, clock), ...v1.watching(txns.handlers) }
   const afterPd = afterPdResponse(registered, replication, serviceEnv)
+  const ingests = logBackup === undefined ? own : pacedByLog(logBackup, store, own)
   const unfenced = {
     ...own,
-    KvIngest: afterPd<'KvIngest'>(own.KvIngest),
-    IngestFiles: afterPd<'IngestFiles'>(own.IngestFiles),
+    KvIngest: afterPd<'KvIngest'>(ingests.KvIngest),
+    IngestFiles: afterPd<'IngestFiles'>(ingests.IngestFiles),
     KvDeleteRange: afterPd<'KvDeleteRange'>(KvDeleteRange),
     ...checks.handlers,
     KvReplay: afterPd<'KvReplay'>(
@@ -169,6 +170,17 @@ function openChecks(
   })
   return checks
 }
+
+const pacedByLog = (
+  { ingests: budget }: LogBackup,
+  store: Replication['store'],
+  { KvIngest, IngestFiles }: HandlersOf<'KvIngest' | 'IngestFiles'>,
+): HandlersOf<'KvIngest' | 'IngestFiles'> => ({
+  KvIngest: budget.guard<'KvIngest'>(KvIngest, ({ rows, deletes }) =>
+    deletes.reduce((bytes, key) => bytes + key.length, rows.bytes.length),
+  ),
+  IngestFiles: budget.guard<'IngestFiles'>(IngestFiles, ({ fileIds }) => store.ingests.versionBytesOf(fileIds)),
+})
 
 /** With log backup, range deletes get a guard. */
 function openLogBackup(

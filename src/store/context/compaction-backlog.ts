@@ -13,8 +13,6 @@ export const backlogLimits = {
    */
   level0FilesMin: 16,
   level0FilesMax: 28,
-  /** From this many files no ingest is proposed. Each may flush all families, however few bytes it has. */
-  ingestFilesMax: 22,
   /**
    * The default limit on the debt. RocksDB's estimate carries level 0 down through every level, so an ordinary compaction shows up to
    * 34 GiB on a large store. The debt takes about a tenth of its size on disk.
@@ -69,8 +67,6 @@ export class CompactionBacklog<Peer> {
   readonly #debt = new WriteDebt()
   /** The store's share of the free disk space. */
   freeBytes = Infinity
-  /** Whether a few more flushes would make the engine stall all writes. */
-  isNearStall = false
   #tableBytes = 0
   #level = 0
   #applyLevel = 0
@@ -122,7 +118,6 @@ export class CompactionBacklog<Peer> {
     this.#tableBytes = stats.liveTableBytes ?? 0
     const { debtBytesMax } = this
     this.#debt.update(stats)
-    this.isNearStall = (stats.level0Files ?? 0) >= backlogLimits.ingestFilesMax
     const byFiles = ((stats.level0Files ?? 0) - level0FilesMin) / (level0FilesMax - level0FilesMin)
     const byBytes = (this.debtBytes / debtBytesMax - pendingShareMin) / (1 - pendingShareMin)
     this.#level = Math.min(1, Math.max(0, byFiles, byBytes))

@@ -12,6 +12,7 @@ import { decodeIngest, takesIngest } from '../replica/apply/ingest-entry.js'
 import type { IngestEntry } from '../replica/apply/ingest-entry.js'
 import { settleKeys } from './key-history.js'
 import { spanOf } from './key-walk.js'
+import { Level0Room } from './level0-room.js'
 import { busy, ingestLimits } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
@@ -50,13 +51,15 @@ interface Job extends IngestEntry {
   misses: number
   /** Why the engine last failed to ingest the files. */
   failure: string | undefined
+  /** From its first flush until the engine has ingested its files, or has failed to. */
+  isInEngine: boolean
   isDone: boolean
 }
 
 /**
  * Applies ingest entries. Only the entry's own region waits:
  *
- *   commit is durable ─► get the files ─► settle their keys ─► flush ─► ingest ─► applied ─► flush ─► remove the files
+ *   commit is durable ─► get the files ─► settle their keys ─► room in level 0 ─► flush ─► ingest ─► applied ─► flush ─► remove them
  *
  * An ingest is durable ahead of the engine's write order. The first flush makes sure that no earlier entry is ever replayed over its rows.
  * Until the second one a crash leaves the rows with the previous applied index, and the entry is applied again. Recovery stops in front of
@@ -70,10 +73,12 @@ export class IngestApply {
   readonly #queue: Job[] = []
   /** Set while the engine ingests: the callers that wait to delete rows. */
   #afterRunning: (() => void)[] | undefined
+  readonly #room: Level0Room
   readonly counts = { ingests: 0, bytes: 0 }
 
   constructor(ports: IngestApplyPorts) {
     this.#ports = ports
+    this.#room = new Level0Room(ports.shared, ingestLimits.level0.applyFilesMax)
   }
 
   /** Whether the peer's next entry, which is not a client write, can be applied now. If not, a turn is scheduled once it can. */
@@ -93,6 +98,7 @@ export class IngestApply {
       index: entry.index,
       misses: 0,
       failure: undefined,
+      isInEngine: false,
       isDone: false,
     }
     this.#jobs.set(peer, job)
@@ -149,6 +155,7 @@ export class IngestApply {
 
   #obtain(job: Job): void {
     const { shared, fetches } = this.#ports
+    job.isInEngine = false
     if (!isCurrent(job)) return
     const {
       peer,
@@ -204,6 +211,13 @@ export class IngestApply {
 
   #flush(job: Job): void {
     const { shared } = this.#ports
+    if (!isCurrent(job)) return
+    // A majority has had room for the entry, but this replica may not be part of it, and other leaders have sent theirs too.
+    if (!this.#room.reserve(() => job.isInEngine)) {
+      this.#held(job)
+      return shared.later(ingestLimits.pollMs, () => this.#flush(job))
+    }
+    job.isInEngine = true
     shared.env.failpoint('ingest.before-flush')
     shared.flushes.now(() => {
       this.#queue.push(job)
@@ -264,6 +278,7 @@ export class IngestApply {
         result => {
           shared.guarded(() => {
             this.#afterRunning = undefined
+            job.isInEngine = false
             if (result.ok) {
               shared.env.failpoint('ingest.ingested')
               job.isDone = true

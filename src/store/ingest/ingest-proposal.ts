@@ -1,4 +1,5 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
+import { isHeldIngest } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
@@ -19,7 +20,8 @@ import { encodeIngest } from '../replica/apply/ingest-entry.js'
 import type { KeyHistory } from '../replica/apply/ingest-entry.js'
 import { examineKeys } from './key-history.js'
 import { findKey, walkKeys } from './key-walk.js'
-import { busy, ingestLimits, invalid } from './limits.js'
+import type { Level0Room } from './level0-room.js'
+import { busy, compactionHold, ingestLimits, invalid } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
 type Shared = Pick<
@@ -30,6 +32,7 @@ type Shared = Pick<
 export interface ProposalPorts {
   readonly shared: Shared
   readonly files: StagedFiles
+  readonly room: Level0Room
   readonly markDirty: (peer: Peer) => void
 }
 
@@ -48,12 +51,16 @@ export class IngestProposal implements PreparedIngest {
   readonly #held: readonly HeldFile[]
   readonly #region: Region
   readonly #term: Term
+  readonly #timeoutMs: number
   readonly #deadlineMs: number
   /** The end of the log when the preparation began. */
   readonly #afterIndex: LogIndex
   readonly #ready = new Set<PeerId>()
   /** The replicas whose last attempt to get the files failed. */
   readonly #failed = new Map<PeerId, string>()
+  /** Those of them that have the files, and wait for compaction. */
+  readonly #compacting = new Set<PeerId>()
+  #hasEnded = false
   #majorityAtMs: number | undefined
   /** The callback for the end of the preparation; undefined once it has run. */
   #onPrepared: Done<PreparedIngest> | undefined
@@ -68,7 +75,8 @@ export class IngestProposal implements PreparedIngest {
     this.#region = peer.region!
     this.#term = peer.node.term
     this.#afterIndex = peer.node.lastIndex
-    this.#deadlineMs = this.#nowMs + (context.timeoutMs > 0 ? context.timeoutMs : storeLimits.requestTimeoutMs)
+    this.#timeoutMs = context.timeoutMs > 0 ? context.timeoutMs : storeLimits.requestTimeoutMs
+    this.#deadlineMs = this.#nowMs + this.#timeoutMs
     this.files = held.map(({ file }) => file)
     this.range = rangeOfFiles(this.files)
   }
@@ -115,6 +123,8 @@ export class IngestProposal implements PreparedIngest {
     const options = { timeoutMs: Math.max(1, this.#deadlineMs - this.#nowMs), countsLookUp: true }
     channel.send('PrepareIngest', request, options, call => {
       shared.guarded(() => {
+        if (call.answered && !call.result.ok && isHeldIngest(call.result.error)) this.#compacting.add(replica.peerId)
+        else this.#compacting.delete(replica.peerId)
         if (!call.answered) fail(call.failure.kind)
         else if (call.result.ok) this.#ready.add(replica.peerId)
         else if (call.result.error.kind === 'InvalidArgument') this.#end(call.result.error)
@@ -134,18 +144,17 @@ export class IngestProposal implements PreparedIngest {
 
   #check(): void {
     if (this.#onPrepared === undefined) return
-    const { backlog, config } = this.#ports.shared
+    const { shared, room } = this.#ports
+    const { backlog, config } = shared
     const [nowMs, { peers }] = [this.#nowMs, this.#region]
     const refusal = this.#refusal()
     if (refusal !== undefined) return this.#end(refusal)
     const isLate = nowMs >= this.#deadlineMs
     if (!haveMajority(peers, ({ peerId }) => this.#ready.has(peerId))) {
-      if (isLate)
+      if (haveMajority(peers, ({ peerId }) => this.#ready.has(peerId) || this.#compacting.has(peerId)))
+        this.#hold([...this.#failed.values()].join('; '))
+      else if (isLate)
         this.#end(busy(['no majority of the replicas has the files yet', ...this.#failed.values()].join('; ')))
-      return
-    }
-    if (backlog.isNearStall) {
-      if (isLate) this.#end(busy('compaction is behind: try again later, or raise rocksdb.max-background-jobs'))
       return
     }
     const waitedMs = nowMs - (this.#majorityAtMs ??= nowMs)
@@ -156,7 +165,18 @@ export class IngestProposal implements PreparedIngest {
     const isDelayed =
       (waitedMs < ingestLimits.stragglersMs && peers.some(isAwaited)) ||
       (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind)
-    if (isLate || !isDelayed) this.#end(undefined)
+    if (room.isFull) return this.#hold('compaction is behind')
+    if (isDelayed && !isLate) return
+    // The entry of a region that has lost its quorum must not keep the room for good.
+    const untilMs = nowMs + storeLimits.requestTimeoutMs
+    if (room.reserve(() => !this.#hasEnded && this.#nowMs < untilMs)) this.#end(undefined)
+    else this.#hold('compaction is behind')
+  }
+
+  /** Refuses at half of the request's time, so that the client gets the reason before it gives up. It then repeats the request. */
+  #hold(reason: string): void {
+    if (this.#nowMs >= this.#deadlineMs - this.#timeoutMs / 2)
+      this.#end(compactionHold(`${reason}: try again later, or raise rocksdb.max-background-jobs`))
   }
 
   #end(refusal: ServerError | undefined): void {
@@ -177,6 +197,7 @@ export class IngestProposal implements PreparedIngest {
   }
 
   cancel(): void {
+    this.#hasEnded = true
     for (const held of this.#held) held.isInUse = false
   }
 
@@ -224,7 +245,7 @@ export class IngestProposal implements PreparedIngest {
     const { epoch, peers } = this.#region
     const entry = {
       names: this.#held.map(({ name }) => name),
-      isPartial: this.#ready.size < peers.length,
+      isPartial: this.#ready.size + this.#compacting.size < peers.length,
       history: history?.safePoint !== tsZero || history.deletes.length > 0 ? history : undefined,
     }
     const index = peer.node.lastIndex + 1

@@ -3,6 +3,7 @@ import { contain, failed } from '../../common/containment.js'
 import type { ServerError } from '../../common/errors.js'
 import { storeId } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -21,14 +22,15 @@ import { fileIdBytes, fileNameBytes } from '../replica/apply/ingest-entry.js'
 import { IngestPace } from './ingest-pace.js'
 import { IngestProposal, rangeOfFiles } from './ingest-proposal.js'
 import type { ProposalPorts } from './ingest-proposal.js'
-import { busy, ingestLimits, invalid } from './limits.js'
+import { Level0Room } from './level0-room.js'
+import { busy, compactionHold, ingestLimits, invalid } from './limits.js'
 import { StagedFiles } from './staged-files.js'
 import type { HeldFile, KeepsFor } from './staged-files.js'
 import { Uploads } from './uploads.js'
 
 export interface IngestPorts
   extends Pick<IngestApplyPorts, 'mergeTargetOf' | 'onIngested'>,
-    Omit<ProposalPorts, 'files'> {
+    Omit<ProposalPorts, 'files' | 'room'> {
   readonly shared: StoreShared
   readonly disk: DiskWatch
   readonly keepsFor: KeepsFor
@@ -40,6 +42,7 @@ export class Ingests implements StoreIngests {
   readonly #files: StagedFiles
   readonly #uploads: Uploads
   readonly #fetches: FileFetches
+  readonly #room: Level0Room
   readonly snapshots: SnapshotRequests
   readonly gate: AppendGate
   readonly apply: IngestApply
@@ -48,6 +51,7 @@ export class Ingests implements StoreIngests {
   constructor(ports: IngestPorts) {
     const { shared, disk, markDirty } = (this.#ports = ports)
     const files = (this.#files = new StagedFiles(shared, ports.keepsFor))
+    this.#room = new Level0Room(shared, ingestLimits.level0.proposeFilesMax)
     this.#uploads = new Uploads(shared, files, new IngestPace(shared), disk)
     const fetches = (this.#fetches = new FileFetches(shared, files, this.#uploads))
     const snapshots = (this.snapshots = new SnapshotRequests(shared, markDirty))
@@ -87,6 +91,11 @@ export class Ingests implements StoreIngests {
     return this.#files.countOf(fileId)
   }
 
+  versionBytesOf(fileIds: readonly Uint8Array[]): number {
+    const files = fileIds.slice(0, ingestLimits.filesPerIngestMax).flatMap(id => this.#files.withId(id)?.file ?? [])
+    return files.some(({ newestTs }) => newestTs !== tsZero) ? files.reduce((sum, { bytes }) => sum + bytes, 0) : 0
+  }
+
   expiryAfter(ttlSeconds: number): number {
     const { ttlClock } = this.#ports.shared
     return Math.floor(ttlClock.nowMs() / 1_000) + ttlClock.paddingSeconds() + ttlSeconds
@@ -105,7 +114,7 @@ export class Ingests implements StoreIngests {
     const inRange = leaderFor(shared, context, rangeOfFiles(held.value.map(({ file }) => file)))
     if (!inRange.ok) return done(inRange)
     shared.guarded(() => {
-      const ports = { ...this.#ports, files: this.#files }
+      const ports = { ...this.#ports, files: this.#files, room: this.#room }
       const proposal = new IngestProposal(ports, context, peer, held.value)
       checkIngest(ports, peer, held.value, refusal => {
         if (refusal === undefined) proposal.prepare(done)
@@ -142,7 +151,7 @@ export class Ingests implements StoreIngests {
     return ok([...found])
   }
 
-  /** Responds when the files are durable here. The local replica may lag, or not exist yet. */
+  /** Responds when the files are durable here, and refuses while level 0 is full. The local replica may lag, or not exist yet. */
   readonly #prepareReplica: RpcHandler<'PrepareIngest'> = (
     { regionId, version, afterIndex, files },
     respond,
@@ -159,7 +168,8 @@ export class Ingests implements StoreIngests {
     promise()
     this.#fetches.run({ names, target, sources: [storeId(nodeId)], isCommitted: false }, hasAll => {
       promise()
-      respond(hasAll ? ok({}) : err(busy('it could not fetch the files, or has no space for them')))
+      if (!hasAll) respond(err(busy('it could not fetch the files, or has no space for them')))
+      else respond(this.#room.isFull ? err(compactionHold('compaction is behind')) : ok({}))
     })
   }
 

@@ -35,6 +35,11 @@ export const ingestLimits = {
   stragglersMs: 2_000,
   /** How long an ingest is delayed while compaction is behind. */
   backlogMsMax: 5_000,
+  /**
+   * The level-0 files from which no ingest is proposed or prepared, and from which none is applied. The second is higher, because a region
+   * that waits there applies nothing else. An ingest adds a flush and perhaps its own file.
+   */
+  level0: { proposeFilesMax: 22, applyFilesMax: 26, filesPerIngest: 2 },
   /** While the store is serving (`LoadSignal`), staging gets 1/`busyShare` of its rate. */
   busyShare: 8,
   /** A replica that waits for a requested snapshot accepts no entries for this long after each response of the leader. */
@@ -60,6 +65,12 @@ export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): 
  * the file.
  */
 export const startAgain = (reason: string): ServerError => busy(reason, 3_000)
+export const compactionHold = (reason: string): ServerError => ({
+  kind: 'ServerIsBusy',
+  reason,
+  backoffMs: ingestLimits.retryMs,
+  code: 'IngestHeld',
+})
 export const invalid = (reason: string, code?: RefusalCode): ServerError => ({
   kind: 'InvalidArgument',
   reason,
