@@ -64,7 +64,7 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
     { ...synced, task: undefined },
   ],
   ControlLogBackup: [
-    { task, problems: ['why'], failures: [bytes] },
+    { task, problems: ['why'], failures: [bytes], homes: [] },
     {
       task: {
         ...task,
@@ -82,6 +82,7 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
       recoveredMs: 5,
       tsoGapsMs: [1, 2],
       rewoundMs: 7,
+      homes: ['1=home/0a'],
     },
   ],
 }
