@@ -1223,6 +1223,8 @@ interface ReadAt$1 {
     readonly isEstimated?: boolean | undefined;
     /** The client says that PD has issued `ts`, or a later timestamp. */
     readonly isIssued?: boolean | undefined;
+    /** The read fails where a range was destroyed after `ts`, or is sealed. Only karst's client sets it. */
+    readonly checksDestructions?: boolean | undefined;
     /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
     readonly isOnce?: boolean | undefined;
 }
@@ -1419,7 +1421,30 @@ interface CarriedReads {
     readonly readKeys?: readonly Uint8Array[] | undefined;
     /** The start and end of each range, in engine keys. */
     readonly readBounds?: readonly Uint8Array[] | undefined;
+    /** The regions of the reads, in key order. If there are none, they all lie in the region of the writes. */
+    readonly readRegions?: readonly ReadRegion[] | undefined;
 }
+/** A region with its leader, and how many of the next keys and ranges lie in it. */
+interface ReadRegion {
+    readonly regionId: RegionId;
+    readonly epoch: Epoch;
+    readonly peerId: PeerId;
+    readonly storeId: StoreId;
+    readonly keys: number;
+    readonly ranges: number;
+}
+interface CheckReadsRequest {
+    readonly readTs: Ts;
+    readonly commitTs: Ts;
+    readonly keys: readonly Uint8Array[];
+    /** The start and end of each range, in engine keys and in order. */
+    readonly bounds: readonly Uint8Array[];
+    /** The transactions whose locks are ignored. */
+    readonly passedLocks: readonly Ts[];
+}
+type CheckedReads$1 = WithKeyErrors & {
+    readonly resume: Uint8Array | undefined;
+};
 /** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
 interface WithReadTs {
     readonly readTs?: Ts | undefined;
@@ -1504,15 +1529,9 @@ interface TxnRequests {
         readonly locksMax: number;
     };
     /** Checks that no key, and no key of the ranges, has a put or a delete in (readTs, commitTs]. */
-    KvCheckReads: InRegion & {
-        readonly readTs: Ts;
-        readonly commitTs: Ts;
-        readonly keys: readonly Uint8Array[];
-        /** The start and end of each range, in engine keys and in order. */
-        readonly bounds: readonly Uint8Array[];
-        /** The transactions whose locks are ignored. */
-        readonly passedLocks: readonly Ts[];
-    };
+    KvCheckReads: InRegion & CheckReadsRequest;
+    /** The same between stores, for a one-phase commit. PD has reached the timestamp before `commitTs`. */
+    KvCheckCarriedReads: InRegion & CheckReadsRequest;
     /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
     KvResolveLock: InRegion & {
         readonly fates: readonly TxnFate$1[];
@@ -1526,6 +1545,14 @@ interface TxnRequests {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
         readonly isUnsafe?: boolean | undefined;
+        readonly sealTs?: Ts | undefined;
+    };
+    /** Keeps transactions out of [start, end) of engine keys until `holdMs` after `sealTs`. A `holdMs` of 0 lifts the seal. */
+    KvSealRange: InRegion & {
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+        readonly sealTs: Ts;
+        readonly holdMs: number;
     };
     KvBufferGet: InRegion & {
         readonly keys: readonly Uint8Array[];
@@ -1633,12 +1660,14 @@ interface TxnResponses {
         readonly resume: Uint8Array | undefined;
     };
     /** `resume`: the engine key from which the ranges are still to be checked. */
-    KvCheckReads: WithKeyErrors & {
-        readonly resume: Uint8Array | undefined;
-    };
+    KvCheckReads: CheckedReads$1;
+    KvCheckCarriedReads: CheckedReads$1;
     KvResolveLock: WithKeyErrors;
     KvFlush: WithKeyErrors;
     KvDeleteRange: {
+        readonly kind?: undefined;
+    };
+    KvSealRange: {
         readonly kind?: undefined;
     };
     /** The transaction's flushed writes. A deleted key has an empty value. */
@@ -1815,12 +1844,14 @@ interface SchemaKinds {
     ReportWaits: 116;
     ListLockWaits: 117;
     KvDeleteRange: 118;
+    KvSealRange: 310;
     SurveyLocks: 120;
     KvReadIndex: 123;
     TellSafeTs: 119;
     GetSafeTs: 121;
     KvWatch: 122;
     KvCheckReads: 300;
+    KvCheckCarriedReads: 301;
     CheckRegion: 35;
     GetDigest: 36;
     SurveyReplicas: 37;
@@ -1946,12 +1977,14 @@ interface SchemaRequests {
     ReportWaits: ReportWaitsRequest;
     ListLockWaits: ListLockWaitsRequest;
     KvDeleteRange: KvDeleteRangeRequest;
+    KvSealRange: KvSealRangeRequest;
     SurveyLocks: SurveyLocksRequest;
     KvReadIndex: KvReadIndexRequest;
     TellSafeTs: TellSafeTsRequest;
     GetSafeTs: GetSafeTsRequest;
     KvWatch: KvWatchRequest;
     KvCheckReads: KvCheckReadsRequest;
+    KvCheckCarriedReads: KvCheckReadsRequest;
     CheckRegion: CheckRegionRequest;
     GetDigest: GetDigestRequest;
     SurveyReplicas: SurveyReplicasRequest;
@@ -2077,12 +2110,14 @@ interface SchemaResponses {
     ReportWaits: ReportWaitsResponse;
     ListLockWaits: ListLockWaitsResponse;
     KvDeleteRange: Empty;
+    KvSealRange: Empty;
     SurveyLocks: SurveyLocksResponse;
     KvReadIndex: KvReadIndexResponse;
     TellSafeTs: TellSafeTsResponse;
     GetSafeTs: GetSafeTsResponse;
     KvWatch: KvWatchResponse;
     KvCheckReads: KvCheckReadsResponse;
+    KvCheckCarriedReads: KvCheckReadsResponse;
     CheckRegion: CheckRegionResponse;
     GetDigest: GetDigestResponse;
     SurveyReplicas: SurveyReplicasResponse;
@@ -2948,6 +2983,7 @@ interface KvPrewriteRequest {
     readonly readTs?: bigint | undefined;
     readonly readKeys?: readonly Uint8Array[] | undefined;
     readonly readBounds?: readonly Uint8Array[] | undefined;
+    readonly readRegions?: readonly (NonNullable<Requests['KvPrewrite']['readRegions']>[number])[] | undefined;
 }
 interface KvPrewriteResponse {
     readonly errors: readonly (KeyError)[];
@@ -3102,6 +3138,14 @@ interface KvDeleteRangeRequest {
     readonly start: Uint8Array;
     readonly end: Uint8Array;
     readonly isUnsafe?: boolean | undefined;
+    readonly sealTs?: bigint | undefined;
+}
+interface KvSealRangeRequest {
+    readonly context: RequestContext;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly sealTs: bigint;
+    readonly holdMs: number;
 }
 interface ReportWaitsRequest {
     readonly regionId: number;
@@ -7347,15 +7391,16 @@ declare class KarstClient {
      */
     fateOf(txn: TxnTicket | TxnTicketJson, options?: ReadOptions): Promise<TxnFate>;
     /**
-     * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. It bypasses
-     * transactions, and concurrent writes to the range may partly survive. It takes a range as `raw.deleteRange` does.
+     * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. Transactions see
+     * all of a successful call or none: a read of the range during it, or at an earlier timestamp, fails with WriteConflictError. Concurrent
+     * raw writes may partly survive. It takes a range as `raw.deleteRange` does.
      *
      * Rejects with PartialWriteError if only some regions were emptied.
      */
     destroyKeys(given: DeleteRangeInput, options?: DestroyKeysOptions): Promise<void>;
     /**
      * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
-     * bypasses transactions, and concurrent writes to the range may partly survive.
+     * treats transactions and raw writes as `destroyKeys` does.
      *
      * A bound is a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
      * InvalidArgumentError: `destroyKeys` takes a program's own keys. Rejects with PartialWriteError if only some regions were emptied.

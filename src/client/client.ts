@@ -8,7 +8,7 @@ import { keyspaceMax } from '../rawkv/codec.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import { checkOptions, toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
-import type { ReadFrom, TxnKey, TxnKeyInput } from './arguments.js'
+import type { ReadFrom, TxnKey, TxnKeyInput, KeyRangeInput } from './arguments.js'
 import { inCaller } from './caller-stack.js'
 import { refuseInternalKeys, toDeleteRange } from './delete-bounds.js'
 import type { DeleteRangeInput } from './delete-bounds.js'
@@ -273,8 +273,9 @@ export class KarstClient {
   }
 
   /**
-   * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. It bypasses
-   * transactions, and concurrent writes to the range may partly survive. It takes a range as `raw.deleteRange` does.
+   * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. Transactions see
+   * all of a successful call or none: a read of the range during it, or at an earlier timestamp, fails with WriteConflictError. Concurrent
+   * raw writes may partly survive. It takes a range as `raw.deleteRange` does.
    *
    * Rejects with PartialWriteError if only some regions were emptied.
    */
@@ -286,16 +287,17 @@ export class KarstClient {
     const timeoutMs = toTimeoutMs(givenMs)
     if (only !== 'raw' && includeInternal !== true && given.all !== true) {
       const first = { limit: 1, keysOnly: true, timeoutMs }
-      await inCaller(
-        refuseInternalKeys(range, async part => (await this.snapshot().scan(part, first).toArray()).length > 0),
-      )
+      // A transaction outlasts another destruction of these keys.
+      const hasKeys = (part: KeyRangeInput<Uint8Array>): Promise<boolean> =>
+        this.transact(async txn => (await txn.scan(part, first).toArray()).length > 0, { withinMs: timeoutMs })
+      await inCaller(refuseInternalKeys(range, hasKeys))
     }
     await inCaller(destroyKeys(this.#destroyer, this.#keyspace, range, { only, timeoutMs }))
   }
 
   /**
    * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
-   * bypasses transactions, and concurrent writes to the range may partly survive.
+   * treats transactions and raw writes as `destroyKeys` does.
    *
    * A bound is a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
    * InvalidArgumentError: `destroyKeys` takes a program's own keys. Rejects with PartialWriteError if only some regions were emptied.

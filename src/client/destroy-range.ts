@@ -1,18 +1,30 @@
 import { ignore } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import { limits } from '../common/flow/limits.js'
+import type { LockInfo } from '../common/keys/key-error.js'
 import type { KeyRange } from '../common/keys/key-range.js'
-import { isBeforeEnd } from '../common/keys/key-range.js'
+import { intersection, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
+import { txnRanges } from '../common/keys/row-kinds.js'
+import { sealHoldMsMax } from '../meta/files/range-seals.js'
 import type { PdClient } from '../pd/api.js'
 import { engineKeyOf, wirePrefixBytes } from '../rawkv/codec.js'
+import type { Requests } from '../wire/messages.js'
 import { checkOptions, toBytes, toWireRange } from './arguments.js'
 import type { KeyRangeInput } from './arguments.js'
 import { checkEngineBounds } from './engine-bounds.js'
-import { ClosedError, InvalidArgumentError, LimitExceededError, PartialWriteError, TimeoutError } from './errors.js'
+import {
+  ClosedError,
+  InvalidArgumentError,
+  LimitExceededError,
+  PartialWriteError,
+  TimeoutError,
+  UnsupportedError,
+} from './errors.js'
 import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
 import type { Router } from './routing/router.js'
-import { resolveDependentLocks, survivorsOf } from './txn/dependent-locks.js'
+import type { Deadline } from './txn/calls.js'
+import { endDecidingLocks, resolveDependentLocks, restoreRollback, survivorsOf } from './txn/dependent-locks.js'
 import { toTxnRange } from './txn/keys.js'
 import type { TxnClient } from './txn-client.js'
 
@@ -33,11 +45,15 @@ export interface Destroyer {
 interface Progress {
   readonly timeoutMs: number
   readonly deadlineMs: number
-  /** The number of regions emptied so far. */
+  /** The number of regions that have served the request so far. */
   regions: number
-  /** Set for TiKV's UnsafeDestroyRange. */
-  readonly flags?: { readonly isUnsafe: true }
 }
+
+type RangeRpc = 'KvDeleteRange' | 'KvSealRange'
+type Fields<N extends RangeRpc> = Omit<Requests[N], 'context' | 'start' | 'end'>
+
+/** The part of the time limit, up to a tenth of it, that is kept for lifting the seals. */
+const liftMsMax = 1_000
 
 /** Concurrent requests. Each is cheap for its store, because the writes of one turn share a sync. */
 const regionsAtOnceMax = 32
@@ -57,18 +73,20 @@ function toRange(given: KeyRange): KeyRange {
 }
 
 /**
- * Takes any bounds, and resolves no locks, so it is for karst's own code. Rejects with PartialWriteError if only some regions were emptied.
- * Nothing is sent after it has rejected.
+ * Takes any bounds, and neither seals them nor resolves locks, so it is for karst's own code.
+ * Rejects with PartialWriteError if only some regions were emptied. Nothing is sent after it has rejected.
  * @param timeoutMs  for the whole call
  */
 export async function destroyRange(router: Router, pd: PdClient, given: KeyRange, timeoutMs: number): Promise<void> {
-  await destroy(router, pd, [toRange(given)], { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
+  const progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 }
+  await destroy(router, await partsOf(router, pd, [toRange(given)], progress.deadlineMs), progress)
 }
 
 /** Like `destroyRange`, for UnsafeDestroyRange: watches and transactions do not notice it, and equal requests share one Raft entry. */
 export async function destroyUnsafely(router: Router, pd: PdClient, given: KeyRange, timeoutMs: number): Promise<void> {
-  const progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0, flags: { isUnsafe: true } } as const
-  await destroy(router, pd, [toRange(given)], progress)
+  const progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 }
+  const parts = await partsOf(router, pd, [toRange(given)], progress.deadlineMs)
+  await destroy(router, parts, progress, () => ({ isUnsafe: true }))
 }
 
 /** Like `destroyRange`, for a program's bounds. Rejects with InvalidArgumentError unless they are engine keys. */
@@ -98,37 +116,83 @@ export async function destroyKeys(
   await resolveAndDestroy(client, ranges, timeoutMs)
 }
 
-/** Deletes nothing unless all locks that depend on the ranges could be resolved. */
-async function resolveAndDestroy(
+/**
+ *   seal ─► end the transactions that the ranges could decide ─► resolve their locks outside ─► delete ─► lift the seals
+ *
+ * It deletes nothing unless the first three steps have succeeded in all regions.
+ */
+async function resolveAndDestroy(client: Destroyer, ranges: readonly KeyRange[], timeoutMs: number): Promise<void> {
+  const { router, pd, txn } = client
+  const whole = txn.calls.deadline(timeoutMs)
+  const parts = await partsOf(router, pd, ranges, whole.atMs)
+  const sealed = parts.filter(hasTxnKeys)
+  if (sealed.length === 0) return await destroy(router, parts, { timeoutMs, deadlineMs: whole.atMs, regions: 0 })
+  if (txn.isClosed()) throw new ClosedError()
+  const sealTs = await txn.calls.timestamp(whole)
+  const deadline = { ...whole, atMs: whole.atMs - Math.min(liftMsMax, timeoutMs / 10) }
+  const seal = (part: KeyRange, holdMs: number, { atMs }: Deadline): Promise<KarstError | undefined> =>
+    sendToRegions(router, 'KvSealRange', part, { sealTs, holdMs }, { timeoutMs, deadlineMs: atMs, regions: 0 })
+  const tried: KeyRange[] = []
+  try {
+    let isSealed = true as boolean
+    await untilFailure(sealed, async part => {
+      tried.push(part)
+      const failure = await seal(part, Math.min(Math.ceil(timeoutMs), sealHoldMsMax), deadline)
+      // During an upgrade from a release without seals, the other steps protect what they can.
+      if (failure instanceof UnsupportedError) isSealed = false
+      else if (failure?.isUndetermined === true) throw new TimeoutError(timeoutMs, failure.message)
+      else if (failure !== undefined) throw failure
+    })
+    const rolledBack = await resolveLocks(client, ranges, isSealed ? sealed : [], deadline)
+    try {
+      const progress = { timeoutMs, deadlineMs: deadline.atMs, regions: 0 }
+      await destroy(router, parts, progress, part => (isSealed && hasTxnKeys(part) ? { sealTs } : {}))
+    } finally {
+      await untilFailure(rolledBack, lock => restoreRollback(txn, lock, whole)).catch((error: unknown) => {
+        ignore(error, 'the outcome of the deletion is what the caller needs')
+      })
+    }
+  } finally {
+    // The leader lifts a seal that this misses.
+    await inLanes(tried, part => seal(part, 0, whole))
+  }
+}
+
+const hasTxnKeys = (part: KeyRange): boolean => txnRanges.some(keys => intersection(keys, part) !== undefined)
+
+/** Leaves no lock outside the ranges that depends on a record inside them. @returns the primary locks that it has rolled back */
+async function resolveLocks(
   { router, pd, txn }: Destroyer,
   ranges: readonly KeyRange[],
-  timeoutMs: number,
-): Promise<void> {
-  const deadline = txn.calls.deadline(timeoutMs)
+  sealed: readonly KeyRange[],
+  deadline: Deadline,
+): Promise<LockInfo[]> {
+  const rolledBack: LockInfo[] = []
   for (const range of ranges) {
     const survivors = survivorsOf(range)
     if (survivors.length === 0) continue
-    if (txn.isClosed()) throw new ClosedError()
     const maxTs = await txn.calls.timestamp(deadline)
-    const failures: unknown[] = []
-    await inRegions(router, pd, survivors, deadline.atMs, async part => {
-      if (failures.length > 0) return
-      await resolveDependentLocks(txn, range, part, maxTs, deadline).catch((error: unknown) => failures.push(error))
-    })
-    if (failures.length > 0) throw failures[0]
+    await untilFailure(
+      sealed.filter(part => overlaps(part, range)),
+      async part => {
+        for (const lock of await endDecidingLocks(txn, part, maxTs, deadline)) rolledBack.push(lock)
+      },
+    )
+    await untilFailure(await partsOf(router, pd, survivors, deadline.atMs), part =>
+      resolveDependentLocks(txn, range, part, maxTs, deadline),
+    )
   }
-  await destroy(router, pd, ranges, { timeoutMs, deadlineMs: deadline.atMs, regions: 0 })
+  return rolledBack
 }
 
-/** Runs a task for each region's part of the ranges, several at once. */
-async function inRegions(
+/** Each region's part of the ranges. */
+async function partsOf(
   router: Router,
   pd: PdClient,
   ranges: readonly KeyRange[],
   deadlineMs: number,
-  task: (part: KeyRange) => Promise<void>,
-): Promise<void> {
-  const partsOf = async (range: KeyRange): Promise<KeyRange[]> => {
+): Promise<KeyRange[]> {
+  const cut = async (range: KeyRange): Promise<KeyRange[]> => {
     const cuts =
       (await router
         .orTimeout(boundariesIn(pd, range), Math.max(0, deadlineMs - router.nowMs) / 2)
@@ -137,18 +201,36 @@ async function inRegions(
         })) ?? []
     return [range.start, ...cuts].map((start, at) => ({ start, end: cuts[at] ?? range.end }))
   }
-  const all = (await Promise.all(ranges.map(partsOf))).flat()
-  const parts = all.values()
+  return (await Promise.all(ranges.map(cut))).flat()
+}
+
+/** Runs a task for each item, several at once. */
+async function inLanes<T>(all: readonly T[], task: (item: T) => Promise<unknown>): Promise<void> {
+  const items = all.values()
   const next = async (): Promise<void> => {
-    for (const part of parts) await task(part)
+    for (const item of items) await task(item)
   }
   await Promise.all(Array.from({ length: Math.min(regionsAtOnceMax, all.length) }, next))
 }
 
-async function destroy(router: Router, pd: PdClient, ranges: readonly KeyRange[], progress: Progress): Promise<void> {
+/** Like `inLanes`, but starts no task after a failure, and rejects with it once the others have ended. */
+async function untilFailure<T>(all: readonly T[], task: (item: T) => Promise<void>): Promise<void> {
+  const failures: unknown[] = []
+  await inLanes(all, async item => {
+    if (failures.length === 0) await task(item).catch((error: unknown) => failures.push(error))
+  })
+  if (failures.length > 0) throw failures[0]
+}
+
+async function destroy(
+  router: Router,
+  parts: readonly KeyRange[],
+  progress: Progress,
+  fieldsOf: (part: KeyRange) => Fields<'KvDeleteRange'> = () => ({}),
+): Promise<void> {
   const failures: KarstError[] = []
-  await inRegions(router, pd, ranges, progress.deadlineMs, async part => {
-    const failure = await destroyPart(router, part, progress)
+  await inLanes(parts, async part => {
+    const failure = await sendToRegions(router, 'KvDeleteRange', part, fieldsOf(part), progress)
     if (failure !== undefined) failures.push(failure)
   })
   const failure = failures.find(error => error.isUndetermined) ?? failures[0]
@@ -169,10 +251,12 @@ async function boundariesIn(pd: PdClient, { start, end }: KeyRange): Promise<rea
   }
 }
 
-/** Deletes one part of the range: a single region, unless that has split in the meantime. @returns the failure, if any */
-async function destroyPart(
+/** Sends a request for one part of the range: a single region, unless that has split in the meantime. @returns the failure, if any */
+async function sendToRegions<N extends RangeRpc>(
   router: Router,
+  name: N,
   { start, end }: KeyRange,
+  fields: Fields<N>,
   progress: Progress,
 ): Promise<KarstError | undefined> {
   for (let from = start; isBeforeEnd(from, end);) {
@@ -180,9 +264,9 @@ async function destroyPart(
     if (leftMs <= 0) return new TimeoutError(progress.timeoutMs, 'regions remain to be deleted')
     const at = from
     const outcome = await router.call(
-      'KvDeleteRange',
+      name,
       { key: at, isBefore: false },
-      context => ({ context, start: at, end, ...progress.flags }),
+      context => ({ context, start: at, end, ...fields }) as Requests[N],
       { kind: 'idempotentWrite', timeoutMs: leftMs, givenMs: progress.timeoutMs, signal: undefined },
     )
     if (outcome.kind !== 'done') return outcomeError(outcome)

@@ -32,6 +32,8 @@ export interface ReadAt {
   readonly isEstimated?: boolean | undefined
   /** The client says that PD has issued `ts`, or a later timestamp. */
   readonly isIssued?: boolean | undefined
+  /** The read fails where a range was destroyed after `ts`, or is sealed. Only karst's client sets it. */
+  readonly checksDestructions?: boolean | undefined
   /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
   readonly isOnce?: boolean | undefined
 }

@@ -25,7 +25,7 @@ export interface RangeReadOutcomes {
 export interface RangeReads {
   /**
    * Does what must precede any transactional read: validates the timestamp, checks the epoch, confirms the lease or obtains a read index,
-   * checks the GC safe point, raises `max_ts`, and checks the in-memory locks.
+   * checks the GC safe point, raises `max_ts`, and checks the in-memory locks and the region's destructions.
    */
   openRanges(read: RangeRead, outcomes: RangeReadOutcomes): void
 }

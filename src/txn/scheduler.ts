@@ -22,6 +22,8 @@ import type { Result } from '../common/result.js'
 import { isInSharedSpace } from '../common/keys/row-kinds.js'
 import { Cf } from '../engine/api.js'
 import { BatchWriter } from '../engine/batch-writer.js'
+import { isSealed } from '../meta/files/range-seals.js'
+import type { Seal } from '../meta/files/range-seals.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../mvcc/packed-read.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
@@ -37,13 +39,14 @@ import { pessimisticRollback } from './actions/pessimistic-rollback.js'
 import { Latches } from './latches.js'
 import type { Latch } from './latches.js'
 import type { LeaderLocks, Unsaved } from './leader-locks.js'
-import { RangeDeletes } from './range-deletes.js'
+import { notSealed, RangeDeletes } from './range-deletes.js'
 import type { RegionBar } from './range-deletes.js'
-import { withBulkWriteConflicts } from './read/bulk-writes.js'
+import { sealOver, withBulkWriteConflicts } from './read/bulk-writes.js'
 import { readPacked } from './records.js'
 import { RepeatedDeletes } from './repeated-deletes.js'
 import { TermWrite } from './term-write.js'
 import type { Decided, WriteEnds, WriteTools } from './term-write.js'
+import type { Timestamps } from './timestamps.js'
 
 /** A command's place among those that need the same latches (latches.ts). */
 export interface LatchOrder {
@@ -78,6 +81,7 @@ export interface SchedulerPorts {
   readonly env: Env
   readonly store: RegionStore
   readonly concurrency: ConcurrencyManager
+  readonly timestamps: Pick<Timestamps, 'ageMs'>
   readonly locks: LeaderLocks
   /** Absent: keyspaces are equal, and there are no resource groups or priorities. */
   readonly claimOf?: ((context: RequestContext, key: Uint8Array, rpc: RpcHandlerContext) => Claim) | undefined
@@ -109,6 +113,8 @@ const late: ServerError = { kind: 'DeadlineExceeded' }
 const commandsMax = 65_536
 /** How long a command waits for capacity before it fails. Failing at once would make TiKV's clients back off for seconds. */
 const waitMsMax = 1_000
+/** A prewrite waits for a seal up to this age, and then conflicts, because the destruction may be waiting for its transaction. */
+const sealWaitMsMax = 250
 
 const timesOf = <Request, Value>({ action, request }: Command<Request, Value>): ReadTimes =>
   action.readsLatest?.(request) === true ? {} : { ts: latestTsOf(action, request) }
@@ -263,6 +269,8 @@ export class Scheduler {
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
         const history = store.ingestHistory(viewed.value.region.regionId)
+        if (history.seals !== undefined && this.#waitsForSeal(command.action, reads, history.seals))
+          return this.#end(command, held, emptied)
         const action = withBulkWriteConflicts(command.action, history)
         let decision: ReturnType<typeof decide<Request, Value>>
         try {
@@ -302,6 +310,17 @@ export class Scheduler {
           })
       })
     })
+  }
+
+  /** Commits and rollbacks pass a seal. A lock request waits for as long as it holds. */
+  #waitsForSeal<Request, Value>(
+    { beganAt, mutations }: Action<Request, Value>,
+    reads: readonly KeyRead[],
+    seals: readonly Seal[],
+  ): boolean {
+    const met = beganAt === undefined ? [] : reads.flatMap(({ engineKey }) => sealOver(seals, engineKey) ?? [])
+    const isYoung = ({ sealTs }: Seal): boolean => this.#ports.timestamps.ageMs(sealTs) < sealWaitMsMax
+    return met.length > 0 && (mutations === undefined || met.every(isYoung))
   }
 
   /** Waits until PD has passed the leases of earlier leaders. Meanwhile the latches are free for commits and rollbacks. */
@@ -416,6 +435,11 @@ export class Scheduler {
     return bar
   }
 
+  /** Rejects the region's commands, and voids those under way. @returns a function that ends that, to be called once */
+  pause(regionId: RegionId): () => void {
+    return this.#deletes.begin(regionId)
+  }
+
   /** See `RangeDeletes.fence`. */
   fence(span: KeyRange, ts: Ts): () => void {
     return this.#deletes.fence(span, ts)
@@ -426,7 +450,11 @@ export class Scheduler {
    * Under API V1 raw keys lie between transactional ones and must stay: locks and commit records are deleted first, atomically, and then
    * their long values, while the region accepts no other command.
    */
-  deleteRange({ context, start, end }: Requests['KvDeleteRange'], done: WriteEnds['done'], inTerm?: Term): void {
+  deleteRange(
+    { context, start, end, sealTs }: Requests['KvDeleteRange'],
+    done: WriteEnds['done'],
+    inTerm?: Term,
+  ): void {
     const { store, locks } = this.#ports
     store.readAt(context, singleKey(start), beforeBulkWrite, viewed => {
       if (!viewed.ok) return done(viewed)
@@ -434,6 +462,9 @@ export class Scheduler {
       if (inTerm !== undefined && term !== inTerm) return done(err({ kind: 'StaleCommand' }))
       const range = { start, end: endWithin(end, region), single: false }
       if (!isBeforeEnd(start, range.end)) return done(ok({}))
+      // From here on the region takes no command, so an entry that lifts the seal may precede the delete in the log.
+      if (sealTs !== undefined && !isSealed(store.ingestHistory(region.regionId).seals, sealTs, range))
+        return done(err(notSealed))
       const isShared = isInSharedSpace(start)
       const free = this.#deletes.begin(region.regionId)
       locks.forgetWithin(region.regionId, range)

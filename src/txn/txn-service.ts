@@ -11,6 +11,7 @@ import { Commits } from './commit/commits.js'
 import type { IngestGuards } from './ingest/ingest-files.js'
 import { IngestRecorder } from './ingest/ingest-recorder.js'
 import { LoggedDestructions } from './ingest/logged-destructions.js'
+import { SealedRanges } from './ingest/sealed-ranges.js'
 import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
@@ -62,6 +63,8 @@ export interface TxnPorts extends Pick<SchedulerPorts, 'claimOf'> {
   readonly isSaturated?: () => boolean
   /** PD's time before which ingests may be unrecorded; undefined until PD has responded since the store started. Absent: 0. */
   readonly historySinceMs?: () => number | undefined
+  /** Whether PD has enabled the feature `rangeSeals`. Absent: it has. */
+  readonly hasSeals?: () => boolean
   /** Absent: there are none. */
   readonly rewinds?: KnownRewinds
   /** Whether the keyspace of an engine key has a grant. Absent: none has. */
@@ -112,7 +115,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const fresh = new FreshReads(reads, obtained)
   const resolved = new ResolvedTs(env, store, concurrency)
   const safe = new SafeTs(store)
-  const { rewinds = () => ({ tsoGaps: [], rewoundMs: 0 }), guards = noGuards } = ports
+  const { rewinds = () => ({ tsoGaps: [], rewoundMs: 0 }), guards = noGuards, claimOf } = ports
   const leaders = { env, store, timestamps, resolved, rewinds }
   const followed = new FollowedRegions(leaders, (led, late) => {
     subscriptions.onLateCommits(led, late)
@@ -138,7 +141,8 @@ export function openTxns(ports: TxnPorts): Txns {
       readWaits.onReleased(key)
     }
   }
-  const scheduler = new Scheduler({ env, store, concurrency, locks: memoryLocks, onReleased, claimOf: ports.claimOf })
+  const scheduler = new Scheduler({ env, store, concurrency, timestamps, locks: memoryLocks, onReleased, claimOf })
+  const seals = new SealedRanges({ ...leaders, scheduler, hasSeals: ports.hasSeals ?? (() => true) })
   const commits = new Commits({ env, store, scheduler, isAwaited: key => waits.has(key) || readWaits.has(key) })
   const { delayed } = commits
   // Start the lock's delayed commit, which may have arrived while the waiter's command was running.
@@ -149,7 +153,7 @@ export function openTxns(ports: TxnPorts): Txns {
 
   for (const observer of [memoryLocks, delayed, lockSaver(scheduler)]) store.observe(observer)
   // The order matters: the observers that publish resolved timestamps must see an event after the one that computes them.
-  for (const observer of [timestamps, detector, resolved, rounds, safe, followed, hub, subscriptions, recorder])
+  for (const observer of [timestamps, detector, resolved, rounds, safe, followed, hub, subscriptions, recorder, seals])
     store.observe(observer)
   store.observe(waiterWaker(env, waits))
 
@@ -161,6 +165,7 @@ export function openTxns(ports: TxnPorts): Txns {
     write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits, checked, guards }),
     resolve: new ResolveRequests({ env, commands, reads, locks, retries: commits.retries, timestamps, checks }),
     ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, subscriptions, recorder }),
+    seals,
   }
   const destroy = requests.ingest.deleteRange.bind(requests.ingest)
   const handlers: TxnHandlers = {
@@ -185,9 +190,7 @@ export function openTxns(ports: TxnPorts): Txns {
       if (safeTs >= maxTs) resolved.isFree({ region, index }, maxTs, done)
       else done(false)
     },
-    openRanges: (read, outcomes) => {
-      requests.read.openRanges(read, outcomes)
-    },
+    openRanges: (read, outcomes) => requests.read.openRanges(read, outcomes),
     metrics: () => ({
       ...rounds.metrics(),
       ...hub.metrics(),

@@ -14,7 +14,7 @@ export const hasFloor = (bits = 0n): boolean => (bits & floor) === floor
  * written only once the feature is *enabled*. PD enables it, permanently, when every store and PD member has reported support
  * (pd/feature-survey.ts). In the next release the bit joins the floor, and its name and its checks are deleted.
  *
- * These four are part of the floor. PD's old log entries depend on the last three.
+ * The first four are part of the floor. PD's old log entries depend on all of those but `incarnations`.
  */
 export const features = {
   /** A node's Hello carries its incarnation number, and its proof covers that number. The Hello of a probe lacks it. */
@@ -25,6 +25,8 @@ export const features = {
   ingestHistory: 1n << 29n,
   /** PD stores the labels above `host`, which stores showed that it had three nodes, and nodes in maintenance or removal. */
   nodeState: 1n << 30n,
+  /** A region's ingest history has the seals of the ranges that are being destroyed. */
+  rangeSeals: 1n << 51n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

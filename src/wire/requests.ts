@@ -88,6 +88,8 @@ const table = {
     writes: false, response: page, keys: { key: 'data' }, api: 'txn' },
   KvDeleteRange: { kind: 118, server: ['store'], role: 'admin', from: 'anybody', work: 'data', priority: 'exempt',
     writes: true, response: small, keys: { start: 'engineStart', end: 'engineEnd' }, api: 'txn' },
+  KvSealRange: { kind: 310, server: ['store'], role: 'admin', from: 'anybody', work: 'data', priority: 'exempt',
+    writes: true, response: small, keys: { start: 'engineStart', end: 'engineEnd' }, api: 'txn' },
   KvWatch: { kind: 122, server: ['store'], role: 'read-only', from: 'anybody', work: 'watch', priority: 'exempt',
     writes: false, response: unreserved, keys: { start: 'engineStart', end: 'engineEnd', afterKey: 'engineKey', bounds: 'noKey' },
     api: 'txn' },

@@ -161,6 +161,14 @@ export interface TxnRequests {
     readonly start: Uint8Array
     readonly end: Uint8Array
     readonly isUnsafe?: boolean | undefined
+    readonly sealTs?: Ts | undefined
+  }
+  /** Keeps transactions out of [start, end) of engine keys until `holdMs` after `sealTs`. A `holdMs` of 0 lifts the seal. */
+  KvSealRange: InRegion & {
+    readonly start: Uint8Array
+    readonly end: Uint8Array
+    readonly sealTs: Ts
+    readonly holdMs: number
   }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
   /**
@@ -253,6 +261,7 @@ export interface TxnResponses {
   KvResolveLock: WithKeyErrors
   KvFlush: WithKeyErrors
   KvDeleteRange: { readonly kind?: undefined }
+  KvSealRange: { readonly kind?: undefined }
   /** The transaction's flushed writes. A deleted key has an empty value. */
   KvBufferGet: { readonly rows: PackedRows /** Keys examined. */; readonly keysRead: number }
   /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */

@@ -63,14 +63,14 @@ test('it also survives if another of its locks is destroyed during the resolutio
   t.same(await stored(keys), [undefined, undefined, 'new'])
 })
 
-test('undecided transactions are neither rolled back nor awaited', async t => {
+test('undecided transactions with a primary outside the range are neither rolled back nor awaited', async t => {
   const [a, b, c] = await spread()
   const unrelated = other.beginLarge({ flushBytes: 1 })
   for (const key of [`${a}/large`, `${c}/large`]) await unrelated.put(key, 'new')
   const related = other.begin()
   await related.get(a, { snapshot: true })
   const blocker = other.beginLarge({ flushBytes: 1 })
-  for (const key of [c, `${c}/next`]) await blocker.put(key, 'blocked')
+  for (const key of [`${a}/blocker`, c, `${c}/next`]) await blocker.put(key, 'blocked')
   await pause(100)
   for (const key of [a, b, c]) related.put(key, 'new')
   const committed = related.commit()

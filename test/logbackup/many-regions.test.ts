@@ -1,8 +1,11 @@
 /** A destruction of many regions waits for a continuous backup once, and restores stay exact around it. */
+import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { RegionFeeds } from '../../src/logbackup/store/region-feeds.js'
 import { destructionsAfter } from '../../src/meta/files/ingest-history.js'
+import { keyspaceRanges } from '../../src/meta/keyspaces.js'
+import { wirePrefixBytes } from '../../src/rawkv/codec.js'
 import { Scheduler } from '../../src/txn/scheduler.js'
 import { Timestamps } from '../../src/txn/timestamps.js'
 import { longOnly, rounds } from '../long.js'
@@ -181,10 +184,12 @@ const faults: Record<string, (one: Importer) => Promise<unknown>> = {
   },
 }
 
-/** The keys that the cluster has now, of those that were committed up to the timestamp. */
-async function keysAt({ client }: Importer, ts: Ts): Promise<string[]> {
+/** The keys that the cluster has now, of those that were committed up to the timestamp. A snapshot would fail during a destruction. */
+async function keysAt({ c }: Importer, ts: Ts): Promise<string[]> {
+  const link = new ClusterLink({ env: c.env, pd: c.pd, timeoutMs: 60_000, openChannel: c.channel })
   const keys: string[] = []
-  for await (const { key } of client.snapshot(ts).scan({ prefix: '' })) keys.push(fromUtf8(key))
+  for await (const { rows } of link.txnPages(keyspaceRanges(0)[1], ts))
+    keys.push(...rows.map(({ key }) => fromUtf8(key.subarray(wirePrefixBytes))))
   return keys
 }
 

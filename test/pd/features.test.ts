@@ -105,6 +105,7 @@ t.test('a silent store blocks a new feature until it is a tombstone', async t =>
   const { group, stores } = begin(2, 1, () => next)
   const first = stores.bootstrap(ownFeatures)
   const second = stores.joins(ownFeatures)
+  stores.on({ [first]: ownFeatures, [second]: ownFeatures })
   group.kill(group.members[0]!)
   group.start(group.members[0]!)
   t.equal(stores.on({ [first]: next }), ownFeatures, 'nobody knows what the second store is now')

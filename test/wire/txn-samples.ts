@@ -40,6 +40,7 @@ const at: ReadAt = {
   needCommitTs: false,
   isEstimated: false,
   isIssued: true,
+  checksDestructions: true,
 }
 const bareAt: ReadAt = {
   ts: startTs,
@@ -50,6 +51,7 @@ const bareAt: ReadAt = {
   needCommitTs: true,
   isEstimated: true,
   isIssued: false,
+  checksDestructions: false,
 }
 const mutations: readonly Mutation[] = [
   {
@@ -242,8 +244,9 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
   KvInspect: [{ context, key, versionsMax: 10 }],
   KvDeleteRange: [
     { context, start: emptyBytes, end: key, isUnsafe: false },
-    { context, start: key, end: emptyBytes, isUnsafe: true },
+    { context, start: key, end: emptyBytes, isUnsafe: true, sealTs: startTs },
   ],
+  KvSealRange: [{ context, start: key, end: emptyBytes, sealTs: startTs, holdMs: 10_000 }],
   SurveyLocks: [
     { maxTs: ts(2n ** 60n), wantsDigests: false },
     { maxTs: ts(1n), spans: [utf8('a'), emptyBytes], wantsDigests: true },
@@ -341,6 +344,7 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
   KvCheckCarriedReads: [{ ...noErrors, resume: undefined }],
   KvBufferGet: [{ rows, keysRead: 3 }],
   KvDeleteRange: [{}],
+  KvSealRange: [{}],
   SurveyLocks: [
     { clean: [utf8('a'), utf8('m'), utf8('x'), emptyBytes] },
     { clean: [], digests: utf8('0123456789abcdef') },

@@ -2,7 +2,7 @@
  * Resolves the locks outside a range whose outcome is stored inside it, before the range is destroyed. Afterwards a resolver would find
  * no trace of their commit, and roll them back (docs/design/ingest.md, "Range destructions").
  */
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { containsKey, intersection, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
@@ -68,6 +68,54 @@ export async function resolveDependentLocks(
       for (const one of locks) await parts.resolver.clearAll([one], deadline)
     }
   }
+}
+
+/**
+ * Ends the transactions whose outcome could still be decided in `part` of a sealed range. One with two phases would lose its primary lock
+ * anyway, so it is rolled back. An async commit is awaited: its rollback record could be destroyed while its client repeats a prewrite.
+ * @param maxTs  a timestamp from after the range was sealed
+ * @returns the primary locks that it has rolled back
+ */
+export async function endDecidingLocks(
+  parts: Parts,
+  part: KeyRange,
+  maxTs: Ts,
+  deadline: Deadline,
+): Promise<LockInfo[]> {
+  const { calls, resolver } = parts
+  const isDeciding = ({ lockType, key, primaryLock, useAsyncCommit }: LockInfo): boolean =>
+    lockType !== 'PessimisticLock' && (useAsyncCommit || equalBytes(key, primaryLock))
+  const rolledBack: LockInfo[] = []
+  for await (const page of lockPages(calls, { ...part }, maxTs, deadline)) {
+    for (const locks of groupsOf(page.filter(isDeciding))) {
+      const [lock] = locks as [LockInfo]
+      if (lock.useAsyncCommit) await awaitAsyncCommit(parts, lock, deadline)
+      else if ((await resolver.end(lock.lockVersion, lock.primaryLock, deadline)) === tsZero) rolledBack.push(lock)
+    }
+  }
+  return rolledBack
+}
+
+async function awaitAsyncCommit(parts: Parts, lock: LockInfo, deadline: Deadline): Promise<void> {
+  const { calls, resolver } = parts
+  const obstacle = `transaction ${lock.lockVersion} is still committing to the range`
+  // A client that gives up rolls back only the keys that it has locked, so the primary may never show an outcome.
+  const isLocked = async (): Promise<boolean> =>
+    (await statusAt(calls, lock.lockVersion, lock.key, deadline)).lock !== undefined
+  for (const backoff = calls.backoff(); await isLocked();) {
+    if (await isDecidedByLocks(parts, lock, deadline)) await resolver.end(lock.lockVersion, lock.primaryLock, deadline)
+    if ('commitTs' in (await resolver.status(lock, tsZero, deadline))) return
+    await calls.pause(backoff.nextMs('lock'), deadline, obstacle)
+  }
+}
+
+/** Writes the rollback record of a primary again after its destruction, or a repeated prewrite could revive the transaction. */
+export async function restoreRollback(
+  { calls }: Parts,
+  { key, lockVersion: startTs }: LockInfo,
+  deadline: Deadline,
+): Promise<void> {
+  await calls.ask('KvCleanup', key, context => ({ context, key, startTs, currentTs: tsZero }), deadline)
 }
 
 /** Whether an async commit has prewritten all keys, and its primary is still locked. Resolvers would wait for its TTL. */

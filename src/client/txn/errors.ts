@@ -61,14 +61,30 @@ export class StaleReadError extends WriteConflictError {
   }
 }
 
+/** A read has met a range that was destroyed after its timestamp. It is no public class: programs see a WriteConflictError. */
+export class DestroyedReadError extends WriteConflictError {
+  constructor(key: Uint8Array, readTs: bigint, destroyedTs: bigint) {
+    super(key, readTs, destroyedTs, true)
+    const when = destroyedTs === 0n ? 'is being destroyed' : `may have been destroyed at ${destroyedTs}`
+    setMessage(
+      this,
+      `a range with ${keyText(key)} ${when}, so it has no snapshot at ${readTs}: read at a later timestamp`,
+    )
+  }
+}
+
 /** A conflict with a destruction or an ingest names no other transaction. */
 export const isBulkWriteConflict = (error: KeyError): boolean =>
   error.kind === 'WriteConflict' && error.conflictTs === 0n
 
-/** Appends to an error's message, and to the copy in its stack, which is what Node prints. */
 export function extendMessage(error: Error, text: string): void {
+  setMessage(error, error.message + text)
+}
+
+/** Replaces an error's message, and the copy in its stack, which is what Node prints. */
+function setMessage(error: Error, text: string): void {
   const { message, stack } = error
-  error.message += text
+  error.message = text
   if (typeof stack === 'string')
     Reflect.set(
       error,

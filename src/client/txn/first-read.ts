@@ -34,6 +34,7 @@ const at: Requests['KvGet']['at'] = {
   committedLocks: [],
   isReplicaRead: false,
   needCommitTs: false,
+  checksDestructions: true,
 }
 
 /** The outcome of the first read. `done` is its response, if that is complete and was read at the timestamp of `reads`. */

@@ -7,7 +7,7 @@ import type { Backoff } from '../flow/backoff.js'
 import { KarstError, keyText } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
-import { lockOf, txnErrorOf, userKey } from './errors.js'
+import { DestroyedReadError, isBulkWriteConflict, lockOf, txnErrorOf, userKey } from './errors.js'
 
 /** The status of the transaction that a lock belongs to. */
 type Verdict =
@@ -328,6 +328,8 @@ export class LockResolver {
 function locksOf(errors: readonly KeyError[], startTs: Ts): LockInfo[] {
   return errors.map(error => {
     const lock = lockOf(error)
+    if (error.kind === 'WriteConflict' && isBulkWriteConflict(error))
+      throw new DestroyedReadError(userKey(error.key), startTs, error.conflictCommitTs)
     if (lock === undefined) throw txnErrorOf(error, startTs)
     return lock
   })

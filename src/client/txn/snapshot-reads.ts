@@ -220,6 +220,7 @@ export class SnapshotReads implements Passes {
       needCommitTs,
       isEstimated: this.#isEstimated,
       isIssued: this.calls.hasReceived(this.ts),
+      checksDestructions: true,
     }
   }
 }

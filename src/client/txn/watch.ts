@@ -7,7 +7,7 @@ import { engineKeyOf } from '../../rawkv/codec.js'
 import { checkOptions, checkSignal, timeoutMsMax } from '../arguments.js'
 import type { TxnKey, TxnKeyInput } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
-import { AbortedError, ClosedError, InvalidArgumentError } from '../errors.js'
+import { AbortedError, ClosedError, InvalidArgumentError, MissedIngestError } from '../errors.js'
 import { isPromise } from '../values/value-codecs.js'
 import { familyOfRange } from '../values/value-keys.js'
 import type { ValueKey, ValueRange } from '../values/value-keys.js'
@@ -16,6 +16,7 @@ import type { FieldsOf } from '../warnings.js'
 import type { Background } from './background.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { pageRowsDefault } from './scan.js'
+import { DestroyedReadError } from './errors.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { WatchBarrier } from './watch-barrier.js'
@@ -421,6 +422,10 @@ export class Watch<C = Change> implements AsyncIterable<C> {
       }
       for (;;) yield await feed.next()
     } catch (error) {
+      if (this.#reason === undefined && error instanceof DestroyedReadError)
+        throw new MissedIngestError(
+          `the watch's keys may have been destroyed since its position: start again with withState`,
+        )
       throw this.#reason ?? error
     }
   }

@@ -12,6 +12,8 @@ import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
 import { changedFloors, readFloors, writeFloors } from './raised-floors.js'
 import type { RaisedFloors } from './raised-floors.js'
+import { changedSeals, readSeal, sealsWithin, writeSeal } from './range-seals.js'
+import type { Seal } from './range-seals.js'
 import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
 import type { ReplayedDeletes } from './replayed-deletes.js'
 
@@ -40,6 +42,8 @@ export interface IngestHistory {
   readonly deletes?: readonly ReplayedDeletes[]
   /** The raised floors of guarded locks, which must follow splits, merges and snapshots as the ranges do. It is never empty. */
   readonly floors?: RaisedFloors
+  /** The ranges that clients are destroying. It is never empty. */
+  readonly seals?: readonly Seal[]
 }
 
 export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
@@ -56,8 +60,8 @@ export const exactDestructions = { countMax: 192, keyBytesMax: 32 << 10 } as con
 // --- queries ---------------------------------------------------------------------------------------------------------
 
 /** A region with such a history stores no record of it. */
-export const isEmptyHistory = ({ ranges, floorTs, gcPauseTs, deletes, floors }: IngestHistory): boolean =>
-  ranges.length === 0 && floorTs === tsZero && (gcPauseTs ?? deletes ?? floors) === undefined
+export const isEmptyHistory = ({ ranges, floorTs, gcPauseTs, deletes, floors, seals }: IngestHistory): boolean =>
+  ranges.length === 0 && floorTs === tsZero && (gcPauseTs ?? deletes ?? floors ?? seals) === undefined
 
 export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs === tsMax
 
@@ -112,7 +116,7 @@ export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, 
  * A change that a leader proposes. `open` names the ranges of running watches, which coalescing avoids. `close` ends
  * all open ranges, and drops those that were ingested up to `safePoint`. `pause` comes in one entry with replayed
  * versions, of which none is older than `oldestTs`. `resume` ends a pause, unless the region has a later one by then.
- * `floors` is for `changedFloors`.
+ * `floors` is for `changedFloors`, and `seal` for `changedSeals`.
  */
 export type IngestNote =
   | (KeyRange & {
@@ -123,6 +127,7 @@ export type IngestNote =
     })
   | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
   | { readonly kind: 'floors'; readonly floors: RaisedFloors }
+  | { readonly kind: 'seal'; readonly seal: Seal }
   | PauseNote
 
 type PauseNote =
@@ -147,9 +152,15 @@ function withFloors(history: IngestHistory, changes: RaisedFloors | undefined): 
   return floors === undefined ? rest : { ...rest, floors }
 }
 
+function withSeals(history: IngestHistory, seals: readonly Seal[]): IngestHistory {
+  const { seals: before, ...rest } = history
+  return seals.length > 0 ? { ...rest, seals } : before === undefined ? history : rest
+}
+
 export function withNote(history: IngestHistory, note: IngestNote, rangesMax = ingestedRanges.usual): IngestHistory {
   const { gcPauseTs, ...unpaused } = history
   if (note.kind === 'floors') return withFloors(history, note.floors)
+  if (note.kind === 'seal') return withSeals(history, changedSeals(history.seals ?? [], note.seal))
   if (note.kind === 'pause') return withDeletes(withPause(history, note.pauseTs), note.deletes && [note.deletes])
   if (note.kind === 'resume') return gcPauseTs !== undefined && gcPauseTs <= note.pauseTs ? unpaused : history
   return { ...history, ...withRangeNote(history, note, rangesMax) }
@@ -179,7 +190,7 @@ export function historyWithin(
   // The ranges are not clipped: a region's boundary may be longer than their keys, which would break the size limit.
   const [{ deletes, ...rest }, span] = [history, { start: startKey, end: endKey }]
   return withDeletes(
-    { ...rest, ranges: ingestsIn(history, span) },
+    withSeals({ ...rest, ranges: ingestsIn(history, span) }, sealsWithin(history.seals ?? [], span)),
     deletes?.filter(one => overlaps(one, span)),
   )
 }
@@ -211,7 +222,7 @@ export function joinedHistory(
   }
   return [one, other].reduce(
     (all, part) => withFloors(withDeletes(withPause(all, part.gcPauseTs), part.deletes), part.floors),
-    joined,
+    withSeals(joined, [...(one.seals ?? []), ...(other.seals ?? [])]),
   )
 }
 
@@ -310,7 +321,9 @@ const coalesced = ([left, right]: Pair): IngestedRange => ({
 
 /** A record of version 1 has no floors. */
 const recordVersion = 2
-const noteKinds = ['open', 'close', 'pause', 'resume', 'floors'] as const
+/** Only a history with seals has this version, so that a store without the feature `rangeSeals` reads all others. */
+const sealsVersion = 3
+const noteKinds = ['open', 'close', 'pause', 'resume', 'floors', 'seal'] as const
 
 /*
  * A record has no field for `isStamped`, but has the flag in its order: the stamped ranges come last, and the first step back in key order
@@ -345,8 +358,10 @@ const isStampedMark = ({ start, end }: KeyRange): boolean =>
   equalBytes(start, stampedMark.start) && equalBytes(end, stampedMark.end)
 
 export function encodeIngestHistory(history: IngestHistory): Uint8Array {
-  const [{ floorTs, gcPauseTs, deletes, floors }, ranges] = [history, inStoredOrder(history.ranges)]
-  const writer = writeFloors(new ByteWriter('wide').u8(recordVersion), floors ?? new Map())
+  const [{ floorTs, gcPauseTs, deletes, floors, seals }, ranges] = [history, inStoredOrder(history.ranges)]
+  const writer = new ByteWriter('wide').u8(seals === undefined ? recordVersion : sealsVersion)
+  if (seals !== undefined) seals.reduce(writeSeal, writer.uint(seals.length))
+  writeFloors(writer, floors ?? new Map())
   writer.u64(floorTs).uint(ranges.length)
   for (const { start, end, oldestTs, ingestedTs } of ranges)
     writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
@@ -359,7 +374,10 @@ export function encodeIngestHistory(history: IngestHistory): Uint8Array {
 export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistory {
   if (bytes === undefined) return noIngests
   const reader = new ByteReader(bytes, 'ingest history', 'wide')
-  const floors = reader.version(recordVersion) === recordVersion ? readFloors(reader) : undefined
+  const version = reader.version(sealsVersion)
+  const seals: Seal[] = []
+  for (let left = version === sealsVersion ? reader.uint() : 0; left > 0; left--) seals.push(readSeal(reader))
+  const floors = version >= recordVersion ? readFloors(reader) : undefined
   const floorTs = ts(reader.u64())
   const ranges: IngestedRange[] = []
   for (let left = reader.uint(); left > 0; left--)
@@ -372,7 +390,8 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
   const gcPauseTs = reader.isAtEnd ? undefined : ts(reader.u64())
   const deletes: ReplayedDeletes[] = []
   while (!reader.isAtEnd) deletes.push(readDeletes(reader))
-  return withFloors(withDeletes(withPause({ ranges: fromStoredOrder(ranges), floorTs }, gcPauseTs), deletes), floors)
+  const history = withSeals({ ranges: fromStoredOrder(ranges), floorTs }, seals)
+  return withFloors(withDeletes(withPause(history, gcPauseTs), deletes), floors)
 }
 
 export function encodeIngestNote(note: IngestNote): Uint8Array {
@@ -383,6 +402,7 @@ export function encodeIngestNote(note: IngestNote): Uint8Array {
     return writer.finish()
   }
   if (note.kind === 'floors') return writeFloors(writer, note.floors).finish()
+  if (note.kind === 'seal') return writeSeal(writer, note.seal).finish()
   if (note.kind === 'resume') return writer.u64(note.pauseTs).finish()
   if (note.kind === 'close') return writer.u64(note.ingestedTs).u64(note.safePoint).finish()
   writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
@@ -401,6 +421,7 @@ export function decodeIngestNote(bytes: Uint8Array): IngestNote {
     return { kind, pauseTs, oldestTs, deletes: reader.isAtEnd ? undefined : readDeletes(reader) }
   }
   if (kind === 'floors') return { kind, floors: readFloors(reader) }
+  if (kind === 'seal') return { kind, seal: readSeal(reader) }
   if (kind === 'resume') return { kind, pauseTs: ts(reader.u64()) }
   const note: IngestNote =
     kind === 'open'

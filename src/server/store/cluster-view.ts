@@ -7,7 +7,7 @@ import type { Responses, StoreMeta } from '../../wire/messages.js'
 /** What a store knows of its cluster, from PD's responses to its heartbeats. */
 export class ClusterView {
   stores: readonly StoreMeta[] = []
-  /** The features that PD has enabled. The store only reports them, for a rebuild of PD. */
+  /** The features that PD has enabled. The store also reports them, for a rebuild of PD. */
   features = 0n
   /** Undefined until PD has responded since the store started. */
   historySinceMs: number | undefined

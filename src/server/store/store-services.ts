@@ -18,6 +18,7 @@ import { replayHandler } from '../../txn/ingest/replay.js'
 import { openTxns } from '../../txn/txn-service.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
+import { hasFeature } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
 import type { ServedBy } from '../../wire/requests.js'
 import { automaticChecks } from '../../recovery/automatic-checks.js'
@@ -68,6 +69,7 @@ export function openServices(registered: RegisteredStore, replication: Replicati
     KvIngest: afterPd<'KvIngest'>(ingests.KvIngest),
     IngestFiles: afterPd<'IngestFiles'>(ingests.IngestFiles),
     KvDeleteRange: afterPd<'KvDeleteRange'>(KvDeleteRange),
+    KvSealRange: afterPd<'KvSealRange'>(own.KvSealRange),
     ...checks.handlers,
     KvReplay: afterPd<'KvReplay'>(
       replayHandler({ env: serviceEnv, store, ...txns.ingestGuards, ...replayPdOf(env, pd) }),
@@ -123,6 +125,7 @@ function openTransactions(
     },
     isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
     historySinceMs: () => cluster.historySinceMs,
+    hasSeals: () => hasFeature(cluster.features, 'rangeSeals'),
     rewinds: () => cluster.rewinds && { ...cluster.rewinds, restoreOf },
     isGranted: key => grantsOf(registry.registry).accessTo(keyspaceOf(key)) !== undefined,
     guards: {
@@ -206,7 +209,9 @@ function openLogBackup(
  */
 const afterPdResponse =
   ({ cluster }: RegisteredStore, { adapter }: Replication, env: Env) =>
-  <N extends 'IngestFiles' | 'KvDeleteRange' | 'KvIngest' | 'KvReplay'>(handler: RpcHandler<N>): RpcHandler<N> =>
+  <N extends 'IngestFiles' | 'KvDeleteRange' | 'KvIngest' | 'KvReplay' | 'KvSealRange'>(
+    handler: RpcHandler<N>,
+  ): RpcHandler<N> =>
   (request, respond, context) => {
     if (cluster.hasPdResponded) return handler(request, respond, context)
     adapter.refresh(isFresh => {

@@ -3,7 +3,6 @@ import type { ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
-import { endWithin } from '../../common/cluster/region.js'
 import { rangeOfKeys, singleKey, wholeRegion } from '../../common/keys/request-range.js'
 import type { RequestRange } from '../../common/keys/request-range.js'
 import { Stage } from '../../common/metrics/request-trace.js'
@@ -17,9 +16,8 @@ import { noGet, noScan, withReadTs } from './fresh-reads.js'
 import type { FreshReads } from './fresh-reads.js'
 import type { LeaderQueries, ReadEnds, ReplicaRead } from '../leader-queries.js'
 import { checkBounds, checkKeys, checkRows } from '../limits.js'
-import { serveScan } from '../records.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
-import { nothingRead, scanRead } from './txn-reads.js'
+import { nothingRead } from './txn-reads.js'
 import type { TxnReads } from './txn-reads.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
@@ -169,7 +167,7 @@ export class ReplicaReads {
         respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start })))
       },
       serve: (view, seenAt) => {
-        serveScan(view, scanRead(request, seenAt, endWithin(end, view.region), this.#reads.pageLimits), respond)
+        this.#reads.serveScan(view, seenAt, request, respond)
       },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).scan(request, reply)

@@ -3,6 +3,7 @@ import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { KeyError } from '../../common/keys/key-error.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { limits } from '../../common/flow/limits.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { endWithin } from '../../common/cluster/region.js'
@@ -16,6 +17,7 @@ import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { Knobs, KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
+import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import { flushedKeys, readFlushed } from '../../mvcc/flushed.js'
 import { afterVersions, versionKey } from '../../mvcc/keys.js'
@@ -34,6 +36,7 @@ import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import type { ReplicaRead } from '../leader-queries.js'
 import { checkBounds, checkKeys, checkRows, versionsBytesMax, versionsMax } from '../limits.js'
 import { readRecords, serveRows, serveScan } from '../records.js'
+import { destructionConflict } from './bulk-writes.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
@@ -51,6 +54,8 @@ const pageKnobs = {
 type PageLimits = KnobValues<typeof pageKnobs>
 
 const noErrors: readonly KeyError[] = []
+const noKeys: readonly Uint8Array[] = []
+const noRanges: readonly KeyRange[] = []
 const noRows = PackedRows.of([])
 export const nothingRead = {
   rows: noRows,
@@ -120,6 +125,8 @@ export class TxnReads {
 
   /** Reads the keys of an admitted get. It measures the time, which TiDB charges to a resource group, without the wait for a thread. */
   serveGet(view: RegionView, at: ReadAt, keys: readonly Uint8Array[], respond: Respond<'KvGet'>): void {
+    const conflict = destructionConflict(this.historyOf(view), at, keys, noRanges)
+    if (conflict !== undefined) return respond(ok(extend(nothingRead, { errors: [conflict], keysRead: 1 })))
     const read = packedRows(getRead(at, keys, this.pageLimits.getBytesMax))
     const clock = this.#clock
     if (clock === undefined) return serveRows(view, read, respond)
@@ -145,8 +152,26 @@ export class TxnReads {
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
       if (blocked.length > 0)
         return respond(ok(extend(nothingRead, { errors: blocked, resume: isReverse ? end : start })))
-      serveScan(viewed.value, scanRead(request, at, end, this.pageLimits), respond)
+      this.serveScan(viewed.value, at, request, respond)
     })
+  }
+
+  /** Reads one page of an admitted scan. */
+  serveScan(view: RegionView, at: ReadAt, request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
+    const [{ start, isReverse }, end] = [request, endWithin(request.end, view.region)]
+    const history = this.historyOf(view)
+    serveScan(view, scanRead(request, at, end, this.pageLimits), result => {
+      if (!result.ok) return respond(result)
+      const { resume } = result.value
+      const page = isReverse ? { start: resume ?? start, end } : { start, end: resume ?? end }
+      const conflict = destructionConflict(history, at, noKeys, [page])
+      if (conflict === undefined) respond(result)
+      else respond(ok(extend(nothingRead, { errors: [conflict], resume: isReverse ? end : start })))
+    })
+  }
+
+  historyOf({ region }: RegionView): IngestHistory {
+    return this.#store.ingestHistory(region.regionId)
   }
 
   /** Admits a read that the caller carries out itself. */
@@ -351,7 +376,7 @@ function engineRangeOf(keys: readonly Uint8Array[]): RequestRange {
 }
 
 /** @param end  the request's end, clipped to the region */
-export const scanRead = (
+const scanRead = (
   { start, isReverse, rowsMax, keysOnly, sampleStep }: Requests['KvScan'],
   at: ReadAt,
   end: Uint8Array,

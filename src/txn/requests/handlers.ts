@@ -2,6 +2,7 @@ import { storeId } from '../../common/ids.js'
 import { tsPrevious } from '../../common/keys/ts-codec.js'
 import { ok } from '../../common/result.js'
 import { handlersOf } from '../../transport/api.js'
+import type { SealedRanges } from '../ingest/sealed-ranges.js'
 import type { DeadlockDetector } from '../lock-wait/deadlock-detector.js'
 import { queuesPageMax, queueWaitersMax } from '../limits.js'
 import type { LockWaits } from '../lock-wait/lock-waits.js'
@@ -25,9 +26,14 @@ export interface KeyRequests {
   readonly write: WriteRequests
   readonly resolve: ResolveRequests
   readonly ingest: IngestRequests
+  readonly seals: SealedRanges
 }
 
-export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads: TxnReads, timestamps: Timestamps) {
+export function keyHandlers(
+  { read, write, resolve, ingest, seals }: KeyRequests,
+  reads: TxnReads,
+  timestamps: Timestamps,
+) {
   return handlersOf({
     KvReadIndex: (request, respond) => {
       read.readIndex(request, respond)
@@ -84,6 +90,9 @@ export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads
     },
     KvDeleteRange: (request, respond) => {
       ingest.deleteRange(request, respond)
+    },
+    KvSealRange: (request, respond) => {
+      seals.seal(request, respond)
     },
     KvTxnHeartBeat: (request, respond, rpc) => {
       resolve.heartBeat(request, respond, rpc)

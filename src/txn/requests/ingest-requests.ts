@@ -8,6 +8,7 @@ import { txnRanges } from '../../common/keys/row-kinds.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { isSealed } from '../../meta/files/range-seals.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import type { RegionStore } from '../../store/api.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
@@ -18,6 +19,7 @@ import type { IngestRecorder } from '../ingest/ingest-recorder.js'
 import { ingestRows } from '../ingest/ingest-rows.js'
 import type { RowIngestPorts } from '../ingest/ingest-rows.js'
 import { checkBounds } from '../limits.js'
+import { notSealed } from '../range-deletes.js'
 import type { Scheduler } from '../scheduler.js'
 import type { Subscriptions } from '../stream/subscriptions.js'
 import type { Timestamps } from '../timestamps.js'
@@ -100,7 +102,7 @@ export class IngestRequests {
     const refusal = checkBounds(request.start, request.end)
     if (refusal !== undefined) return respond(err(refusal))
     const done = (deleted: Result<unknown, ServerError>): void => respond(deleted.ok ? ok({}) : deleted)
-    const { context, start } = request
+    const { context, start, sealTs } = request
     const remove = (then: typeof done, term?: Term): void =>
       isVoid?.() === true ? then(err({ kind: 'StaleCommand' })) : this.#scheduler.deleteRange(request, then, term)
     // Nothing limits the destructions of raw keys, so their records could push the others out of the history.
@@ -115,13 +117,19 @@ export class IngestRequests {
     // The region may change before the delete, but its epoch then fails the request.
     if (region.regionId !== context.regionId || region.epoch.version !== context.epoch.version)
       return done(err({ kind: 'EpochNotMatch', currentRegions: [region] }))
+    let isUnsealed = false
     this.#recorder.run({
       context,
       range: singleKey(start),
       destroyedEnd: end,
       oldestTs: tsMax,
-      isVoid,
-      refuse: done,
+      // The scheduler checks the seal too, but by then the destruction is recorded, and has ended watches.
+      isVoid: () => {
+        const { seals } = this.#store.ingestHistory(region.regionId)
+        isUnsealed = sealTs !== undefined && !isSealed(seals, sealTs, { start, end: clipped })
+        return isUnsealed || isVoid?.() === true
+      },
+      refuse: refusal => done(isUnsealed ? err(notSealed) : refusal),
       write: (term, ended) =>
         remove(result => ended(isClosed => done(result.ok && !isClosed ? unclosed : result)), term),
     })

@@ -11,6 +11,7 @@ import type { RequestContext, Requests } from '../../wire/messages.js'
 import { isAhead } from '../actions/key-errors.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import type { ReplicaRead } from '../leader-queries.js'
+import { destructionConflict } from '../read/bulk-writes.js'
 import type { FreshReads } from '../read/fresh-reads.js'
 import { readWaitMsMax } from '../read/read-waits.js'
 import type { ReadWaits } from '../read/read-waits.js'
@@ -101,12 +102,17 @@ export class ReadRequests {
   }
 
   openRanges(read: RangeRead, outcomes: RangeReadOutcomes): void {
+    const seen: RangeReadOutcomes['seen'] = (view, at) => {
+      const conflict = destructionConflict(this.#reads.historyOf(view), at, [], read.ranges)
+      if (conflict === undefined) outcomes.seen(view, at)
+      else outcomes.blocked([conflict])
+    }
     this.#delayed.beforeScan(
       read.context.regionId,
       () => read.ranges,
       () => {
         this.#timestamps.whenReadable(latestOf(read.at), read.at, doubt => {
-          if (doubt === undefined) this.#readsOf(read).openRanges(read, outcomes)
+          if (doubt === undefined) this.#readsOf(read).openRanges(read, { ...outcomes, seen })
           else if (doubt === 'unproven') outcomes.refused(notSynced)
           else outcomes.blocked(aheadErrors(read))
         })

@@ -4786,6 +4786,8 @@ export function writeReadAt(w: FrameWriter, v: ReadAt): number {
   else w.setU8(t + 23, v.isEstimated ? 1 : 0)
   if (v.isIssued === undefined) w.absent(t, 18)
   else w.setU8(t + 24, v.isIssued ? 1 : 0)
+  if (v.checksDestructions === undefined) w.absent(t, 20)
+  else w.setU8(t + 25, v.checksDestructions ? 1 : 0)
   return t
 }
 
@@ -4800,6 +4802,7 @@ export function readReadAt(r: BodyReader, t: number): ReadAt {
     needCommitTs: r.fieldU8(t, vt, 14) !== 0,
     isEstimated: r.fieldU8(t, vt, 16) !== 0,
     isIssued: r.fieldU8(t, vt, 18) !== 0,
+    checksDestructions: r.fieldU8(t, vt, 20) !== 0,
   }
 }
 
@@ -5586,11 +5589,13 @@ export function readKvInspectResponse(r: BodyReader, t: number): Responses['KvIn
 
 export function writeKvDeleteRangeRequest(w: FrameWriter, v: Requests['KvDeleteRange']): number {
   const t = w.table(layouts.kvDeleteRangeRequestLayout)
-  w.link(t + 4, writeRequestContext(w, v.context))
-  w.bytes(t + 8, v.start)
-  w.bytes(t + 12, v.end)
+  w.link(t + 12, writeRequestContext(w, v.context))
+  w.bytes(t + 16, v.start)
+  w.bytes(t + 20, v.end)
   if (v.isUnsafe === undefined) w.absent(t, 10)
-  else w.setU8(t + 16, v.isUnsafe ? 1 : 0)
+  else w.setU8(t + 24, v.isUnsafe ? 1 : 0)
+  if (v.sealTs === undefined) w.absent(t, 12)
+  else w.setBig(t + 4, v.sealTs)
   return t
 }
 
@@ -5601,6 +5606,28 @@ export function readKvDeleteRangeRequest(r: BodyReader, t: number): Requests['Kv
     start: r.bytes(t, vt, 6),
     end: r.bytes(t, vt, 8),
     isUnsafe: r.fieldU8(t, vt, 10) !== 0,
+    sealTs: r.fieldBigOrNone(t, vt, 12) as never,
+  }
+}
+
+export function writeKvSealRangeRequest(w: FrameWriter, v: Requests['KvSealRange']): number {
+  const t = w.table(layouts.kvSealRangeRequestLayout)
+  w.link(t + 12, writeRequestContext(w, v.context))
+  w.bytes(t + 16, v.start)
+  w.bytes(t + 20, v.end)
+  w.setBig(t + 4, v.sealTs)
+  w.setU32(t + 24, v.holdMs)
+  return t
+}
+
+export function readKvSealRangeRequest(r: BodyReader, t: number): Requests['KvSealRange'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    start: r.bytes(t, vt, 6),
+    end: r.bytes(t, vt, 8),
+    sealTs: r.fieldBig(t, vt, 10) as never,
+    holdMs: r.fieldU32(t, vt, 12),
   }
 }
 
@@ -7152,6 +7179,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.kvCheckReadsRequestLayout, responseLayout: layouts.kvCheckReadsResponseLayout,
     writeRequest: writeKvCheckReadsRequest, readRequest: readKvCheckReadsRequest,
     writeResponse: writeKvCheckReadsResponse, readResponse: readKvCheckReadsResponse,
+  },
+  KvSealRange: {
+    name: 'KvSealRange', kind: 310,
+    requestLayout: layouts.kvSealRangeRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeKvSealRangeRequest, readRequest: readKvSealRangeRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   GetLogNeeds: {
     name: 'GetLogNeeds', kind: 315,

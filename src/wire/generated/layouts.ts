@@ -2509,7 +2509,7 @@ export const keyErrorLayout: Layout = {
 }
 
 export const readAtLayout: Layout = {
-  name: 'ReadAt', isResponse: false, tableBytes: 28, vtable: [20, 28, 4, 20, 12, 16, 21, 22, 23, 24],
+  name: 'ReadAt', isResponse: false, tableBytes: 28, vtable: [22, 28, 4, 20, 12, 16, 21, 22, 23, 24, 25],
   fields: [
     { path: 'ts', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isolation', slot: 6, bytes: 1, kind: FieldKind.Name, required: false, names: isolationNames, struct: undefined, table: undefined },
@@ -2519,6 +2519,7 @@ export const readAtLayout: Layout = {
     { path: 'needCommitTs', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isEstimated', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isIssued', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'checksDestructions', slot: 20, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2903,12 +2904,24 @@ export const kvInspectResponseLayout: Layout = {
 }
 
 export const kvDeleteRangeRequestLayout: Layout = {
-  name: 'KvDeleteRangeRequest', isResponse: false, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  name: 'KvDeleteRangeRequest', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 16, 20, 24, 4],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'start', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'end', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isUnsafe', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sealTs', slot: 12, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const kvSealRangeRequestLayout: Layout = {
+  name: 'KvSealRangeRequest', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 16, 20, 4, 24],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'start', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'end', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sealTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'holdMs', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -131,6 +131,7 @@ export interface SchemaKinds {
   ReportWaits: 116
   ListLockWaits: 117
   KvDeleteRange: 118
+  KvSealRange: 310
   SurveyLocks: 120
   KvReadIndex: 123
   TellSafeTs: 119
@@ -264,6 +265,7 @@ export interface SchemaRequests {
   ReportWaits: ReportWaitsRequest
   ListLockWaits: ListLockWaitsRequest
   KvDeleteRange: KvDeleteRangeRequest
+  KvSealRange: KvSealRangeRequest
   SurveyLocks: SurveyLocksRequest
   KvReadIndex: KvReadIndexRequest
   TellSafeTs: TellSafeTsRequest
@@ -397,6 +399,7 @@ export interface SchemaResponses {
   ReportWaits: ReportWaitsResponse
   ListLockWaits: ListLockWaitsResponse
   KvDeleteRange: Empty
+  KvSealRange: Empty
   SurveyLocks: SurveyLocksResponse
   KvReadIndex: KvReadIndexResponse
   TellSafeTs: TellSafeTsResponse
@@ -1438,6 +1441,14 @@ export interface KvDeleteRangeRequest {
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly isUnsafe?: boolean | undefined
+  readonly sealTs?: bigint | undefined
+}
+export interface KvSealRangeRequest {
+  readonly context: RequestContext
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+  readonly sealTs: bigint
+  readonly holdMs: number
 }
 export interface ReportWaitsRequest {
   readonly regionId: number
