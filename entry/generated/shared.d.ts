@@ -491,7 +491,9 @@ type BusyCode =
 /** The caller requests too many timestamps. */
 'Throttled'
 /** The recipient of a delegated Raft snapshot is busy, and not the delegate. */
- | 'RecipientBusy';
+ | 'RecipientBusy'
+/** An ingest waits for compaction or for the log backup. That ends by itself, but can outlast a request's time limit. */
+ | 'IngestHeld';
 /** Why a connection failed, if the cause is one that an operator must fix. */
 type DialRefusal = 
 /** The TLS handshake failed, a certificate is not valid, or only one side uses TLS. */
@@ -2477,6 +2479,7 @@ interface ControlLogBackupResponse {
     readonly tsoGapsMs?: readonly number[] | undefined;
     readonly rewoundMs?: number | undefined;
     readonly baseProblem?: string | undefined;
+    readonly homes?: readonly string[] | undefined;
 }
 interface BackgroundJobs$1 {
     readonly group: string;
@@ -3977,6 +3980,8 @@ interface LogBackupResponses {
         readonly rewoundMs?: number | undefined;
         /** That the log has no base, or only an old one. */
         readonly baseProblem?: string | undefined;
+        /** Where the folders of PD's running members lie: `MEMBER=DIGEST`. */
+        readonly homes?: readonly string[] | undefined;
     };
 }
 
@@ -5116,6 +5121,12 @@ declare class CallDeadlines {
     delete(call: WaitingCall): void;
 }
 
+/**
+ * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
+ * its outcome is unknown.
+ */
+type CallKind = 'read' | 'write' | 'idempotentWrite';
+
 /** The cache that a route belongs to. */
 interface RouteOwner {
     onUnpacked(route: Route): void;
@@ -5267,6 +5278,8 @@ type Server =
 type Sender = 'anybody'
 /** Nodes, and clients that are on this machine or have an admin certificate. */
  | 'admins'
+/** Stores and PD members that have an id. */
+ | 'nodes'
 /** Stores that have an id. */
  | 'stores'
 /** Stores, even before they have an id. */
@@ -5594,7 +5607,10 @@ declare class StorePool {
      * established connection, so a dead address never causes an unknown outcome.
      */
     connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void;
-    /** Like `connect`, for a caller that needs this very store. It also waits while the store's name is being resolved. */
+    /**
+     * The channel for a caller that needs this very store. Unless it is connected and responsive, the store must respond to a ping first.
+     * It also waits while the store's name is being resolved.
+     */
     reach(storeId: StoreId): Promise<RpcChannel | undefined>;
     refusalOf(storeId: StoreId): StoreRefusal | undefined;
     /** Why PD refuses the client's certificate, as after the withdrawal of its last grant. */
@@ -5690,11 +5706,6 @@ interface Tracing {
 /** Reports the end of a transaction. It may be called again, which does nothing. */
 type OnTxnEnd = (end: Pick<TransactionMessage, 'startTs' | 'commitTs' | 'error'>) => void;
 
-/**
- * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
- * its outcome is unknown.
- */
-type CallKind = 'read' | 'write' | 'idempotentWrite';
 /** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
 type ReadSource = ReadFrom | 'local';
 interface CallSettings extends LaneChoice {

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { NewerFormatError } from '../common/encoding/byte-codec.js'
 import { fromUtf8, utf8 } from '../common/encoding/bytes.js'
 import { regionId } from '../common/ids.js'
+import type { StoreId } from '../common/ids.js'
 import { LogStateKind } from '../engine/api.js'
 import type { LogBatch, RaftLog } from '../engine/api.js'
 import { ClusterState } from '../pd/core/cluster-state.js'
@@ -29,6 +30,19 @@ export interface PdIdentity {
   /** For a member that joined later: the founding members, and the members' addresses at the time. */
   readonly founderIds?: readonly number[]
   readonly peers?: readonly { readonly name: string; readonly memberId: number; readonly peerUrls: readonly string[] }[]
+  readonly witnesses?: MemberWitnesses
+  /** How the member found out, while it ran, that it is an earlier copy of itself. */
+  readonly revertEvidence?: string | undefined
+  /** The last incarnation that was started with `--accept-data-loss`. */
+  readonly lossAcceptedBy?: number | undefined
+}
+
+/** The nodes that a member last reported its syncs to. A start asks them before it replays the log. */
+export interface MemberWitnesses {
+  readonly clusterId: string
+  readonly generation: number
+  readonly members: readonly { readonly memberId: number; readonly address: string }[]
+  readonly stores: readonly { readonly storeId: StoreId; readonly address: string }[]
 }
 
 const ownRecord = regionId(0)
@@ -87,6 +101,13 @@ export class PdIdentityKeeper {
 
   /** Resolves when the identity is durable. @param more  adds records to write atomically with it */
   async save(identity: PdIdentity, more?: (batch: LogBatch) => void): Promise<void> {
+    await this.saveRecord(identity, more)
+    // No file is written before there is an id, because a file beside an empty log means lost state.
+    if (identity.memberId !== 0) this.#write(identity)
+  }
+
+  /** Leaves out PD.json, whose write would block a running member. */
+  async saveRecord(identity: PdIdentity, more?: (batch: LogBatch) => void): Promise<void> {
     const { raftLog } = this.#storage
     const batch = raftLog.batch()
     more?.(batch)
@@ -94,8 +115,6 @@ export class PdIdentityKeeper {
     await new Promise<void>(resolve => {
       raftLog.append(batch, true, resolve)
     })
-    // No file is written before there is an id, because a file beside an empty log means lost state.
-    if (identity.memberId !== 0) this.#write(identity)
   }
 
   #write(identity: PdIdentity): void {

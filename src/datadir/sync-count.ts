@@ -3,27 +3,27 @@ import { LogStateKind } from '../engine/api.js'
 import type { RaftLog } from '../engine/api.js'
 import { withAppend } from '../engine/wrapped-log.js'
 
-const storeRecord = regionId(0)
+const ownRecord = regionId(0)
 /** The record is the count in little-endian order. */
 const countBytes = 6
 
 /**
- * Counts the synced writes of a store's regions to its Raft log. Each batch carries its own number, so the count costs no sync, a power
+ * Counts the synced writes of a node's Raft groups to its Raft log. Each batch carries its own number, so the count costs no sync, a power
  * loss never takes it below `durable`, and a copy of the folder has the count of the moment at which it was taken.
  */
 export class SyncCount {
-  /** The log for the store's regions. Writes that bypass it are not counted. */
+  /** The log for the node's Raft groups. Writes that bypass it are not counted. */
   readonly log: RaftLog
   #durable: number
 
   /** @param onSynced  called when `durable` has grown */
   constructor(log: RaftLog, onSynced: () => void) {
-    let appended = log.state(storeRecord, LogStateKind.SyncCount)?.reduceRight((sum, byte) => sum * 256 + byte, 0) ?? 0
+    let appended = log.state(ownRecord, LogStateKind.SyncCount)?.reduceRight((sum, byte) => sum * 256 + byte, 0) ?? 0
     this.#durable = appended
     this.log = withAppend(log, (batch, sync, onDurable) => {
       if (!sync) return log.append(batch, false, onDurable)
       const count = ++appended
-      batch.state(storeRecord, LogStateKind.SyncCount, encode(count))
+      batch.state(ownRecord, LogStateKind.SyncCount, encode(count))
       log.append(batch, true, () => {
         this.#durable = count
         onDurable()

@@ -9,6 +9,7 @@ import type { Client } from '../common/flow/quota.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { RaftLog } from '../engine/api.js'
+import type { Message } from '../raft/types.js'
 import type { RaftLinks, RpcChannel } from '../transport/api.js'
 import { describeFeatures, floorRelease, hasFloor, ownFeatures } from '../wire/features.js'
 import type { Member, RaftEnvelope } from '../wire/messages.js'
@@ -31,7 +32,6 @@ import { memberFindingsOf } from './member-node.js'
 import type { LeaderProof, MemberNode } from './member-node.js'
 import { recordChanges } from './member-settings.js'
 import { PdServer } from './pd-server.js'
-import { StoreWitness } from './store-witness.js'
 import type { PdOrigin } from './pd-server.js'
 import { memberRef, RaftGroup } from './group/raft-group.js'
 import type { Machine } from './group/group-ports.js'
@@ -58,6 +58,8 @@ export interface PdDependencies {
   readonly config?: Partial<PdConfig>
   /** The detectors of this member's host, polled once a second. */
   readonly detectConditions?: (() => readonly Condition[]) | undefined
+  /** See `RaftGroupDependencies`. */
+  readonly onSynced?: (work: Message) => void
   /** Called on a failed invariant or a disk error. The node has already stopped, and the process must exit. */
   readonly onFatal: (error: Error) => void
   /** The features that this member supports. Default: all features of this build. */
@@ -128,7 +130,6 @@ export class PdNode implements MemberNode, RegistrySource {
   #isStopped = false
   /** Serves all PD requests. Pass `server.handlers` to a listener. */
   readonly server: PdServer
-  readonly #witness: StoreWitness
 
   constructor(deps: PdDependencies) {
     this.#deps = deps
@@ -182,6 +183,7 @@ export class PdNode implements MemberNode, RegistrySource {
       onConfirmed: () => {
         this.#confirmations.check()
       },
+      onSynced: work => deps.onSynced?.(work),
       onFatal: error => {
         this.#close()
         deps.onFatal(error)
@@ -194,9 +196,8 @@ export class PdNode implements MemberNode, RegistrySource {
     this.regions = new RegionFollower(deps.env.clock)
     this.heat = new HeatFollower(deps.env)
     this.#memberFeatures.set(deps.memberId, this.#features)
-    this.#witness = new StoreWitness(deps.env, deps.raftLog)
     const origin = deps.origin ?? { name: deps.name, token: 0, tokens: new Map() }
-    this.server = new PdServer(this, origin, this.#greetings, this.#witness)
+    this.server = new PdServer(this, origin, this.#greetings)
   }
 
   get group(): MemberNode['group'] {
@@ -323,7 +324,6 @@ export class PdNode implements MemberNode, RegistrySource {
   }
 
   #close(): void {
-    this.#witness.close()
     this.#isStopped = true
     this.#group.stop()
     this.#greetings.close()

@@ -21,7 +21,6 @@ import { votersOf } from './member-node.js'
 import type { LeaderProof, MemberNode } from './member-node.js'
 import { inTurns } from './regions/heartbeat-queue.js'
 import { scheduleHandlers } from './schedule-requests/schedule-handlers.js'
-import type { StoreWitness } from './store-witness.js'
 
 /** The most ids that one request may allocate. */
 const idsPerRequestMax = 1 << 16
@@ -70,7 +69,7 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
 }
 
 /**
- * PD's RPC handlers. Every member serves GetMembers, JoinMember, GreetMember, ReportSynced and Ping. All other requests are
+ * PD's RPC handlers. Every member serves GetMembers, JoinMember, GreetMember and Ping. All other requests are
  * served by the leader, after a quorum round or under its lease. Other members return NotLeader, with region 1 standing for PD's own group.
  */
 export class PdServer {
@@ -79,12 +78,11 @@ export class PdServer {
   readonly #storeList = new StoreList()
   readonly handlers
 
-  constructor(node: MemberNode, origin: PdOrigin, greetings: Greetings, witness: StoreWitness) {
+  constructor(node: MemberNode, origin: PdOrigin, greetings: Greetings) {
     this.#node = node
     this.#membership = new Membership(node, origin, origin.tokens)
     this.handlers = {
       ...this.#memberHandlers(greetings),
-      ...handlersOf({ ReportSynced: witness.handler }),
       ...this.#clusterHandlers(),
       ...this.#storeHandlers(),
       ...this.#regionHandlers(),

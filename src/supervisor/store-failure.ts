@@ -3,7 +3,7 @@ import { StorageError } from '../common/errors.js'
 import { startupErrorOf } from '../runtime/files/folder-errors.js'
 import { reasonOf } from '../server/process/run-node.js'
 import { DataDirError, StartupError } from '../runtime/process/startup-error.js'
-import { RevertedStoreError } from '../server/store/revert-guard.js'
+import { RevertedStoreError } from '../server/store/reverted-store-error.js'
 import { OutdatedCopyError } from '../server/store/store-join.js'
 import type { StoreFailure } from './messages.js'
 

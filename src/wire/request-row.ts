@@ -20,6 +20,8 @@ export type Sender =
   | 'anybody'
   /** Nodes, and clients that are on this machine or have an admin certificate. */
   | 'admins'
+  /** Stores and PD members that have an id. */
+  | 'nodes'
   /** Stores that have an id. */
   | 'stores'
   /** Stores, even before they have an id. */

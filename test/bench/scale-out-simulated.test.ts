@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { peerWitnessesMax, reportMs } from '../../src/server/store/witnesses.js'
+import { peerWitnessesMax, reportMs } from '../../src/server/reverts/witnesses.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { runBench } from '../../bench/harness/bench.js'
 import { sumOf } from '../../bench/harness/figures.js'

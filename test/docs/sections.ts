@@ -20,6 +20,7 @@ const senders: Readonly<Record<Sender, string>> = {
   anybody: 'any',
   admins: 'admins',
   stores: '`store`',
+  nodes: '`store`, `pd`',
   anyStore: '`store`',
   pd: '`pd`',
 }

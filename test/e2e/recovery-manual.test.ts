@@ -234,16 +234,30 @@ t.test("the package's cluster of one PD member and three stores", async t => {
 t.test('three PD members', async t => {
   const cluster = await startLogged(t, ['pd-1', 'pd-2', 'pd-3'], ['store-1'])
 
-  await row(
-    t,
-    cluster,
-    'a PD member lost its data or was reverted to a snapshot, and a majority is up',
-    async (_t, next) => {
-      await cluster.lose('pd-2')
-      await cluster.mustRun(next().replace('NAME', 'pd-2'))
-      await cluster.start('pd-2')
-    },
-  )
+  await row(t, cluster, 'a PD member lost its data, and a majority is up', async (_t, next) => {
+    await cluster.lose('pd-2')
+    await cluster.mustRun(next().replace('NAME', 'pd-2'))
+    await cluster.start('pd-2')
+  })
+
+  await row(t, cluster, "a PD member's disk or machine was reverted to a snapshot", async t => {
+    const [data, snapshot, newest] = [cluster.dataDir('pd-3'), cluster.dataDir('copy'), cluster.dataDir('newest')]
+    await cluster.stop('pd-3')
+    cpSync(data, snapshot, { recursive: true })
+    await cluster.start('pd-3')
+    // Without pd-1, a change needs the acknowledgement of pd-3.
+    await cluster.stop('pd-1')
+    await cluster.until('ctl scheduler resume all')
+    await cluster.start('pd-1')
+    await cluster.stop('pd-3')
+    renameSync(data, newest)
+    renameSync(snapshot, data)
+    await t.rejects(cluster.start('pd-3'), /PD member pd-3 is an earlier copy of itself/)
+    await cluster.lose('pd-3')
+    if (isLong) await cluster.mustRun('ctl member replace pd-3')
+    else renameSync(newest, data)
+    await cluster.start('pd-3')
+  })
 
   if (!isLong) return
   await row(t, cluster, 'all PD data is lost, or is an old copy', async (t, next) => {

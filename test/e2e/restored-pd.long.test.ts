@@ -42,7 +42,7 @@ t.test('copy, split, restore, recover, split', async t => {
     }),
     1,
   )
-  t.match(cluster.tail(pd), /older copy.*karst ctl recover-pd --stores/)
+  t.match(cluster.tail(pd), /is an earlier copy of itself.*karst ctl recover-pd --stores/)
 
   const recover = [
     'ctl',

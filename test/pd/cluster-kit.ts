@@ -16,6 +16,8 @@ import { LeaderPages } from '../../src/http/leader-pages.js'
 import { PdApi } from '../../src/http/pd-api/api.js'
 import { PdAssembly } from '../../src/server/pd/pd-assembly.js'
 import { MemberBootstrap } from '../../src/server/pd/member-bootstrap.js'
+import type { LossConsent } from '../../src/datadir/loss-consent.js'
+import { loadStoredState } from '../../src/pd/stored-state.js'
 import { PdIdentityKeeper } from '../../src/datadir/pd-identity.js'
 import { surveyHandler } from '../../src/recovery/store-survey.js'
 import { StoreAssembly } from '../../src/server/store/store-assembly.js'
@@ -200,16 +202,17 @@ export class Cluster implements SimWorld {
   }
 
   /** One that is no founder joins, by way of a follower if there is one. */
-  async startMember(name: string, port = 2379): Promise<PdNode> {
+  async startMember(name: string, port = 2379, lossConsent?: LossConsent): Promise<PdNode> {
     const { node, disk } = this.machine(name)
     const [env, onFatal] = [node.boot(), this.#onFatal(node)]
     const raftLog = disk.openLog(env, onFatal)
     const assembly = new PdAssembly({ env, secret, hasEvents: this.shape.hasEvents === true })
+    const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
+    const founder = this.#founders.find(one => one.name === name)
+    assembly.memberId = founder?.memberId ?? keeper.load({ name, members: undefined })?.memberId ?? 0
     await assembly.listen(`${name}:${port}`)
     await assembly.listenToPeers(`${name}:${port + 1}`)
     const own = { name, clientUrls: [`http://${name}:${port}`], peerUrls: [`http://${name}:${port + 1}`] }
-    const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
-    const founder = this.#founders.find(one => one.name === name)
     const { memberId, peers = [] } = founder
       ? { ...founder, peers: this.#founders }
       : (keeper.load({ name, members: undefined }) ??
@@ -228,6 +231,8 @@ export class Cluster implements SimWorld {
       ...peers.filter(one => one.name !== name).map(one => ({ ...one, clientUrls: [] })),
       { ...own, memberId },
     ]
+    const identity = keeper.load({ name, members: undefined }) ?? { format: 1, name, memberId, members: [] }
+    await assembly.admit({ raftLog, keeper, identity, members, state: loadStoredState(raftLog), lossConsent })
     const founderIds = this.#founders.map(one => one.memberId)
     this.members.set(
       name,
@@ -319,6 +324,10 @@ export class Cluster implements SimWorld {
     })
     await this.sleep(5)
     this.kill(name)
+  }
+
+  resetConnections(name: string): void {
+    this.#network.reset(this.machine(name).node)
   }
 
   cut(name: string, others: Iterable<string>): void {

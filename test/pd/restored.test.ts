@@ -36,6 +36,9 @@ function copyOf(c: Cluster, name: string): () => Promise<void> {
   }
 }
 
+/** With `--accept-data-loss`, which overrides the witnesses (reverted-member.test.ts), and none of the checks here. */
+const startCopy = (c: Cluster, name: string): Promise<unknown> => c.startMember(name, 2379, { use: () => {} })
+
 async function restart(c: Cluster, ...names: string[]): Promise<void> {
   for (const name of names) c.kill(name)
   for (const name of names) await c.startMember(name)
@@ -66,7 +69,7 @@ t.test('a sole PD restored from before a split refuses to serve, each time that 
     await c.split('g')
     await restore()
     for (let start = 0; start < 3; start++) {
-      await c.startMember('pd-1')
+      await startCopy(c, 'pd-1')
       await expectRefusal(t, c)
     }
     t.equal(c.stores.size, 3)
@@ -82,7 +85,7 @@ t.test(
       await c.sleep(12_000)
       for (const name of storeNames) c.kill(name)
       await restore()
-      await c.startMember('pd-1')
+      await startCopy(c, 'pd-1')
       t.match(await refusalOf(c.pd.tso(1)), /waits for the stores/)
       void c.startStore('store-4')
       await c.sleep(5_000)
@@ -102,13 +105,13 @@ t.test('a store that missed the lost history does not open the restored PD, nor 
     const newest = copyOf(c, 'pd-1')
     await old()
     for (const name of ['store-1', 'store-2']) c.kill(name)
-    await c.startMember('pd-1')
+    await startCopy(c, 'pd-1')
     void c.startStore('store-3')
     await c.sleep(1_000)
     void c.startStore('store-1')
     await expectRefusal(t, c)
     await newest()
-    await c.startMember('pd-1')
+    await startCopy(c, 'pd-1')
     await c.split('m')
     t.equal(Buffer.from((await c.client().raw.get('z')) ?? []).toString(), 'kept')
   }),
@@ -126,7 +129,7 @@ for (const restored of [
       await c.split('g')
       c.kill('pd-3')
       for (const restore of restores) await restore()
-      for (const name of restored) await c.startMember(name)
+      for (const name of restored) await startCopy(c, name)
       await expectRefusal(t, c, restored.length - 1)
     }),
   )

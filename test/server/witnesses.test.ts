@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
 import { ok } from '../../src/common/result.js'
-import { Witnesses } from '../../src/server/store/witnesses.js'
+import { Witnesses } from '../../src/server/reverts/witnesses.js'
 import type { CallFailure, CallResult, RpcChannel } from '../../src/transport/api.js'
 
 type Done = (result: CallResult<'ReportSynced'>) => void

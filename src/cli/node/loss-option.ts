@@ -8,5 +8,5 @@ export interface LossOptions {
 export const lossOption = (): Option =>
   new Option(
     '--accept-data-loss',
-    'start stores even from earlier copies of their folders, as when the whole cluster was put back; for one start only',
+    'start even from earlier copies of the data folders, as when the whole cluster was put back; for one start only',
   )

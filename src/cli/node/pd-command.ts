@@ -4,6 +4,8 @@ import type { LiveConfig } from '../../config/live.js'
 import type { ConfigValues } from '../../config/load.js'
 import { pdSchema, pdSettings } from '../../config/pd-schema.js'
 import { tlsSettings } from '../../config/security-fields.js'
+import { lossOption } from './loss-option.js'
+import type { LossOptions } from './loss-option.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -32,8 +34,9 @@ export function register(program: Command): void {
       .description('run a Placement Driver (PD) member, which issues ids and timestamps and ' + 'schedules regions'),
     pdSchema,
   )
+    .addOption(lossOption())
     .addHelpText('after', help)
-    .action(async (options: NodeOptions, command: Command) => {
+    .action(async (options: NodeOptions & LossOptions, command: Command) => {
       const values = await readNodeOptions(command, pdSchema)
       if (values === undefined) return
       const { restartPdWithNodeFlags } = await import('../../server/process/restart.js')
@@ -43,7 +46,7 @@ export function register(program: Command): void {
     })
 }
 
-async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
+async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions & LossOptions): Promise<number> {
   const [{ runNode }, { PdProcess }, { createLog }, { openLogOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'),
     import('../../server/pd/pd-member.js'),
@@ -70,6 +73,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
         tls,
         onFatal,
         failpoints: options.failpoint ?? [],
+        acceptsDataLoss: options.acceptDataLoss,
         config,
         playground: options.inPlayground && playgroundOfParent(),
         openStorage: () =>

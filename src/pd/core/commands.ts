@@ -247,6 +247,15 @@ export function decodeProposal(bytes: Uint8Array): { readonly id: ProposalId; re
   return { id, command }
 }
 
+/** Reads only the start of the proposal. */
+export function isTsoWindow(bytes: Uint8Array): boolean {
+  const reader = new ByteReader(bytes, 'PD command', 'varint')
+  reader.version(commandVersion)
+  reader.uint()
+  reader.uint()
+  return kinds[reader.u8()] === 'tsoWindow'
+}
+
 function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCommand {
   switch (kind) {
     case 'initCluster':

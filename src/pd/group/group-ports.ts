@@ -2,7 +2,7 @@ import type { Env } from '../../common/env.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import type { RaftLog } from '../../engine/api.js'
 import type { Locality } from '../../raft/driver.js'
-import type { Role } from '../../raft/types.js'
+import type { Message, Role } from '../../raft/types.js'
 import type { RaftLinks } from '../../transport/api.js'
 import type { PdConfig } from '../config.js'
 
@@ -31,6 +31,8 @@ export interface RaftGroupDependencies {
   readonly onTick: () => void
   /** A quorum has confirmed a round, or this member does not lead. Waiting requests may continue. */
   readonly onConfirmed: () => void
+  /** Called when a write of Raft is durable, before it is acknowledged. It has any of a new term, a vote, a snapshot and entries. */
+  readonly onSynced: (work: Message) => void
   readonly onFatal: (error: Error) => void
 }
 

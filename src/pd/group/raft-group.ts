@@ -617,7 +617,9 @@ export class RaftGroup {
       this.#stalledMs = 0
       this.#guarded(() => {
         if (snapshot !== undefined) this.#restore(snapshot)
-        if (sync) this.#deliver(work.responses)
+        if (!sync) return
+        this.#deps.onSynced(work)
+        this.#deliver(work.responses)
       })
     })
     if (!sync) this.#deliver(work.responses)

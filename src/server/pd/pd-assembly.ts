@@ -3,6 +3,7 @@ import { addressOf } from '../../client/pd-leader.js'
 import { LockCleaner } from '../../client/lock-cleaner.js'
 import type { Env, Network } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
+import type { RaftLog } from '../../engine/api.js'
 import { LogCoordinator } from '../../logbackup/pd/coordinator.js'
 import { createPdNode } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
@@ -22,7 +23,10 @@ import { EventService } from '../../health/events/event-service.js'
 import { BarrierQuota } from '../../tenancy/pd/barrier-quota.js'
 import { pdEndpoint, pdPeerEndpoint } from '../requests/pipeline.js'
 import type { Endpoint } from '../requests/pipeline.js'
+import { SyncWitness } from '../reverts/sync-witness.js'
 import { GcRequests } from './gc-requests.js'
+import { MemberGuard, RevertedMemberError } from './member-guard.js'
+import type { StartingFolder } from './member-guard.js'
 import type { GrantPolicy } from '../../security/grant-checks.js'
 import { grantHandlers } from '../../tenancy/pd/grant-service.js'
 import { HandoverService } from '../../tenancy/pd/handover-service.js'
@@ -68,6 +72,8 @@ export class PdAssembly {
   readonly #incarnations = new Incarnations()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
+  #witness: SyncWitness | undefined
+  #guard: MemberGuard | undefined
   readonly timings: RequestTimings
   readonly admission: RequestAdmission
   /** Set by `serve`, if the member keeps the event history. */
@@ -76,8 +82,8 @@ export class PdAssembly {
   registry: RegistryService | undefined
   /** This member's id; 0 until it has one. */
   memberId = 0
-  /** Set once it is certain that no other process is running as this member. */
-  incarnation: number | undefined
+  /** Set by `admit`. */
+  #incarnation: number | undefined
   node: PdNode | undefined
   #logBackup: LogCoordinator | undefined
 
@@ -106,7 +112,7 @@ export class PdAssembly {
     clusterId: this.clusterId,
     role: 'pd',
     nodeId: this.memberId,
-    incarnation: this.incarnation,
+    incarnation: this.#incarnation,
     pdGeneration: this.node?.state.generation,
   })
 
@@ -115,18 +121,22 @@ export class PdAssembly {
     return this.#listen({
       address,
       network: this.#place.clientNetwork,
-      handlers: { ...this.#clients.handlers, ...more },
+      handlers: { ...this.#clients.handlers, ReportSynced: this.#onReport, ...more },
     })
   }
 
   /** Listens for clients and members at one address. */
   listenToAll(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
-    return this.listenToPeers(address, { ...this.#clients.handlers, ...more }, this.#place.clientNetwork)
+    return this.listenToPeers(
+      address,
+      { ...this.#clients.handlers, ReportSynced: this.#onReport, ...more },
+      this.#place.clientNetwork,
+    )
   }
 
   /** Listens for the other members. */
   listenToPeers(address: string, more: RpcHandlers = {}, network?: PdPlace['clientNetwork']): Promise<RpcServer> {
-    const handlers = { ...this.#members.handlers, ...more }
+    const handlers = { ...this.#members.handlers, ReportSynced: this.#onReport, ...more }
     return this.#listen({
       address,
       network,
@@ -159,13 +169,41 @@ export class PdAssembly {
     return server
   }
 
+  /** A member is a witness before it serves, because members that start together ask each other. */
+  readonly #onReport: RpcHandler<'ReportSynced'> = (request, respond, context) => {
+    const handler = this.#witness?.handler ?? this.#members.handlers.ReportSynced!
+    handler(request, respond, context)
+  }
+
+  #openWitness(raftLog: RaftLog): void {
+    if (this.#witness !== undefined) return
+    const witness = (this.#witness = new SyncWitness(this.#place.env, raftLog))
+    this.#closers.add(() => witness.close())
+  }
+
+  /**
+   * Begins an incarnation, unless the folder is an earlier copy. Call it before `create`, once no other process runs as this member.
+   * @throws RevertedMemberError
+   */
+  async admit(folder: StartingFolder): Promise<void> {
+    const { env, secret } = this.#place
+    this.memberId = folder.identity.memberId
+    this.#openWitness(folder.raftLog)
+    const guard = (this.#guard = new MemberGuard({ env, secret, hello: this.hello }, folder))
+    this.#closers.add(() => guard.close())
+    this.#incarnation = await guard.beginIncarnation(folder.lossConsent)
+  }
+
   create(options: NodeOptions): PdNode {
     const { env, secret, worsen, onSuperseded } = this.#place
+    const guard = this.#guard
+    this.#openWitness(options.raftLog)
     const links = (this.#links = createRaftLinks({
       env,
       secret,
       hello: this.hello,
       incarnations: this.#incarnations,
+      hold: guard && (release => guard.confirm(release)),
       addressOf: to => {
         const url = this.node?.directory.urlOf(to)
         return url === undefined ? undefined : withoutScheme(url)
@@ -182,14 +220,25 @@ export class PdAssembly {
       links.close()
     })
     this.memberId = options.memberId
-    this.node = createPdNode({
+    const node = (this.node = createPdNode({
       ...options,
       env,
+      raftLog: guard?.log ?? options.raftLog,
+      onSynced: work => guard?.onSynced(work),
       detectConditions: () => [...this.admission.poll(), ...(options.detectConditions?.() ?? [])],
       peerLinks: worsen?.(links) ?? links,
       openChannel: url => openChannel({ env, address: withoutScheme(url), hello: this.hello, secret }),
+    }))
+    guard?.start(node, {
+      incarnation: this.#incarnation!,
+      silence: () => {
+        links.close()
+        node.stop(0, () => {})
+      },
+      onReverted: evidence => options.onFatal(new RevertedMemberError(options.name, evidence)),
+      onSuperseded: () => onSuperseded?.(),
     })
-    return this.node
+    return node
   }
 
   serve(more: Partial<HandlersOf<PageRequest>> = {}): void {
@@ -234,6 +283,7 @@ export class PdAssembly {
       ...handovers.handlers,
       ...new KeyspaceService(this.node!, registry, handovers).handlers,
       ...new RestoreService(this.node!, registry).handlers,
+      ReportSynced: this.#witness!.handler,
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }

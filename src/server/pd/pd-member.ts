@@ -37,7 +37,7 @@ import type { LogSink } from '../../runtime/process/logging.js'
 import { NodeMetrics } from '../../metrics/metrics.js'
 import { openNodeEnv } from '../process/node-env.js'
 import { checkOpenFiles, connectionLimits, openFilesMax } from '../../runtime/process/open-files.js'
-import { nextIncarnation } from '../../datadir/store-identity.js'
+import { lossConsentOf } from '../../datadir/loss-consent.js'
 import { homeOf, machineNames } from './machine-names.js'
 import { PdAssembly } from './pd-assembly.js'
 import type { PageRequest } from './pd-assembly.js'
@@ -68,6 +68,8 @@ export interface PdMemberOptions {
   /** Called on a failed invariant or a disk error. The process must exit; nothing has been closed. */
   readonly onFatal: (error: Error) => void
   readonly failpoints?: readonly string[]
+  /** The member may start even if its folder is an earlier copy. */
+  readonly acceptsDataLoss?: boolean | undefined
   /** Enables the dashboard's playground buttons. */
   readonly playground?: Playground | undefined
   /** Where `settings` came from. */
@@ -328,9 +330,7 @@ export class PdProcess implements PdPageSource {
     this.#assembly.memberId = identity.memberId
     this.#goOn()
     const members = this.#membersFor(identity, configured)
-    const { secret } = this.#options
-    await refuseOldNodes({ env, secret, memberId: this.memberId, members, state: loadStoredState(storage.raftLog) })
-    await this.#beginIncarnation(identity, keeper)
+    await this.#admit(storage, keeper, identity, members)
     this.#goOn()
     // With `join`, the configuration names no members, and a founder must not take itself for the only voter.
     const founderIds = identity.founderIds ?? (isJoining ? identity.members.map(memberIdOf) : [])
@@ -375,13 +375,21 @@ export class PdProcess implements PdPageSource {
    * Starts a new incarnation, so that only one process runs as this member. A copied folder has the original's addresses, and the copy
    * exits if the original responds there. If it is alive but unreachable, the other members accept the newer one and notify the older.
    */
-  async #beginIncarnation(identity: PdIdentity, keeper: PdIdentityKeeper): Promise<void> {
+  async #admit(
+    { raftLog, folder }: LogStorage,
+    keeper: PdIdentityKeeper,
+    identity: PdIdentity,
+    members: readonly PdMember[],
+  ): Promise<void> {
     const { env } = this
+    const { secret, acceptsDataLoss } = this.#options
+    const state = loadStoredState(raftLog)
+    await refuseOldNodes({ env, secret, memberId: this.memberId, members, state })
     const addresses = [...this.clientAddresses, ...this.#options.settings.advertisePeerUrls.map(withoutScheme)]
     const hello = (): Hello => ({ ...this.#assembly.hello(), nodeId: 0 })
     for (const address of identity.addresses ?? []) {
       if (addresses.includes(address)) continue
-      const found = await probeIdentity({ env, address, secret: this.#options.secret, hello })
+      const found = await probeIdentity({ env, address, secret, hello })
       if (found?.role !== 'pd' || found.nodeId !== identity.memberId || found.incarnation === undefined) continue
       throw new StartupError(
         'memberRefused',
@@ -389,9 +397,8 @@ export class PdProcess implements PdPageSource {
           'ids and timestamps would be allocated twice. To move it here, stop it there and copy the folder again',
       )
     }
-    const incarnation = nextIncarnation([identity.life ?? 0], env.random)
-    await keeper.save({ ...identity, life: incarnation, addresses })
-    this.#assembly.incarnation = incarnation
+    const lossConsent = lossConsentOf(folder, acceptsDataLoss === true)
+    await this.#assembly.admit({ raftLog, keeper, identity: { ...identity, addresses }, members, state, lossConsent })
   }
 
   #followEncryption({ encryption }: LogStorage): void {

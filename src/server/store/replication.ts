@@ -11,6 +11,7 @@ import { ClockSources } from './clock-sources.js'
 import { ClusterClock } from './cluster-clock.js'
 import { savePdFacts } from '../../datadir/pd-facts.js'
 import type { RegisteredStore } from './registered-store.js'
+import { RevertedStoreError } from './reverted-store-error.js'
 import { StoreDirectory } from './store-directory.js'
 import { StorePdAdapter } from './store-pd.js'
 import { StoreTopology } from './store-topology.js'
@@ -39,8 +40,11 @@ export function openReplication(registered: RegisteredStore): Replication {
   const clock = openClock(registered, directory)
   const adapter = openHeartbeats(registered, others, clock)
   const links = openRaftLinks(registered, others)
-  registered.guard.start(registered.storeId, registered.incarnation, () => {
-    links.close()
+  registered.guard.start({
+    incarnation: registered.incarnation,
+    silence: () => links.close(),
+    onReverted: evidence => registered.place.onFatal(new RevertedStoreError(registered.storeId, evidence)),
+    onSuperseded: () => registered.place.onSuperseded(registered.storeId),
   })
   registered.closers.add(() => {
     adapter.close()

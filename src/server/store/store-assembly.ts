@@ -1,4 +1,5 @@
 import { ignore } from '../../common/assert.js'
+import type { Timer } from '../../common/env.js'
 import type { Region } from '../../common/cluster/region.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
@@ -8,7 +9,6 @@ import type { RaftLog } from '../../engine/api.js'
 import type { LogBackup } from '../../logbackup/store/log-backup.js'
 import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import type { PdClient } from '../../pd/api.js'
-import { StoreWitness } from '../../pd/store-witness.js'
 import type { SurveyedStore } from '../../recovery/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
 import { flushFirstRegion } from '../../store/recovery/recovery.js'
@@ -34,7 +34,8 @@ import { defaultSlowLogSettings } from '../../metrics/slow-log.js'
 import type { RegisteredStore } from './registered-store.js'
 import type { Replication } from './replication.js'
 import { openReplication } from './replication.js'
-import { RevertGuard } from './revert-guard.js'
+import { RevertGuard } from '../reverts/revert-guard.js'
+import { SyncWitness } from '../reverts/sync-witness.js'
 import { joinCluster } from './store-join.js'
 import type { StorePlace } from './store-place.js'
 import type { StoreServices } from './store-services.js'
@@ -46,6 +47,8 @@ import { LatencyRecorder } from '../../metrics/latency-recorder.js'
 const pdDeadlineMs = 3_000
 /** A restarted PD serves only after the stores have reported, so idle stores have to notice the restart soon. */
 const pdReconnectMs = 500
+
+const idleReportMs = 5_000
 
 /** Assembles one store: its listener, its registration with PD, and its regions. Production and the simulator both use it. */
 export class StoreAssembly {
@@ -59,8 +62,9 @@ export class StoreAssembly {
   readonly #incarnations = new Incarnations()
   readonly #closers = new Closers()
   readonly #v1: V1Transactions
-  readonly witness: StoreWitness
+  readonly witness: SyncWitness
   readonly #guard: RevertGuard
+  #reportTimer: Timer | undefined
   identity: StoreIdentity | undefined
   /** This process's incarnation, set once PD has accepted it. */
   #incarnation: number | undefined
@@ -72,7 +76,7 @@ export class StoreAssembly {
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
-    this.witness = new StoreWitness(place.env, place.raftLog)
+    this.witness = new SyncWitness(place.env, place.raftLog)
     this.#guard = this.#openGuard()
     this.registry = new RegistryCopy(place.raftLog)
     this.gate = new KeyspaceGate(this.registry)
@@ -104,19 +108,32 @@ export class StoreAssembly {
     const { env, secret } = this.#place
     const guard = new RevertGuard({
       ...this.#place,
+      waits: { atStart: { graceMs: 500, limitMs: 5_000 }, atNewLink: { graceMs: 0, limitMs: 1_000 } },
       openChannel: address => openChannel({ env, address, hello: this.hello, secret }),
-      refreshMembers: () => {
-        this.pd?.getMembers().then(
-          members => guard.witnesses.learnMembers(members),
-          (error: unknown) => ignore(error, 'the guard asks again'),
-        )
-      },
+      onSynced: () => guard.witnesses.notify(),
     })
     this.#closers.add(() => {
+      this.#reportTimer?.cancel()
       guard.close()
       this.witness.close()
     })
     return guard
+  }
+
+  /** An idle store reports too, which checks it, and informs a witness that was away. */
+  #reportRegularly(): void {
+    const { witnesses } = this.#guard
+    const report = (): void => {
+      // A member that does not respond may have been removed.
+      if (witnesses.isMemberAway)
+        this.pd?.getMembers().then(
+          members => witnesses.learnMembers(members),
+          (error: unknown) => ignore(error, 'the next report asks again'),
+        )
+      witnesses.notify()
+      this.#reportRegularly()
+    }
+    this.#reportTimer = this.#place.env.setTimer(idleReportMs, report, true)
   }
 
   readonly hello = (): Hello => ({
@@ -183,6 +200,7 @@ export class StoreAssembly {
     const { identity, incarnation, firstRegion } = await this.#register()
     const registered = this.#reconnectAs(identity, incarnation)
     const replication = openReplication(registered)
+    this.#reportRegularly()
     if (firstRegion !== undefined) {
       if (!isWritten(raftLog, firstRegion.regionId)) await this.#writeFirstRegion(replication.store, firstRegion)
       env.failpoint('join.after-first-region')

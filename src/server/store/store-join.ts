@@ -14,7 +14,8 @@ import { howToReplace } from '../../datadir/store-identity.js'
 import { loadPdPosition } from '../../datadir/pd-position.js'
 import { DataDirError, StartupError } from '../../runtime/process/startup-error.js'
 import type { LossConsent } from '../../datadir/loss-consent.js'
-import type { RevertGuard, StartFindings } from './revert-guard.js'
+import type { RevertGuard, StartFindings } from '../reverts/revert-guard.js'
+import { RevertedStoreError } from './reverted-store-error.js'
 
 export interface JoinOptions {
   readonly env: Env
@@ -136,11 +137,12 @@ class Join {
     const { pd, keeper, guard, lossConsent } = this.#options
     const stores = await this.#request(() => pd.getStores())
     guard.witnesses.learnStores(id, stores)
-    const findings = await guard.checkStart(id)
+    const findings = await guard.checkStart()
     const isLeftToPd =
       findings.incarnation > keeper.lastIncarnation ||
       !stores.some(store => store.storeId === id && store.state !== 'tombstone')
-    if (findings.refusal !== undefined && lossConsent === undefined && !isLeftToPd) throw findings.refusal
+    if (findings.evidence !== undefined && lossConsent === undefined && !isLeftToPd)
+      throw new RevertedStoreError(id, findings.evidence)
     return findings
   }
 
@@ -205,12 +207,13 @@ class Join {
     await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, instance))
     await keeper.confirmIncarnation(instance.incarnation)
     // A PD that was rebuilt or put back may accept a copy from an earlier run.
-    if (findings?.refusal !== undefined && lossConsent === undefined) throw findings.refusal
+    if (findings?.evidence !== undefined && lossConsent === undefined)
+      throw new RevertedStoreError(identity.storeId, findings.evidence)
     if (lossConsent !== undefined) {
       lossConsent.use()
       env.log('warn', 'store.data-loss-accepted', {
         store: identity.storeId,
-        isEarlierCopy: findings?.refusal !== undefined,
+        isEarlierCopy: findings?.evidence !== undefined,
         advice: 'start the store without --accept-data-loss from now on',
       })
     }

@@ -1,6 +1,5 @@
 import { createPdClient } from '../../client/pd-client.js'
 import { LockCleaner } from '../../client/lock-cleaner.js'
-import type { RaftLog } from '../../engine/api.js'
 import { defaultPdConfig } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'
 import { RemovedMemberError } from '../../pd/pd-node.js'
@@ -9,6 +8,8 @@ import type { RaftLinks, RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { GcWorker } from '../../server/pd/gc-worker.js'
 import { PdAssembly } from '../../server/pd/pd-assembly.js'
+import { RevertedMemberError } from '../../server/pd/member-guard.js'
+import { loadStoredState } from '../../pd/stored-state.js'
 import { MemberBootstrap } from '../../server/pd/member-bootstrap.js'
 import { PdIdentityKeeper } from '../../datadir/pd-identity.js'
 import { protocolVersion } from '../../wire/messages.js'
@@ -37,6 +38,8 @@ export class PdHost {
   isSpare: boolean
   /** The lease in the settings of the current process. */
   leaseMs = 0
+  /** Set while the disk holds an earlier copy. The process then exits if it is refused, and nothing restarts it. */
+  isReverted = false
   readonly #founders: readonly PdMember[]
 
   /** @param own  this member, with the id it has if it is a founder */
@@ -56,8 +59,20 @@ export class PdHost {
     const env = this.node.boot()
     if (!this.isSpare)
       this.node.enter(env, () => {
-        this.world.watch(this.node, env, this.#start(env))
+        this.world.watch(
+          this.node,
+          env,
+          this.#start(env).catch((error: unknown) => {
+            if (!this.#endsAsReverted(env, error)) throw error
+          }),
+        )
       })
+  }
+
+  #endsAsReverted(env: SimEnv, error: unknown): boolean {
+    if (!(error instanceof RevertedMemberError) || !this.isReverted || env.isDead) return false
+    this.node.kill('refused as an earlier copy')
+    return true
   }
 
   /** Starts like `karst pd --join` on an empty directory. */
@@ -107,35 +122,39 @@ export class PdHost {
     })
     const onFatal = (error: Error): void => {
       if (error instanceof RemovedMemberError) this.retire()
-      else world.fatal(node, env, error)
+      else if (!this.#endsAsReverted(env, error)) world.fatal(node, env, error)
     }
     const raftLog = disk.openLog(env, onFatal)
+    const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const { members, founderIds = this.#founders.map(member => member.memberId) } =
-      this.memberId === this.own.memberId ? { members: this.#founders } : await this.#enter(env, raftLog, assembly)
+      this.memberId === this.own.memberId ? { members: this.#founders } : await this.#enter(env, keeper, assembly)
+    const { name } = node
+    const memberId = (assembly.memberId = this.memberId)
+    await assembly.listen(`${name}:${pdClientPort}`)
+    if (world.members.length > 1) await assembly.listenToPeers(`${name}:${pdPeerPort}`)
+    const identity = keeper.load({ name, members: undefined }) ?? { format: 1, name, memberId, members: [] }
+    await assembly.admit({ raftLog, keeper, identity, members, state: loadStoredState(raftLog) })
     this.pd = assembly.create({
-      name: node.name,
-      memberId: this.memberId,
+      name,
+      memberId,
       raftLog,
       members,
       founderIds,
       config,
       onFatal,
     })
-    await assembly.listen(`${node.name}:${pdClientPort}`)
-    if (world.members.length > 1) await assembly.listenToPeers(`${node.name}:${pdPeerPort}`)
     assembly.serve()
     this.#collectVersions(env, this.pd)
     await world.gateway?.servePd(env, `${node.name}:${pdClientPort}`, assembly.handlers)
   }
 
   /** Joins the group, unless the log shows that it already has. @returns the members and founders from the join */
-  async #enter(env: SimEnv, raftLog: RaftLog, { hello }: PdAssembly): Promise<Group> {
+  async #enter(env: SimEnv, keeper: PdIdentityKeeper, { hello }: PdAssembly): Promise<Group> {
     const {
       own,
       own: { name },
       world: { secret, pdAddresses },
     } = this
-    const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const known = keeper.load({ name, members: undefined })
     const {
       memberId,

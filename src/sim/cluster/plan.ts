@@ -67,6 +67,8 @@ export interface ClusterPlan {
   readonly freezeMs?: number
   /** A store is put back to a copy of its disk, before the other faults begin. */
   readonly revertsStore?: true
+  /** Likewise a PD member. */
+  readonly revertsMember?: true
   /** What happens to each group of machines that stays degraded after the random faults. If undefined, all heal. */
   readonly degraded?: readonly Degradation[]
   /** If defined, all machines slow down together at the end of the run. */

@@ -22,7 +22,7 @@ import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
 import { describeFreezes, describePdLease, withFreezes, withPdLease } from './faults/freezes.js'
-import { describeReverts, revertStore, withReverts } from './faults/reverts.js'
+import { describeReverts, revertMember, revertStore, withReverts } from './faults/reverts.js'
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
 import {
   createQuietRegions,
@@ -120,6 +120,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     if (plan.storeLeases !== undefined)
       await runUnlessCut(runUntil, isCut, run => createQuietRegions(world, () => run(world.scheduler.now + stepMs)))
     if (plan.revertsStore) await runUnlessCut(runUntil, isCut, run => revertStore(world, run))
+    if (plan.revertsMember) await runUnlessCut(runUntil, isCut, run => revertMember(world, run))
     const { freezes } = world
     if (freezes !== undefined) {
       world.startReaders()

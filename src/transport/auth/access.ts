@@ -14,6 +14,7 @@ export type NodeRole = Hello['role']
 
 const senderRoles: Readonly<Record<Exclude<Sender, 'anybody'>, readonly NodeRole[]>> = {
   admins: ['store', 'pd', 'client'],
+  nodes: ['store', 'pd'],
   stores: ['store'],
   anyStore: ['store'],
   pd: ['pd'],
@@ -81,8 +82,8 @@ export function accessRefusal(
     return { kind: 'PermissionDenied', reason }
   }
   const reason =
-    from === 'stores' && nodeId === 0
-      ? 'a store that has no id yet may only join'
+    (from === 'stores' || from === 'nodes') && nodeId === 0
+      ? `a ${role === 'pd' ? 'member' : 'store'} that has no id yet may only join`
       : (senderChecks[name] as SenderCheck<RpcName> | undefined)?.(request, nodeId, role)
   return reason === undefined ? undefined : { kind: 'PermissionDenied', reason }
 }

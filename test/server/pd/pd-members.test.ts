@@ -1,4 +1,4 @@
-import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -246,6 +246,35 @@ t.test("a copy of a running member's folder does not start until that member is 
   t.equal(moved.memberId, first.memberId)
   await members.stop('pd-1')
   await members.start('pd-1', elsewhere)
+})
+
+t.test('an earlier copy of a folder starts only with the consent in it, which is used up', async t => {
+  const members = await Members.create(t, 3)
+  await members.startAll()
+  const { pd } = members.connection(t)
+  await pd.tso(1)
+  const [folder, copy] = [members.dirOf('pd-1'), members.dirOf('copy')]
+  await members.stop('pd-1')
+  cpSync(folder, copy, { recursive: true })
+  const { node } = await members.start('pd-1')
+  await pd.setGcBarrier({ owner: 'reader', ts: await pd.tso(1), ttlMs: 60_000, reason: '' })
+  const last = Math.max(...[...members.running.values()].map(member => member.node.describe().committed))
+  await until('it has the barrier', () => node.describe().applied >= last)
+  await members.stop('pd-1')
+  members.wipe('pd-1')
+  cpSync(copy, folder, { recursive: true })
+  await t.rejects(members.start('pd-1'), { code: 'memberRefused', message: /pd-1 is an earlier copy of itself/ })
+
+  // A leader would count on the entries that the copy lacks.
+  for (const name of ['pd-2', 'pd-3']) await members.stop(name)
+  const consent = join(folder, 'ACCEPT_DATA_LOSS')
+  writeFileSync(consent, '')
+  await members.startAll()
+  t.notOk(existsSync(consent))
+  await members.stop('pd-1')
+  await members.start('pd-1')
+  await pd.tso(1)
+  t.same(members.fatal, [])
 })
 
 t.test('a member with an empty folder takes no part until every other member has responded', async t => {

@@ -3,36 +3,47 @@ import type { Env } from '../../common/env.js'
 import { Pacer } from '../../common/flow/pacer.js'
 import type { StoreId } from '../../common/ids.js'
 import { nodeLabel } from '../../meta/nodes.js'
-import type { SyncReport } from '../../pd/store-witness.js'
 import { anyMember, expecting, storeRef } from '../../transport/api.js'
 import type { NodeRef, RpcChannel } from '../../transport/api.js'
 import type { Member, StoreMeta } from '../../wire/messages.js'
+import type { SyncReport } from './sync-witness.js'
 
 export interface WitnessPorts {
   readonly env: Env
   readonly openChannel: (address: string) => RpcChannel
   /** The report to send now. */
   readonly report: () => SyncReport
-  /** Called with the last report that a witness had from this store. */
+  /** Called with the last report that a witness had from this node. */
   readonly onResponse: (seen: SyncReport, witness: string) => void
 }
 
-/** A busy store reports this often. After a pause, its first few syncs are reported at once. */
+/** How long a round waits for witnesses that have neither responded nor failed. */
+export interface RoundWait {
+  /** After a majority has responded. */
+  readonly graceMs: number
+  /** For a PD member: after enough members have responded to form a quorum with it, so that silent stores cannot hold up PD. */
+  readonly quorumGraceMs?: number
+  readonly limitMs: number
+}
+
+/** A busy node reports this often. After a pause, its first few syncs are reported at once. */
 export const reportMs = 100
 const reportBurst = 4
 /** In a cluster of more stores the interval for PD's members grows, so that their load is bounded. */
 const pdStoresMax = 16
-/** The stores that a store reports to. */
+/** The stores that a node reports to. */
 export const peerWitnessesMax = 3
 const responseMsMax = 5_000
 /** A connection that outlasted a snapshot of the machine may swallow requests without failing. */
 const silentMsMax = 400
 
-/** One node that this store reports to. */
+/** One node that this node reports to. */
 class Witness {
   intervalMs = reportMs
   /** Whether the last attempt to connect has failed. A broken connection shows nothing: all of a resumed snapshot's are broken. */
   isAway = false
+  /** Whether the witness has taken the last report that was sent. */
+  isInformed = false
   readonly #ports: WitnessPorts
   readonly #channel: RpcChannel
   readonly #pacer: Pacer
@@ -82,6 +93,7 @@ class Witness {
   #send(timeoutMs: number, done: (hasResponded: boolean) => void): void {
     this.#channel.send('ReportSynced', this.#ports.report(), { timeoutMs, limitMs: responseMsMax }, call => {
       this.isAway = !call.answered && !call.failure.sent && call.failure.kind !== 'ConnectionLost'
+      this.isInformed = call.answered && call.result.ok
       // A node of the previous release responds with an error, and remembers nothing.
       if (call.answered && call.result.ok && this.#state !== 'closed')
         this.#ports.onResponse(call.result.value, this.name)
@@ -109,7 +121,7 @@ export function peerWitnessesOf(ownId: StoreId, stores: readonly StoreMeta[]): r
     .slice(0, peerWitnessesMax)
 }
 
-/** The nodes that remember a store's sync count: all of PD's members, and a few stores. */
+/** The nodes that remember the sync count of a store or PD member: PD's members, and a few stores. */
 export class Witnesses {
   readonly #ports: WitnessPorts
   #members = new Map<string, Witness>()
@@ -137,13 +149,18 @@ export class Witnesses {
   }
 
   learnStores(ownId: StoreId, stores: readonly StoreMeta[]): void {
-    const wanted = peerWitnessesOf(ownId, stores).map(({ storeId, address }) => ({
+    this.#storeCount = Math.max(1, stores.length)
+    this.reportTo(peerWitnessesOf(ownId, stores))
+  }
+
+  /** Sets the stores among the witnesses. */
+  reportTo(stores: readonly Pick<StoreMeta, 'storeId' | 'address'>[]): void {
+    const wanted = stores.map(({ storeId, address }) => ({
       name: `store ${storeId} at ${address}`,
       address,
       node: storeRef(storeId),
     }))
     this.#peers = this.#replace(this.#peers, wanted)
-    this.#storeCount = Math.max(1, stores.length)
     this.#update()
   }
 
@@ -168,16 +185,23 @@ export class Witnesses {
     for (const witness of this.#all) witness.notify()
   }
 
+  /** Reports to the witnesses that are new, or have missed the last report. */
+  notifyUninformed(): void {
+    for (const witness of this.#all) if (!witness.isInformed) witness.notify()
+  }
+
   /**
-   * Reports to all witnesses now. The round ends when each has responded or failed, `graceMs` after a majority has responded, or after
-   * `limitMs`. The majority is of those that were reachable at the last report, if any was. The others know less, and may still be away.
+   * Reports to all witnesses now. The round ends when each has responded or failed, or when a wait is over.
+   * The majority is of those that were reachable at the last report, if any was. The others know less, and may still be away.
    */
-  round({ graceMs, limitMs }: { readonly graceMs: number; readonly limitMs: number }, done: () => void): void {
+  round({ graceMs, quorumGraceMs, limitMs }: RoundWait, done: () => void): void {
     const { env } = this.#ports
     const all = this.#all
     const present = all.filter(witness => !witness.isAway)
     const counted = present.length > 0 ? present : all
     const majority = Math.floor(counted.length / 2) + 1
+    const members = new Set(this.#members.values())
+    let membersMissing = Math.ceil(members.size / 2)
     let [settled, responded, isOver] = [0, 0, false]
     const end = (): void => {
       if (isOver) return
@@ -191,6 +215,8 @@ export class Witnesses {
         const completesMajority = hasResponded && counted.includes(witness) && ++responded === majority
         if (++settled === all.length || (completesMajority && graceMs === 0)) end()
         else if (completesMajority) env.setTimer(graceMs, end)
+        const completesQuorum = hasResponded && members.has(witness) && --membersMissing === 0
+        if (completesQuorum && quorumGraceMs !== undefined && !isOver) env.setTimer(quorumGraceMs, end)
       })
   }
 

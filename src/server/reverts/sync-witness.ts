@@ -1,12 +1,12 @@
-import { ByteReader, ByteWriter } from '../common/encoding/byte-codec.js'
-import type { Env } from '../common/env.js'
-import { Pacer } from '../common/flow/pacer.js'
-import { regionId } from '../common/ids.js'
-import { ok } from '../common/result.js'
-import { LogStateKind } from '../engine/api.js'
-import type { RaftLog } from '../engine/api.js'
-import type { RpcHandler } from '../transport/api.js'
-import type { Requests } from '../wire/messages.js'
+import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
+import type { Env } from '../../common/env.js'
+import { Pacer } from '../../common/flow/pacer.js'
+import { regionId } from '../../common/ids.js'
+import { ok } from '../../common/result.js'
+import { LogStateKind } from '../../engine/api.js'
+import type { RaftLog } from '../../engine/api.js'
+import type { RpcHandler } from '../../transport/api.js'
+import type { Requests } from '../../wire/messages.js'
 
 export type SyncReport = Requests['ReportSynced']
 
@@ -14,14 +14,16 @@ const ownRecord = regionId(0)
 const version = 1
 const saveMs = 500
 const saveBurst = 4
-/** Beyond this, the store whose count has not changed for the longest time is forgotten. */
-export const witnessedStoresMax = 4_096
+/** Beyond this, the node whose count has not changed for the longest time is forgotten. */
+const witnessedNodesMax = 4_096
+/** A member's id can equal a store's, so this is added to it. */
+const memberKeyBase = 2 ** 52
 
 /**
- * Remembers how far the logs of stores have synced, so that a store can find out that it is an earlier copy of itself
+ * Remembers how far the logs of other nodes have synced, so that a node can find out that it is an earlier copy of itself
  * (docs/design/trust.md). Every PD member and every store is such a witness. The record is local to the node, and not replicated.
  */
-export class StoreWitness {
+export class SyncWitness {
   readonly #log: RaftLog
   readonly #pacer: Pacer
   readonly #reports = new Map<number, SyncReport>()
@@ -36,20 +38,21 @@ export class StoreWitness {
     })
     const bytes = log.state(ownRecord, LogStateKind.Witnessed)
     if (bytes === undefined || bytes.length === 0) return
-    const reader = new ByteReader(bytes, 'sync counts of stores', 'varint')
+    const reader = new ByteReader(bytes, 'sync counts of nodes', 'varint')
     reader.version(version)
     while (!reader.isAtEnd) this.#reports.set(reader.uint(), { incarnation: reader.uint(), count: reader.uint() })
   }
 
   /** Responds with the sender's latest earlier report. The sender draws the conclusion. */
-  readonly handler: RpcHandler<'ReportSynced'> = ({ incarnation, count }, respond, { nodeId }) => {
-    const known = this.#reports.get(nodeId) ?? { incarnation: 0, count: 0 }
+  readonly handler: RpcHandler<'ReportSynced'> = ({ incarnation, count }, respond, { role, nodeId }) => {
+    const key = role === 'pd' ? memberKeyBase + nodeId : nodeId
+    const known = this.#reports.get(key) ?? { incarnation: 0, count: 0 }
     respond(ok(known))
     const isLater = incarnation === known.incarnation ? count > known.count : incarnation > known.incarnation
     if (incarnation === 0 || !isLater) return
-    this.#reports.delete(nodeId)
-    this.#reports.set(nodeId, { incarnation, count })
-    if (this.#reports.size > witnessedStoresMax) this.#reports.delete(this.#reports.keys().next().value!)
+    this.#reports.delete(key)
+    this.#reports.set(key, { incarnation, count })
+    if (this.#reports.size > witnessedNodesMax) this.#reports.delete(this.#reports.keys().next().value!)
     if (this.#state === 'saved') this.#pacer.request(saveMs)
     else if (this.#state === 'saving') this.#state = 'savingOutdated'
   }

@@ -1,71 +1,64 @@
-import type { Env, Timer } from '../../common/env.js'
+import type { Env } from '../../common/env.js'
 import { Pacer } from '../../common/flow/pacer.js'
-import type { StoreId } from '../../common/ids.js'
-import { howToReplace } from '../../datadir/store-identity.js'
-import type { IdentityKeeper } from '../../datadir/store-identity.js'
 import { SyncCount } from '../../datadir/sync-count.js'
 import type { RaftLog } from '../../engine/api.js'
-import type { SyncReport } from '../../pd/store-witness.js'
-import { DataDirError } from '../../runtime/process/startup-error.js'
 import type { RpcChannel } from '../../transport/api.js'
+import type { SyncReport } from './sync-witness.js'
 import { Witnesses } from './witnesses.js'
+import type { RoundWait } from './witnesses.js'
+
+/** What a node's identity keeps about reverts. */
+export interface RevertRecord {
+  /** How the node found out, while it ran, that it is an earlier copy of itself. */
+  readonly revertEvidence: string | undefined
+  /** What witnesses remember of incarnations below this one no longer counts. */
+  readonly lossAcceptedBy: number
+  /** Keeps the node from starting again until the loss is accepted. */
+  recordRevert(evidence: string): Promise<void>
+}
 
 export interface RevertGuardPorts {
   readonly env: Env
-  readonly keeper: IdentityKeeper
+  readonly keeper: RevertRecord
   readonly raftLog: RaftLog
+  readonly waits: { readonly atStart: RoundWait; readonly atNewLink: RoundWait }
   readonly openChannel: (address: string) => RpcChannel
-  /** Called now and then while a member of PD does not respond. It may have been removed. */
-  readonly refreshMembers: () => void
-  readonly onFatal: (error: Error) => void
-  readonly onSuperseded: (storeId: StoreId) => void
+  /** Called when the count has grown. The owner decides when to `notify` the witnesses. */
+  readonly onSynced?: () => void
 }
 
-/** The store is an earlier copy of itself, and lacks votes and writes that it has acknowledged. */
-export class RevertedStoreError extends DataDirError {
-  constructor(id: StoreId, evidence: string) {
-    super(
-      'storeRefused',
-      `store ${id} is an earlier copy of itself, as after a snapshot of its machine or disk was restored: ${evidence}. ` +
-        'It has forgotten votes and writes that it acknowledged. Put its newest folder back. If the whole cluster was put back ' +
-        'to a copy, start it once with --accept-data-loss, which gives up those writes.',
-      howToReplace(id),
-    )
-  }
-}
-
-/** What the witnesses know of a store that starts. */
+/** What the witnesses know of a node that starts. */
 export interface StartFindings {
   /** The newest incarnation that one of them has seen; 0 for none. */
   readonly incarnation: number
   /** Set if the folder is an earlier copy. */
-  readonly refusal: RevertedStoreError | undefined
+  readonly evidence: string | undefined
 }
 
-interface Running {
-  readonly kind: 'running'
-  readonly storeId: StoreId
+export interface GuardedNode {
   readonly incarnation: number
+  /** Ends the node's Raft messages for good. */
   readonly silence: () => void
+  /** The process must exit after either of these. */
+  readonly onReverted: (evidence: string) => void
+  readonly onSuperseded: () => void
 }
 
-const atStart = { graceMs: 500, limitMs: 5_000 }
-const atNewLink = { graceMs: 0, limitMs: 1_000 }
+type Running = GuardedNode & { readonly kind: 'running' }
+
 /** Rounds overlap, so that none waits for another. When many connections open together, they share one in this interval. */
 const roundMs = 20
 const roundBurst = 4
-/** An idle store reports too, which checks it, and informs a witness that was away. */
-const idleReportMs = 5_000
-/** How many of its own reports a store can recognize. */
+/** How many of its own reports a node can recognize. */
 const reportsKept = 64
-/** A reverted store exits after this time even if its disk has not recorded the finding. */
+/** A reverted node exits after this time even if its disk has not recorded the finding. */
 const recordMsMax = 1_000
 
 /**
- * Stops a store that starts from, or resumes as, an earlier copy of itself (docs/design/trust.md). The store reports the count of its
- * log's syncs to witnesses, and each responds with the previous report. A count that this store has never reached exposes the copy.
+ * Stops a store or PD member that starts from, or resumes as, an earlier copy of itself (docs/design/trust.md). The node reports the count
+ * of its log's syncs to witnesses, and each responds with the previous report. A count that it has never reached exposes the copy.
  *
- * A resumed snapshot of the machine's memory does not start, but it has lost its connections. So a new connection to another store
+ * A resumed snapshot of the machine's memory does not start, but it has lost its connections. So a new connection to another node
  * carries no Raft message before the witnesses have been asked again.
  */
 export class RevertGuard {
@@ -84,16 +77,13 @@ export class RevertGuard {
   /** The callers of `confirm` that wait for the next round. */
   readonly #waiting: (() => void)[] = []
   readonly #rounds: Pacer
-  #timer: Timer | undefined
 
   constructor(ports: RevertGuardPorts) {
     this.#ports = ports
     this.#rounds = new Pacer(ports.env, roundBurst, () => {
       this.#confirmWaiting()
     })
-    this.#count = new SyncCount(ports.raftLog, () => {
-      this.witnesses.notify()
-    })
+    this.#count = new SyncCount(ports.raftLog, () => ports.onSynced?.())
     this.#forgotten = this.#countAtStart = this.#count.durable
     this.witnesses = new Witnesses({
       env: ports.env,
@@ -105,36 +95,33 @@ export class RevertGuard {
     })
   }
 
-  /** The Raft log for the store's regions. */
+  /** The Raft log for the node's Raft groups. */
   get log(): RaftLog {
     return this.#count.log
   }
 
-  /** Asks the witnesses, and changes nothing: the store's newest folder stays usable. */
-  async checkStart(storeId: StoreId): Promise<StartFindings> {
+  /** Asks the witnesses, and changes nothing: the node's newest folder stays usable. */
+  async checkStart(): Promise<StartFindings> {
     await new Promise<void>(resolve => {
-      this.witnesses.round(atStart, resolve)
+      this.witnesses.round(this.#ports.waits.atStart, resolve)
     })
     const seen = this.#status.kind === 'starting' ? this.#status.seen : []
     const ahead = seen.find(report => this.#isAheadOfStart(report))
     const evidence = ahead ? evidenceOf(ahead, ahead.witness, this.#countAtStart) : this.#ports.keeper.revertEvidence
     return {
       incarnation: Math.max(0, ...seen.map(report => report.incarnation)),
-      refusal: evidence === undefined ? undefined : new RevertedStoreError(storeId, evidence),
+      evidence,
     }
   }
 
-  /**
-   * Call it when PD has accepted the store.
-   * @param silence  ends the store's Raft messages for good
-   */
-  start(storeId: StoreId, incarnation: number, silence: () => void): void {
+  /** Call it once the incarnation is durable, and before the first Raft message. */
+  start(node: GuardedNode): void {
     if (this.#status.kind !== 'starting') return
-    this.#status = { kind: 'running', storeId, incarnation, silence }
-    this.#reportRegularly()
+    this.#status = { kind: 'running', ...node }
+    this.witnesses.notify()
   }
 
-  /** Calls back after a round that began after this call, and never if the store is an earlier copy. */
+  /** Calls back after a round that began after this call, and never if the node is an earlier copy. */
   confirm(done: () => void): void {
     this.#waiting.push(done)
     this.#rounds.request(roundMs)
@@ -143,15 +130,9 @@ export class RevertGuard {
   #confirmWaiting(): void {
     if (this.#status.kind !== 'running') return
     const callers = this.#waiting.splice(0)
-    this.witnesses.round(atNewLink, () => {
+    this.witnesses.round(this.#ports.waits.atNewLink, () => {
       if (this.#status.kind === 'running') for (const done of callers) done()
     })
-  }
-
-  #reportRegularly(): void {
-    if (this.witnesses.isMemberAway) this.#ports.refreshMembers()
-    this.witnesses.notify()
-    this.#timer = this.#ports.env.setTimer(idleReportMs, () => this.#reportRegularly(), true)
   }
 
   #report(): SyncReport {
@@ -173,7 +154,7 @@ export class RevertGuard {
     if (status.kind !== 'running') return
     if (seen.incarnation > status.incarnation) {
       this.close()
-      this.#ports.onSuperseded(status.storeId)
+      status.onSuperseded()
     } else if (seen.incarnation < status.incarnation) {
       if (this.#isAheadOfStart(seen)) this.#stop(status, evidenceOf(seen, witness, this.#countAtStart))
     } else if (seen.count > this.#forgotten && !this.#reported.includes(seen.count)) {
@@ -183,20 +164,19 @@ export class RevertGuard {
   }
 
   /** The finding is recorded, because the count may have passed the witness's since, and the next start would then find nothing. */
-  #stop({ storeId, silence }: Running, evidence: string): void {
-    const { env, keeper, onFatal } = this.#ports
+  #stop({ silence, onReverted }: Running, evidence: string): void {
+    const { env, keeper } = this.#ports
     this.close()
     silence()
     const timeout = new Promise<void>(resolve => {
       env.setTimer(recordMsMax, resolve)
     })
-    const exit = (): void => onFatal(new RevertedStoreError(storeId, evidence))
+    const exit = (): void => onReverted(evidence)
     Promise.race([keeper.recordRevert(evidence), timeout]).then(exit, exit)
   }
 
   close(): void {
     this.#status = { kind: 'ended' }
-    this.#timer?.cancel()
     this.#rounds.cancel()
     this.witnesses.close()
   }
