@@ -2,7 +2,7 @@
 // Usage: npm run pack:deb [-- FOLDER [REVISION]]
 // Builds karst_VERSION-REVISION_ARCH.deb, which holds the compiled addon and the pinned Node and RocksDB. With KARST_NODE it holds that Node
 // instead, and depends on the RocksDB of the Debian release that builds it.
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
@@ -39,7 +39,11 @@ function libraryDependencies(folder, binaries) {
   // dpkg-shlibdeps insists on a source package's control file.
   mkdirSync(join(folder, 'debian'))
   writeFileSync(join(folder, 'debian/control'), '')
-  return output('dpkg-shlibdeps', ['-O', '--warnings=0', ...binaries.map(path => relative(folder, path))], folder).replace('shlibs:Depends=', '')
+  const paths = binaries.map(path => relative(folder, path))
+  const { status, stdout, stderr } = spawnSync('dpkg-shlibdeps', ['-O', '--warnings=0', ...paths], { cwd: folder, encoding: 'utf8' })
+  if (status === 0) return stdout.trim().replace('shlibs:Depends=', '')
+  throw new SetupError(`${stderr.trim()}\nEvery library of this package must come from a Debian package. For one that brings its own, `
+    + 'install micromamba or conda and leave KARST_NODE unset')
 }
 
 await runScript(async () => {

@@ -66,8 +66,12 @@ try {
   buildPackage(join(folder, 'oldest.deb'), () => {
     // 0.5.0 has no pinned runtime, and needs the Node that 0.8.0 has just installed.
     process.env['KARST_NODE'] = join(buildRelease(floorCommit), 'build/pinned/node')
-    return buildRelease('30611a33')
+    const root = buildRelease('30611a33')
+    // Its packaging looks up the Debian package of each library, and the compiler's own libstdc++ may belong to none.
+    process.env['LD_LIBRARY_PATH'] = `/usr/lib/${run('dpkg-architecture', '-qDEB_HOST_MULTIARCH')}`
+    return root
   })
+  delete process.env['LD_LIBRARY_PATH']
   bootstrap(
     join(folder, 'base'),
     ['oldest.deb', 'old.deb', 'new.deb'].map(name => join(folder, name)),
