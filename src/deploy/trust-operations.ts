@@ -1,4 +1,5 @@
 /** `karst cluster withdraw` and `replace-ca`. Neither needs a healthy cluster, and both continue when they are run again. */
+import { hasImpact } from '../meta/problems.js'
 import { checkClock, checkOwner, checkSerial, checkUnknownHosts, Findings } from './checks.js'
 import type { StepContext } from './executor.js'
 import { isOwnName } from './migrations/shared-name.js'
@@ -61,20 +62,33 @@ async function runRounds(
 }
 
 /** What a withdrawal means for TiDB and TiCDC, which check only common names. */
-function nameCheckWarnings({ topology, credentials }: Session['folder'], names: readonly string[]): string[] {
+function nameCheckWarnings(
+  { topology, credentials, certificates }: Session['folder'],
+  names: readonly string[],
+): string[] {
   const callers = tidbCallers(topology, credentials)
-  const restarts = hostsWith(topology, 'tidb').length > 0 && names.some(name => callers.includes(name))
+  const restarts = names.some(name => callers.includes(name)) ? hostsWith(topology, 'tidb').length : 0
+  const replaced = certificates.trust.caPhase === null ? 'has finished' : 'has finished, and has then run once more'
   const excluded = names.filter(name => name !== 'tidb' && topology.clients.admin.includes(name))
   const admins = names.filter(name => topology.clients.admin.includes(name) || /^(node-|tidb@|monitor@)/.test(name))
   return [
-    restarts && 'TiDB restarts, one server at a time, to drop the withdrawn names from its status port',
+    restarts === 1 &&
+      'SQL is unavailable while its only TiDB restarts, to drop the withdrawn names from its status port',
+    restarts > 1 && 'TiDB restarts, one server at a time, to drop the withdrawn names from its status port',
     excluded.length > 0 &&
-      `TiDB's status port also refuses the new certificate of ${excluded.join(', ')} until \`karst cluster replace-ca\` has finished`,
+      `TiDB's status port also refuses the new certificate of ${excluded.join(', ')} until \`karst cluster replace-ca\` ${replaced}`,
     admins.length > 0 &&
       'a TiDB that you run by hand accepts the old certificates until you restart it with the new tidb/tidb.toml, and TiCDC until ' +
         `you restart it without ${admins.join(', ')} in --cert-allowed-cn. If TiCDC needs such a name, replace the CA`,
   ].filter(text => text !== false)
 }
+
+/** TiDB does not start while PD or a region has no leader. */
+const canTidbStart = ({ world }: Session): Promise<boolean> =>
+  world.cluster.health().then(
+    ({ members, details }) => members.some(one => one.isLeader) && !details.some(one => hasImpact(one, 'leaderless')),
+    () => false,
+  )
 
 /**
  * Withdraws every certificate that these clients or hosts have. Those that are in the topology get new ones.
@@ -118,8 +132,9 @@ export async function withdraw(
     prepare,
     run: (context, hosts) => publish(context, folder, hosts),
   }
-  // TiDB restarts only in a cluster that serves, so the withdrawal waits for it only if a host within reach needs that.
-  const rounds = addresses.every(one => skipped.includes(one)) ? [{ ...refusing, prepare }] : [replacing, refusing]
+  // That round restarts TiDB, so in an outage it would halt with nothing withdrawn.
+  const replacesFirst = addresses.some(one => !skipped.includes(one)) && (await canTidbStart(session))
+  const rounds = replacesFirst ? [replacing, refusing] : [{ ...refusing, prepare }]
   return await runRounds(session, skipped, rounds, found => {
     if (addresses.length > 0) found.problems.push(...sharedNameProblems(folder))
     if (needsNew && trust.caPhase === null && !certificates.hasCaKey)

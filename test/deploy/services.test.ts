@@ -236,3 +236,45 @@ t.test('a skipped host is refused before TiDB restarts, with the first name that
   await assertSettled(model)
   t.notMatch(model.host(1).files.get('/etc/karst-tidb/tidb.toml'), '"tidb@10.0.0.2"')
 })
+
+for (const outage of ['PD', 'a region'])
+  t.test(`while ${outage} has no leader, a host within reach is refused before TiDB restarts`, async t => {
+    const model = await deployed(t, true)
+    const { certificates } = model.session.folder
+    const leaked = ['admin', 'node-10.0.0.2', 'tidb-10.0.0.2'].map(name => new X509Certificate(certificates.pem(name)))
+    if (outage === 'PD') for (const at of [1, 3]) model.host(at).running.delete('pd')
+    else model.problems = [{ kind: 'region-without-leader', subject: 4, text: 'a region has no leader' }]
+    // TiDB cannot start, so the command halts there.
+    model.scriptsLeft = 0
+    await t.rejects(withdraw(model.session, ['admin', '10.0.0.2'], []), /killed/)
+    const list = parseAccessList(model.host(1).files.get(hostPaths.access)!)
+    for (const certificate of leaked) t.match(withdrawalOf(list, certificate), /was withdrawn/)
+    model.scriptsLeft = Infinity
+    model.problems = []
+    await redeploy(model)
+    await assertSettled(model)
+    t.notMatch(model.host(1).files.get('/etc/karst-tidb/tidb.toml'), /"admin"|"tidb@10\.0\.0\.2"/)
+  })
+
+t.test('in a cluster that serves, TiDB has its new certificate first, and the plan warns of an outage', async t => {
+  const model = blank(t, true)
+  model.edit(text => text.replace(', "tidb"]', ']'))
+  await redeploy(model)
+  const leaked = new X509Certificate(model.session.folder.certificates.pem('tidb-10.0.0.2'))
+  model.scriptsLeft = 0
+  await t.rejects(withdraw(model.session, ['10.0.0.2'], []), /killed/)
+  t.equal(withdrawalOf(parseAccessList(model.host(1).files.get(hostPaths.access)!), leaked), undefined)
+  t.match(model.warnings.join(), /SQL is unavailable while its only TiDB restarts/)
+  model.scriptsLeft = Infinity
+  await withdraw(model.session, ['admin', '10.0.0.2'], [])
+  await assertSettled(model)
+})
+
+t.test('an admin that is withdrawn during a change of the CA needs another change', async t => {
+  const model = await deployed(t, true)
+  await beginNewCa(model.session, [])
+  await withdraw(model.session, ['admin'], [])
+  t.match(model.warnings.join(), /admin until .*replace-ca.* once more/)
+  await finishNewCa(model.session, [])
+  t.notMatch(model.host(1).files.get('/etc/karst-tidb/tidb.toml'), '"admin"', 'the new CA has signed the withdrawn one')
+})
