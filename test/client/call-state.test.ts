@@ -39,3 +39,28 @@ await t.test('a write that is interrupted while it handles an unknown outcome en
     }
   }
 })
+
+await t.test('a call that is aborted while it handles a response ends, although no store can be reached', async t => {
+  const cluster = new FakeCluster([makeRegion(1, '', '')])
+  const { env, pd } = cluster
+  const { router } = openRouter({ env, pd, openChannel: cluster.openChannel, aborts: new AbortWatch() })
+  const controller = new AbortController()
+  const onUndetermined = (): void => {
+    for (const store of [1, 2, 3]) cluster.dead.add(store)
+    controller.abort()
+  }
+  const outcomes: Outcome<'RawGet'>[] = []
+  cluster.troubles.push({ failure: 'ConnectionLost', sent: true })
+  router.request(
+    'RawGet',
+    { key: boundary('k'), isBefore: false },
+    context => ({ context, key: wireKey(0, utf8('k')) }) as Requests['RawGet'],
+    { kind: 'read', timeoutMs: 20_000, signal: controller.signal, onUndetermined },
+    outcome => outcomes.push(outcome),
+  )
+  await env.advance(1_000)
+  t.strictSame(
+    outcomes.map(one => one.kind === 'failed' && one.error.name),
+    ['AbortedError'],
+  )
+})

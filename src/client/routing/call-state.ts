@@ -70,7 +70,7 @@ export class CallState {
     return true
   }
 
-  /** The signal or the client's close wants to end the call. @returns false if it must go on; its next step then notices the cause */
+  /** The signal or the client's close wants to end the call. @returns false if it must go on; its next attempt then notices the cause */
   interrupts(): boolean {
     return this.#phase !== 'running' && this.expires()
   }

@@ -226,11 +226,11 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   /** `done` runs once. It runs synchronously only if `build` rejects the first route, the signal is aborted or no time is left. */
   start(message?: RequestMessage): void {
     this.#message = message
-    if (this.#settings.signal?.aborted) this.#abort()
-    else this.#attempt()
+    this.#attempt()
   }
 
   #attempt(): void {
+    if (this.#settings.signal?.aborted) return this.#abort()
     const route = this.#parts.finder.find(this.#place)
     if (route === undefined) return this.#load()
     this.#approach(route)
