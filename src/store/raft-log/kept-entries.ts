@@ -1,4 +1,5 @@
 import type { Region } from '../../common/cluster/region.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import type { LogSpace, RaftLog } from '../../engine/api.js'
 import type { KeptLog } from '../../wire/raft-messages.js'
 import { storeLimits } from '../config.js'
@@ -25,6 +26,8 @@ type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log'>
 const behindMs = 1_000
 const regionsPerEstimate = 128
 
+type Range = Pick<Region, 'startKey' | 'endKey'>
+
 /** A region in which some member lacked an entry that log GC wanted to truncate. */
 class Lag implements KeptRegion {
   isBehind = false
@@ -50,8 +53,9 @@ class Lag implements KeptRegion {
   get entries(): number {
     return entriesIn(this.log, this.peer.regionId)
   }
-  get hasLiveReader(): boolean {
-    return this.needs.hasLiveReader(this.peer, this.index)
+  get isCatchingUp(): boolean {
+    const { needs, peer, index } = this
+    return needs.unneededIndex(peer) >= index || needs.hasLiveReader(peer, index)
   }
 }
 
@@ -63,7 +67,9 @@ export class KeptEntries {
   readonly #lags = new Map<Peer, Lag>()
   /** Nothing is kept for a member that lacks this index. */
   readonly #givenUp = new WeakMap<Peer, number>()
-  readonly #unmeasured: { readonly lag: Lag; readonly region: Region; readonly lackedBytes: number }[] = []
+  /** A region's last split, and its start key before all the splits that its log had then. */
+  readonly #splits = new WeakMap<Peer, { readonly index: number; readonly startKey: Uint8Array }>()
+  readonly #unmeasured: { readonly lag: Lag; readonly range: Range; readonly lackedBytes: number }[] = []
   #givenUpCount = 0
   #logBytes = 0
   #entries = 0
@@ -162,15 +168,28 @@ export class KeptEntries {
     // The estimate counts overwritten rows until they are flushed and compacted, so that of a long log is repeated at each check.
     if (entries < 2 * lag.measuredEntries && Math.max(lackedBytes, lag.lackedBytes) <= cheaperSnapshot.bytesMin) return
     lag.measuredEntries = entries
-    this.#unmeasured.push({ lag, region: peer.region!, lackedBytes })
+    this.#unmeasured.push({ lag, range: this.#rangeAt(peer, unneeded, peer.region!), lackedBytes })
+  }
+
+  /** @param regions  in key order. The peer keeps the last. */
+  onSplit(peer: Peer, regions: readonly Region[]): void {
+    const { startKey } = this.#rangeAt(peer, 0, regions[0]!)
+    this.#splits.set(peer, { index: peer.state!.appliedIndex, startKey })
+  }
+
+  /** What snapshots must cover for a member at `index`. If it loses the entry of a split, it needs one of each part. */
+  #rangeAt(peer: Peer, index: number, { startKey, endKey }: Range): Range {
+    const split = this.#splits.get(peer)
+    const isMissed = split !== undefined && split.index >= Math.max(index + 1, peer.node.firstIndex)
+    return { startKey: isMissed && compareBytes(split.startKey, startKey) < 0 ? split.startKey : startKey, endKey }
   }
 
   /** Has the engine estimate the sizes that `review` found outdated. A region that cannot be read keeps its last size. */
   measureRegions(): void {
     while (this.#unmeasured.length > 0) {
       const some = this.#unmeasured.splice(0, regionsPerEstimate)
-      const regions = some.map(({ region }) => region)
-      estimateSizes(this.#shared, regions, sizes => {
+      const ranges = some.map(({ range }) => range)
+      estimateSizes(this.#shared, ranges, sizes => {
         if (!sizes.ok) return
         for (const [at, { lag, lackedBytes }] of some.entries())
           Object.assign(lag, { snapshotBytes: sizes.value[at]!.countedBytes, lackedBytes })

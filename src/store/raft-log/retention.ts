@@ -69,8 +69,8 @@ export interface KeptRegion {
   /** The region's size, and what the member lacked when that was measured. */
   readonly snapshotBytes: number
   readonly lackedBytes: number
-  /** This store leads the region, and a member that is behind responds to it. */
-  readonly hasLiveReader: boolean
+  /** A member that is behind responds to this store as its leader, or all have got what they lacked at the last check. */
+  readonly isCatchingUp: boolean
 }
 
 /** The work of rewriting a region's log, in bytes. */
@@ -95,7 +95,7 @@ export function regionsToGiveUp<Region extends KeptRegion>(
     const isCheaper =
       region.lackedBytes > Math.max(cheaperSnapshot.bytesMin, cheaperSnapshot.multiple * region.snapshotBytes)
     // Writes could outrun one snapshot after another, so a member that responds continues with the log.
-    if (isCheaper && !region.hasLiveReader) giveUp(region, 'cheaperSnapshot')
+    if (isCheaper && !region.isCatchingUp) giveUp(region, 'cheaperSnapshot')
     else if (log.rotationMs > rotation.waitMs && region.logBytes > rotation.bytesMax) giveUp(region, 'keyRotation')
     else indexBytes += region.entries * indexBytesPerEntry
   }
@@ -118,7 +118,7 @@ export function regionsToGiveUp<Region extends KeptRegion>(
     if (used <= usedMax && price >= 0) break
     // No costlier region is given up in place of one that is spared.
     used -= use
-    if (!sparesLive || !region.hasLiveReader) giveUp(region, exceeded)
+    if (!sparesLive || !region.isCatchingUp) giveUp(region, exceeded)
   }
   assert(!(used > usedMax), 'what stays, apart from the spared regions, is well within the budget')
   return givenUp

@@ -230,6 +230,7 @@ export class StoreParts {
       onWritten: (peer, data) => this.reclaimer.onApplied(peer, data),
       onSplit: (peer, { regions, ingests }) => {
         this.lifecycle.onSplit(peer, regions, ingests)
+        this.kept.onSplit(peer, regions)
         for (const { regionId } of regions) {
           this.quarantine.inherit(peer, regionId)
           this.checks.schedule.inherit(peer.regionId, regionId)

@@ -205,6 +205,42 @@ await t.test(
   },
 )
 
+await t.test('a member that catches up between two checks is not given up for what it lacked before', async t => {
+  const stores = new Away({ ...usualLog, logGcBytesLimit: 32 * mib, checksInvariants: false })
+  const id = stores.ids[0]!
+  const lacksFrom = (index: number): void => {
+    stores.keeps = ({ to, message }) => to.storeId === 3 && message.entries.some(entry => entry.index >= index)
+  }
+  lacksFrom(0)
+  stores.fill('a', 40, { bytes: mib, pauseMs: 0 })
+  stores.world.runFor(45_000)
+  const { lastIndex } = stores.infoOn(1, id)!
+  lacksFrom(lastIndex + 1)
+  stores.must('the old entries', () => stores.infoOn(3, id)!.applied === lastIndex)
+  stores.fill('a', 1)
+  stores.world.runFor(10_000)
+  t.equal(stores.metric(1, 'raft_log_given_up_total'), 0)
+})
+
+await t.test('the size of a region includes the parts of the splits that a member has missed', async t => {
+  for (const isMissed of [true, false]) {
+    const stores = new Away({ ...usualLog, checksInvariants: false })
+    for (let at = 0; at < 12; at++) stores.mustPut(`a1${at}`, 'v'.padEnd(mib))
+    if (isMissed) stores.kill(stores.on(3))
+    for (const key of ['a2', 'a3']) stores.splitOff(key)
+    stores.world.runFor(1_000)
+    if (!isMissed) stores.kill(stores.on(3))
+    const id = stores.at('a3')
+    for (let at = 0; at < 40; at++) stores.mustPut('a3', 'v'.padEnd(mib))
+    stores.world.runFor(45_000)
+    stores.lead(id, 2)
+    stores.start(stores.on(3))
+    stores.must('all entries', () => stores.infoOn(3, id)!.applied === stores.infoOn(2, id)!.lastIndex)
+    stores.world.runFor(5_000)
+    t.equal(stores.snapshots, isMissed ? 0 : 1)
+  }
+})
+
 await t.test("nothing is kept for a store that PD counts as down, or beyond an operator's limit", async t => {
   const cases: readonly (readonly [Partial<StoreConfig>, boolean])[] = [
     [{}, true],
@@ -436,7 +472,9 @@ function budgetOf(
   const kept = new KeptEntries(shared as unknown as StoreShared, needs as unknown as LogNeeds, {
     logVolume: { freeBytes, stores: 2 },
   })
-  const peers = logs.map(({ entries }, id) => ({ regionId: id, node: { applied: entries } }) as unknown as Peer)
+  const peers = logs.map(
+    ({ entries }, id) => ({ regionId: id, region: {}, node: { applied: entries } }) as unknown as Peer,
+  )
   for (; clock.nowMs < 4_000; clock.nowMs += 2_000) for (const peer of peers) kept.review(peer, 1)
   const measure = (bytes: number, isRewriting = false): void => {
     kept.measure({ diskBytes: bytes, liveBytes: 0, pinnedBytes: bytes, appendedBytes: 0, isRewriting })

@@ -13,7 +13,7 @@ const budget = {
   hardBytes: 60 * mib,
   indexBytes: 3_200,
 }
-const usual: KeptRegion = { logBytes: mib, entries: 1, snapshotBytes: mib, lackedBytes: 0, hasLiveReader: false }
+const usual: KeptRegion = { logBytes: mib, entries: 1, snapshotBytes: mib, lackedBytes: 0, isCatchingUp: false }
 
 function reasons(logMib: number, ...some: readonly Partial<KeptRegion>[]): string {
   const regions = some.map(one => ({ ...usual, ...one }))
@@ -28,7 +28,7 @@ await t.test('a snapshot is cheaper above 32 MiB and four times the size', async
     reasons(0, { ...large, lackedBytes: 40 * mib }, { ...large, lackedBytes: 40 * mib + 1 }),
     'kept,cheaperSnapshot',
   )
-  t.equal(reasons(0, { lackedBytes: 99 * mib, hasLiveReader: true }), 'kept')
+  t.equal(reasons(0, { lackedBytes: 99 * mib, isCatchingUp: true }), 'kept')
 })
 
 await t.test('above a budget, the cheapest regions are given up until little of it is used', async t => {
@@ -45,11 +45,11 @@ await t.test('above the disk budget, every log that is too long to rewrite is gi
 })
 
 await t.test('a member that responds is spared a little longer, at the cost of no other region', async t => {
-  const logs = [{ logBytes: 10 * mib, snapshotBytes: 0, hasLiveReader: true }, { logBytes: 10 * mib }]
+  const logs = [{ logBytes: 10 * mib, snapshotBytes: 0, isCatchingUp: true }, { logBytes: 10 * mib }]
   t.equal(reasons(50, ...logs), 'kept,kept')
   t.equal(reasons(51, ...logs), 'disk,kept')
-  t.equal(reasons(0, { entries: 125, hasLiveReader: true }), 'kept')
-  t.equal(reasons(0, { entries: 126, hasLiveReader: true }), 'memory')
+  t.equal(reasons(0, { entries: 125, isCatchingUp: true }), 'kept')
+  t.equal(reasons(0, { entries: 126, isCatchingUp: true }), 'memory')
 })
 
 await t.test('no settings, disk or logs break an assertion, and what stays fits the budgets', async t => {
@@ -73,7 +73,7 @@ await t.test('no settings, disk or logs break an assertion, and what stays fits 
   })
   const property = fc.property(config, volume, bytes, fc.array(region), (config, volume, logBytes, some) => {
     const budget = budgetOf({ ...defaultStoreConfig, ...config }, volume, logBytes)
-    const regions = some.map(one => ({ ...one, hasLiveReader: false }))
+    const regions = some.map(one => ({ ...one, isCatchingUp: false }))
     const givenUp = regionsToGiveUp(budget, { bytes: logBytes, rotationMs: 0 }, regions)
     const left = (of: 'logBytes' | 'entries'): number =>
       regions.reduce((sum, one) => sum + (givenUp.has(one) ? 0 : one[of]), 0)
