@@ -115,6 +115,17 @@ await t.test('nobody gets a lock of a replaced keyspace while its earlier holder
   }
 })
 
+await t.test('of two calls of tryLock that have waited for a restore, one gets the lock and none fails', async t => {
+  const { site, base } = await openShop()
+  await restore(site, { name: base, replaces: true })
+  const outcomes: string[] = []
+  const keep = (outcome: unknown): void => void outcomes.push(outcome instanceof Error ? outcome.name : typeof outcome)
+  for (const name of ['shop', undefined])
+    await lastingClient(site, name, 3, 2_000)(async client => void client.tryLock('job').then(keep, keep))
+  await site.world.pass(15_000)
+  t.same(outcomes.toSorted(), ['object', 'undefined'])
+})
+
 await t.test('a lock outlasts a short time in which its keyspace is disabled', async t => {
   const { site } = await openShop()
   const { signal } = (await lastingClient(site, 'shop', 1)(client => client.lock('leader', { ttlMs: 20_000 }))) as Lock

@@ -43,7 +43,7 @@ export async function ownerOf(client: KarstClient): Promise<string | undefined> 
 }
 
 /** A client that outlives commands. @returns a function that runs a call once, and gives its result or its error */
-export function lastingClient({ world }: Site, keyspaceName: string | undefined, keyspace: number) {
+export function lastingClient({ world }: Site, keyspaceName: string | undefined, keyspace: number, timeoutMs = 20_000) {
   const node = world.addGuest(`app-${keyspaceName ?? keyspace}`)
   const env = node.boot()
   let client: KarstClient | undefined
@@ -53,7 +53,7 @@ export function lastingClient({ world }: Site, keyspaceName: string | undefined,
     node.enter(env, () => {
       client ??= connectFrom(env, world.pdAddresses, {
         ...clientOptions,
-        timeoutMs: 20_000,
+        timeoutMs,
         keyspace,
         ...(keyspaceName && { keyspaceName }),
       })

@@ -123,6 +123,7 @@ export class Contender {
     let backoff = calls.backoff()
     let mustRead = true
     let slowGrants = 0
+    let retriesUntilMs = giveUpAtMs
     let unfollow: (() => void) | undefined
     try {
       for (;;) {
@@ -130,6 +131,8 @@ export class Contender {
         try {
           if (this.#ticket === 0n) {
             this.#ticket = await this.#newTicket()
+            // The calls that have waited for a restore all claim the lock at the same moment, and conflict.
+            retriesUntilMs = Math.max(giveUpAtMs, queue.nowMs)
             signal.throwIfAborted()
             queue.enter(this.#ticket)
           } else if (mustRead || queue.isTurn(this.#ticket)) {
@@ -147,7 +150,7 @@ export class Contender {
           }
         } catch (error) {
           const graceMs = error instanceof RetryableTxnError ? timeoutMs : 0
-          if (!isTransient(error) || queue.nowMs >= giveUpAtMs + graceMs) throw error
+          if (!isTransient(error) || queue.nowMs >= retriesUntilMs + graceMs) throw error
           await queue.sleep(backoff.nextMs('conflict'), signal)
         }
       }
