@@ -61,3 +61,12 @@ t.test('ingests that have waited are released only as they fit', async t => {
   stores.world.runFor(1_000)
   t.equal(prepared.length, 3)
 })
+
+t.test('a leader does not wait to apply it, because its region would stop', async t => {
+  const { stores, machines, files } = withLevel0(0, 0, 0)
+  const prepared = stores.prepare(rowsOf('v', 'a'))
+  // As after a damaged file, which compaction cannot pass.
+  files[0] = 100
+  t.ok(stores.propose(prepared).ok)
+  t.equal(stores.row(machines[0]!, 'a'), 'v')
+})

@@ -213,7 +213,8 @@ export class IngestApply {
     const { shared } = this.#ports
     if (!isCurrent(job)) return
     // A majority has had room for the entry, but this replica may not be part of it, and other leaders have sent theirs too.
-    if (!this.#room.reserve(() => job.isInEngine)) {
+    // A leader that waited for compaction would stop its region, and for good behind a damaged file.
+    if (!this.#room.reserve(() => job.isInEngine, this.#lastWaiterFor(job).isLeader)) {
       this.#held(job)
       return shared.later(ingestLimits.pollMs, () => this.#flush(job))
     }
@@ -223,6 +224,14 @@ export class IngestApply {
       this.#queue.push(job)
       this.#next()
     })
+  }
+
+  /** The job's replica, or the target of the merges that wait for it. */
+  #lastWaiterFor({ peer }: Job): Peer {
+    const { mergeTargetOf } = this.#ports
+    let last = peer
+    for (let target = mergeTargetOf(last); target !== undefined; target = mergeTargetOf(last)) last = target
+    return last
   }
 
   /** The entry's files, which are kept from expiring. @returns undefined if one is missing */
@@ -238,14 +247,13 @@ export class IngestApply {
    * cannot receive a snapshot, so it transfers leadership.
    */
   #onMissing(job: Job): void {
-    const { shared, snapshots, mergeTargetOf, markDirty } = this.#ports
+    const { shared, snapshots, markDirty } = this.#ports
     if (job.misses++ === 0) {
       const advice = 'it keeps asking the other replicas, and requests a Raft snapshot'
       shared.env.log('warn', 'ingest.file-missing', { region: job.peer.regionId, index: job.index, advice })
     }
     // A region that is being merged has no Raft group any more. A snapshot of the target replaces both.
-    let { peer } = job
-    for (let target = mergeTargetOf(peer); target !== undefined; target = mergeTargetOf(peer)) peer = target
+    const peer = this.#lastWaiterFor(job)
     const transferees = peer.region?.peers.filter(one => keepsVote(one) && one.peerId !== peer.peerId) ?? []
     if (!peer.isLeader) snapshots.request(peer)
     else if (transferees.length > 0 && peer.node.leadTransferee === 0) {

@@ -24,10 +24,15 @@ export class Level0Room {
     return !this.#fits(0)
   }
 
-  /** @param isUnderWay  the reservation ends when it returns false @returns false if the ingest has to wait */
-  reserve(isUnderWay: () => boolean): boolean {
+  /**
+   * @param isUnderWay  the reservation ends when it returns false
+   * @param isUrgent  the ingest waits only for other ingests, and not for compaction
+   * @returns false if the ingest has to wait
+   */
+  reserve(isUnderWay: () => boolean, isUrgent = false): boolean {
     for (const admitted of this.#admitted) if (!admitted()) this.#admitted.delete(admitted)
-    if (!this.#fits(this.#admitted.size * ingestLimits.level0.filesPerIngest)) return false
+    const { size } = this.#admitted
+    if (!(isUrgent && size === 0) && !this.#fits(size * ingestLimits.level0.filesPerIngest)) return false
     this.#admitted.add(isUnderWay)
     return true
   }

@@ -36,8 +36,8 @@ export const ingestLimits = {
   /** How long an ingest is delayed while compaction is behind. */
   backlogMsMax: 5_000,
   /**
-   * The level-0 files from which no ingest is proposed or prepared, and from which none is applied. The second is higher, because a region
-   * that waits there applies nothing else. An ingest adds a flush and perhaps its own file.
+   * The level-0 files from which no ingest is proposed or prepared, and from which no follower applies one. The second is higher, because
+   * a replica that waits there applies nothing else. An ingest adds a flush and perhaps its own file.
    */
   level0: { proposeFilesMax: 22, applyFilesMax: 26, filesPerIngest: 2 },
   /** While the store is serving (`LoadSignal`), staging gets 1/`busyShare` of its rate. */
