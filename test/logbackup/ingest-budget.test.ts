@@ -6,8 +6,9 @@ import { Tasks } from '../../src/backup/tasks.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { physicalOf } from '../../src/common/ids.js'
+import { ok } from '../../src/common/result.js'
 import type { LogBackupHost } from '../../src/logbackup/store/api.js'
-import { budgetLimits } from '../../src/logbackup/store/ingest-budget.js'
+import { budgetLimits, IngestBudget } from '../../src/logbackup/store/ingest-budget.js'
 import { play } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { SimLog } from './kit.js'
@@ -106,3 +107,36 @@ t.test('a storage that hangs holds them once', t =>
     },
   ),
 )
+
+t.test('small ingests that never pause do not keep out a large one', async t => {
+  let nowMs = 0
+  // The log copies each ingest in 1 s.
+  const budget = new IngestBudget({
+    clock: { monotonicMs: () => nowMs },
+    store: { ingestHistory: () => ({ ranges: [{ ingestedTs: BigInt(nowMs) }] }) },
+    feeds: () => ({ lacks: (_regionId: number, ts: bigint) => nowMs < Number(ts) + 1_000 }),
+  } as unknown as ConstructorParameters<typeof IngestBudget>[0])
+  const isAdmitted = (regionId: number, bytes: number): boolean => {
+    let isOk = false
+    const guarded = budget.guard<'IngestFiles'>(
+      (_request, respond) => respond(ok({}) as never),
+      () => bytes,
+    )
+    guarded({ context: { regionId } } as never, result => (isOk = result.ok), {} as never)
+    return isOk
+  }
+  /** Sends a small ingest on each tick, and `other` as often as a client's longest back-off allows. */
+  const runUntil = (forMs: number, other: () => boolean): boolean => {
+    for (const untilMs = nowMs + forMs; nowMs < untilMs; nowMs += 200) {
+      budget.onTick()
+      isAdmitted(1, 1 << 20)
+      if (nowMs % 2_000 === 0 && other()) return true
+    }
+    return false
+  }
+  t.ok(runUntil(20_000, () => isAdmitted(2, 96 << 20)))
+  runUntil(20_000, () => false)
+  const giveUpMs = nowMs + budgetLimits.overdueMs
+  runUntil(16_000, () => nowMs < giveUpMs && isAdmitted(3, 200 << 20))
+  t.ok(isAdmitted(1, 1 << 20), 'one that was given up keeps no place')
+})

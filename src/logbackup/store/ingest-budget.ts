@@ -24,6 +24,10 @@ export const budgetLimits = {
   ingestBytesMin: 32 << 10,
   /** A log that has not copied an ingest in this time is stuck, and holding ingests would not help it. */
   stuckMs: 30_000,
+  /** An ingest that has been held for this long goes before later ones. */
+  overdueMs: 10_000,
+  /** It loses that place if it is not repeated in this time. A client's longest back-off is 2 s. */
+  abandonedMs: 3_000,
 } as const
 
 interface BudgetPorts {
@@ -42,6 +46,12 @@ interface Unlogged {
   ended: { readonly atMs: number; readonly ts: Ts } | undefined
 }
 
+interface Waiter {
+  readonly bytes: number
+  readonly sinceMs: number
+  readonly seenMs: number
+}
+
 const held = err({
   kind: 'ServerIsBusy',
   reason: 'the log backup is still copying earlier ingests',
@@ -53,6 +63,8 @@ export class IngestBudget {
   readonly #ports: BudgetPorts
   readonly #unlogged = new Set<Unlogged>()
   #unloggedBytes = 0
+  /** The held ingests, oldest first. A repeated request has the same region and size. */
+  readonly #waiters = new Map<string, Waiter>()
   #bytesMax: number = budgetLimits.bytesMin
   #isStuck = false
 
@@ -71,8 +83,8 @@ export class IngestBudget {
       if (size === 0) return handler(request, respond, rpc)
       const bytes = Math.max(size, budgetLimits.ingestBytesMin)
       const queuedBytes = this.#unloggedBytes + bytes
-      if (this.#unlogged.size > 0 && queuedBytes > this.#bytesMax) return respond(held)
       const { regionId } = request.context
+      if (!this.#admits(`${regionId}/${size}`, bytes)) return respond(held)
       const ingest: Unlogged = { regionId, bytes, queuedBytes, ended: undefined }
       this.#unlogged.add(ingest)
       this.#unloggedBytes = queuedBytes
@@ -91,10 +103,25 @@ export class IngestBudget {
     }
   }
 
+  /** Overdue ingests count as if they had been admitted. Otherwise small ones would never leave room for a large one. */
+  #admits(key: string, bytes: number): boolean {
+    const nowMs = this.#ports.clock.monotonicMs()
+    let aheadBytes = this.#unloggedBytes
+    for (const [other, waiter] of this.#waiters) {
+      if (other === key || nowMs - waiter.sinceMs < budgetLimits.overdueMs || aheadBytes > this.#bytesMax) break
+      aheadBytes += waiter.bytes
+    }
+    const fits = aheadBytes === 0 || aheadBytes + bytes <= this.#bytesMax
+    if (fits) this.#waiters.delete(key)
+    else this.#waiters.set(key, { bytes, sinceMs: this.#waiters.get(key)?.sinceMs ?? nowMs, seenMs: nowMs })
+    return fits
+  }
+
   /** Releases the ingests that the log has copied, and adapts the budget to the time that this took. */
   onTick(): void {
-    const { targetMs, bytesMin, bytesMax, stuckMs } = budgetLimits
+    const { targetMs, bytesMin, bytesMax, stuckMs, abandonedMs } = budgetLimits
     const [feeds, nowMs] = [this.#ports.feeds(), this.#ports.clock.monotonicMs()]
+    for (const [key, { seenMs }] of this.#waiters) if (nowMs - seenMs >= abandonedMs) this.#waiters.delete(key)
     this.#isStuck = false
     for (const ingest of this.#unlogged) {
       const { regionId, queuedBytes, ended } = ingest
