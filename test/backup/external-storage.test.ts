@@ -17,6 +17,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { dirname, join } from 'node:path'
 import { inspect } from 'node:util'
 import t from 'tap'
+import { iterationBytesMax, loopShare } from '../../src/backup/external/loop-share.js'
 import type { S3Location } from '../../src/meta/files/external-storage.js'
 import { Identity } from '../../src/common/roles.js'
 import type { Role } from '../../src/common/roles.js'
@@ -134,6 +135,20 @@ await t.test('a store reads the records of `br log truncate`, and cannot write t
     t.same(await storage.read(name, 9, signal), Buffer.from('private'))
     await t.rejects(storage.write(name, bytes, signal), invalid)
   }
+})
+
+await t.test('a download waits for its turn on the event loop', async t => {
+  const at = treeOf(realpathSync(t.testdir()), ['backups/a.sst'])
+  const storage = await inDirectory(
+    storeStorages(settings, undefined, () => []),
+    at('backups'),
+  )
+  let ahead = 5_000
+  const pace = (): undefined => {
+    for (let count = ahead; count > 0; count--) void loopShare(iterationBytesMax).then(() => ahead--)
+  }
+  await storage.download('a.sst', at('copy'), { signal, bytesMax: 1 << 20, pace })
+  t.equal(ahead, 0)
 })
 
 await t.test('a directory', async t => {

@@ -8,6 +8,7 @@ import { ContinuousLayout } from '../../src/logbackup/store/log-layouts.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { homeOf } from '../../src/server/pd/machine-names.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
+import { onCluster } from '../backup/kit.js'
 import { folder, karst } from '../cli/kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -108,10 +109,18 @@ async function stopStoresAndAdvance(c: Cluster, log: SimLog): Promise<string[]> 
   return stores
 }
 
-async function running(dataDir: string, use: (backup: (...args: string[]) => Promise<unknown>) => Promise<void>) {
+async function running(
+  dataDir: string,
+  use: (
+    backup: (...args: string[]) => Promise<unknown>,
+    cluster: Awaited<ReturnType<typeof startCluster>>,
+  ) => Promise<void>,
+) {
   const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
   const cluster = await startCluster({ stores: 1, dataDir, storeConfig })
-  await use((...args) => karst(['backup', ...args, '--pd', cluster.pdAddresses.join()])).finally(() => cluster.close())
+  await use((...args) => karst(['backup', ...args, '--pd', cluster.pdAddresses.join()]), cluster).finally(() =>
+    cluster.close(),
+  )
 }
 
 await t.test("a clone without a log adds no backup to its original's location", async t => {
@@ -126,6 +135,11 @@ await t.test("a clone without a log adds no backup to its original's location", 
     t.same(readdirSync(location, { recursive: true }), files)
     t.match(await backup('create', location, '--moved'), { code: 0 })
     t.match(await backup('create', location), { code: 0 })
+  })
+  await running(original, async (backup, cluster) => {
+    t.match(await backup('create', location), { code: 1, err: /may be a clone/ })
+    await onCluster(cluster, ({ pd }) => pd.controlLogBackup({ action: 'rewind' }))
+    t.match(await backup('create', location), { code: 0 }, 'a copy that was put back has declared a rewind')
   })
 })
 
