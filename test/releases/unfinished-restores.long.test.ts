@@ -37,16 +37,16 @@ async function startOld(t: Test) {
     const client = await connect({ pd: nodes.pdAddresses, timeoutMs: patienceMs })
     return JSON.stringify((await client.pd.getHealth().finally(() => client.close())).problems)
   }
-  const leaveUnfinished = async (root: string, shown: string, ...args: string[]): Promise<void> => {
-    const options = { program: programOf(root), env: { ...process.env, HOME: home } }
+  const leaveUnfinished = async (shown: string, ...args: string[]): Promise<void> => {
+    const options = { program: programOf(oldRoot), env: { ...process.env, HOME: home } }
     const command = serve(t, ['backup', 'restore', location, ...args, '--rate', '1B', ...pd], options)
     await waitFor('the restore to begin', patienceMs, async () => (await problems()).includes(shown) || undefined, 200)
     command.signal('SIGKILL')
     await command.ended
   }
-  const upgrade = async (kind: 'pd' | 'stores', root = currentRoot): Promise<void> => {
+  const upgrade = async (kind: 'pd' | 'stores'): Promise<void> => {
     await nodes[kind][0]!.stop()
-    await nodes[kind][0]!.start(root)
+    await nodes[kind][0]!.start(currentRoot)
     await nodes[kind][0]!.untilReady()
   }
   return { backup, read, problems, leaveUnfinished, upgrade }
@@ -58,7 +58,7 @@ for (const [first, second, end] of [
 ] as const)
   await t.test(`the restore of a cluster waits for the upgrade, closes nothing, and ends with ${end}`, async t => {
     const { backup, read, problems, leaveUnfinished, upgrade } = await startOld(t)
-    await leaveUnfinished(oldRoot, 'restore-unfinished')
+    await leaveUnfinished('restore-unfinished')
     await upgrade(first)
     const left = second === 'pd' ? /0\.8\.0 runs on PD member pd-1, and/ : /0\.8\.0 runs on store \d+, and/
     t.match(await backup('restore'), { code: 1, err: left })
@@ -71,29 +71,11 @@ for (const [first, second, end] of [
 
 await t.test('the restores of keyspaces are resumed and abandoned', async t => {
   const { backup, read, problems, leaveUnfinished, upgrade } = await startOld(t)
-  for (const name of ['kept', 'dropped']) await leaveUnfinished(oldRoot, name, '--keyspace', 'shop', '--as', name)
+  for (const name of ['kept', 'dropped']) await leaveUnfinished(name, '--keyspace', 'shop', '--as', name)
   await upgrade('pd')
   await upgrade('stores')
   t.match(await backup('restore', '--keyspace', 'shop', '--as', 'kept'), { code: 0, out: /^resumed and finished/ })
   t.match(await backup('abandon', '--keyspace', 'dropped'), { code: 0 })
   t.equal(await read('kept'), 'raw')
   t.notMatch(await problems(), 'restore-unfinished')
-})
-
-await t.test('a restore that ends under a PD of the previous release leaves no keyspace closed', async t => {
-  const { backup, read, leaveUnfinished, upgrade } = await startOld(t)
-  await upgrade('pd')
-  await upgrade('stores')
-  await leaveUnfinished(currentRoot, 'closed until then')
-  const isClosed = (): Promise<true | undefined> =>
-    read(1).then(
-      () => undefined,
-      (error: unknown) => String(error).includes('is being restored') || undefined,
-    )
-  await waitFor('the closure', patienceMs, isClosed, 200)
-  await upgrade('pd', oldRoot)
-  t.match(await backup('abandon', '--keep-data'), { code: 0 })
-  await t.resolves(read(1))
-  await upgrade('pd')
-  await t.resolves(read(1))
 })

@@ -47,7 +47,7 @@ async function runCommands(cluster: UpgradeCluster, root: string): Promise<void>
 
 /**
  * In the order of docs/operate/upgrading.md: PD's followers, PD's leader, the stores. A node adopts the first store straight from the old
- * release, and the others in the second upgrade. This tree adds no format, so the rollback begins after the last store.
+ * release, and the others in the second upgrade. The rollback begins before the last store, whose upgrade enables the new formats.
  */
 async function upgradeAndBack(cluster: UpgradeCluster, load: UpgradeLoad): Promise<void> {
   const { nodes, previous } = cluster
@@ -55,10 +55,10 @@ async function upgradeAndBack(cluster: UpgradeCluster, load: UpgradeLoad): Promi
   const before = await storesInPd(nodes)
   for (const member of await cluster.members()) await restart(member, currentRoot, load)
   for (const root of [previous, currentRoot]) await runCommands(cluster, root)
-  for (const store of nodes.stores)
-    await restart(store, currentRoot, load, store === first ? asNode(nodes, store) : undefined)
+  await restart(first, currentRoot, load, asNode(nodes, first))
+  await restart(second, currentRoot, load)
 
-  for (const node of [...(await cluster.members()), ...nodes.stores]) await restart(node, previous, load)
+  for (const node of [...(await cluster.members()), first, second]) await restart(node, previous, load)
   await runCommands(cluster, currentRoot)
 
   for (const member of await cluster.members()) await restart(member, currentRoot, load)
