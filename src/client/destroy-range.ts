@@ -1,11 +1,12 @@
 import { ignore } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import { limits } from '../common/flow/limits.js'
+import type { Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/keys/key-error.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { intersection, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
 import { txnRanges } from '../common/keys/row-kinds.js'
-import { sealHoldMsMax } from '../meta/files/range-seals.js'
+import { sealHoldMsMax, sealSilenceMsMax } from '../meta/files/range-seals.js'
 import type { PdClient } from '../pd/api.js'
 import { engineKeyOf, wirePrefixBytes } from '../rawkv/codec.js'
 import type { Requests } from '../wire/messages.js'
@@ -47,6 +48,7 @@ interface Progress {
   readonly deadlineMs: number
   /** The number of regions that have served the request so far. */
   regions: number
+  readonly signal?: AbortSignal
 }
 
 type RangeRpc = 'KvDeleteRange' | 'KvSealRange'
@@ -54,6 +56,7 @@ type Fields<N extends RangeRpc> = Omit<Requests[N], 'context' | 'start' | 'end'>
 
 /** The part of the time limit, up to a tenth of it, that is kept for lifting the seals. */
 const liftMsMax = 1_000
+const renewMs = sealSilenceMsMax / 6
 
 /** Concurrent requests. Each is cheap for its store, because the writes of one turn share a sync. */
 const regionsAtOnceMax = 32
@@ -130,14 +133,19 @@ async function resolveAndDestroy(client: Destroyer, ranges: readonly KeyRange[],
   if (txn.isClosed()) throw new ClosedError()
   const sealTs = await txn.calls.timestamp(whole)
   const deadline = { ...whole, atMs: whole.atMs - Math.min(liftMsMax, timeoutMs / 10) }
-  const seal = (part: KeyRange, holdMs: number, { atMs }: Deadline): Promise<KarstError | undefined> =>
-    sendToRegions(router, 'KvSealRange', part, { sealTs, holdMs }, { timeoutMs, deadlineMs: atMs, regions: 0 })
+  const seal = (part: KeyRange, forMs: number, { atMs }: Deadline): Promise<KarstError | undefined> =>
+    sendToRegions(router, 'KvSealRange', part, { sealTs, holdMs: forMs }, { timeoutMs, deadlineMs: atMs, regions: 0 })
+  const holdMs = Math.min(Math.ceil(timeoutMs), sealHoldMsMax)
   const tried: KeyRange[] = []
+  const ended = new AbortController()
+  const renewing = renewSeals(router, tried, { sealTs, holdMs }, ended.signal).catch((error: unknown) => {
+    ignore(error, 'the client is closed, which the call reports')
+  })
   try {
     let isSealed = true as boolean
     await untilFailure(sealed, async part => {
       tried.push(part)
-      const failure = await seal(part, Math.min(Math.ceil(timeoutMs), sealHoldMsMax), deadline)
+      const failure = await seal(part, holdMs, deadline)
       // During an upgrade from a release without seals, the other steps protect what they can.
       if (failure instanceof UnsupportedError) isSealed = false
       else if (failure?.isUndetermined === true) throw new TimeoutError(timeoutMs, failure.message)
@@ -153,8 +161,27 @@ async function resolveAndDestroy(client: Destroyer, ranges: readonly KeyRange[],
       })
     }
   } finally {
+    ended.abort()
+    await renewing
     // The leader lifts a seal that this misses.
     await inLanes(tried, part => seal(part, 0, whole))
+  }
+}
+
+/** Keeps the leaders from lifting the seals as those of a dead caller. If that fails, they refuse the deletion. */
+async function renewSeals(
+  router: Router,
+  parts: readonly KeyRange[],
+  seal: { readonly sealTs: Ts; readonly holdMs: number },
+  signal: AbortSignal,
+): Promise<void> {
+  const renew = async (part: KeyRange): Promise<void> => {
+    const progress = { timeoutMs: renewMs, deadlineMs: router.nowMs + renewMs, regions: 0, signal }
+    if (!signal.aborted) await sendToRegions(router, 'KvSealRange', part, { ...seal, isRenewal: true }, progress)
+  }
+  while (!signal.aborted) {
+    await router.sleep(renewMs, signal)
+    await inLanes([...parts], renew)
   }
 }
 
@@ -267,7 +294,7 @@ async function sendToRegions<N extends RangeRpc>(
       name,
       { key: at, isBefore: false },
       context => ({ context, start: at, end, ...fields }) as Requests[N],
-      { kind: 'idempotentWrite', timeoutMs: leftMs, givenMs: progress.timeoutMs, signal: undefined },
+      { kind: 'idempotentWrite', timeoutMs: leftMs, givenMs: progress.timeoutMs, signal: progress.signal },
     )
     if (outcome.kind !== 'done') return outcomeError(outcome)
     progress.regions++

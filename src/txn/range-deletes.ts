@@ -2,13 +2,15 @@ import type { ServerError } from '../common/errors.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import type { RegionId, Ts } from '../common/ids.js'
 import { afterKey, overlaps } from '../common/keys/key-range.js'
-import { sealHoldMsMax } from '../meta/files/range-seals.js'
+import { sealHoldMsMax, sealSilenceMsMax } from '../meta/files/range-seals.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import type { RegionObserver } from '../store/api.js'
 
 export const notSealed: ServerError = {
   kind: 'OtherFailure',
-  reason: `the destruction has ended, or has taken longer than its timeout or ${sealHoldMsMax} ms: repeat it`,
+  reason:
+    `the destruction has ended, has taken longer than its timeout or ${sealHoldMsMax} ms, ` +
+    `or has not reached this store for ${sealSilenceMsMax} ms: repeat it`,
 }
 
 /** The range deletes of one region during one leadership. */

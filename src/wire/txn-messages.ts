@@ -169,6 +169,8 @@ export interface TxnRequests {
     readonly end: Uint8Array
     readonly sealTs: Ts
     readonly holdMs: number
+    /** Seals nothing, and only reports that the caller is alive. */
+    readonly isRenewal?: boolean | undefined
   }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
   /**

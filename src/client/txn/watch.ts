@@ -35,6 +35,9 @@ import type { WatchEvent, WatchTransactionsOptions } from './watch-transactions.
 import { valueDecoder } from './watch-values.js'
 import type { ChangeDecoder } from './watch-values.js'
 
+/** Delays the failure of a watch whose keys are being destroyed, because the program starts the next one at once. */
+const sealedPauseMs = 250
+
 export interface WatchOptions {
   /** Watch the keys with this prefix. Alternatives: the range [`start`, `end`), or a single `key`. Default: all keys. */
   readonly prefix?: TxnKeyInput
@@ -422,6 +425,8 @@ export class Watch<C = Change> implements AsyncIterable<C> {
       }
       for (;;) yield await feed.next()
     } catch (error) {
+      if (error instanceof DestroyedReadError && error.conflictCommitTs === 0n)
+        await this.#feeds.context.calls.router.sleep(sealedPauseMs, this.#requests.signal)
       if (this.#reason === undefined && error instanceof DestroyedReadError)
         throw new MissedIngestError(
           `the watch's keys may have been destroyed since its position: start again with withState`,

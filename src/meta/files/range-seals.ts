@@ -13,11 +13,13 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 export interface Seal extends KeyRange {
   /** A timestamp from before the call's first request. It identifies the call. */
   readonly sealTs: Ts
-  /** How long after `sealTs` the leader lifts it, if the caller has not. It holds until that entry is applied. */
+  /** How long after `sealTs` the leader lifts it at the latest. It holds until that entry is applied. */
   readonly holdMs: number
 }
 
 export const sealHoldMsMax = 3_600_000
+/** A leader lifts the seals of a caller that has sent nothing for this long. */
+export const sealSilenceMsMax = 30_000
 /** A leader adds no seal to a region that has this many, or this many bytes in their bounds. A merge may exceed both. */
 const sealsMax = 256
 const sealKeyBytesMax = 64 << 10

@@ -3,14 +3,14 @@ import type { Region } from '../../common/cluster/region.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import type { RegionId } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { encodeIngestNote } from '../../meta/files/ingest-history.js'
-import { hasRoomForSeal, isSealed, sealHoldMsMax } from '../../meta/files/range-seals.js'
+import { hasRoomForSeal, isSealed, sealHoldMsMax, sealSilenceMsMax } from '../../meta/files/range-seals.js'
 import type { Seal } from '../../meta/files/range-seals.js'
 import { ApplyOp } from '../../store/api.js'
 import type { RegionObserver, RegionStore, RegionView } from '../../store/api.js'
@@ -44,6 +44,8 @@ const aheadMsMax = 60_000
 
 const full: ServerError = { kind: 'ServerIsBusy', reason: 'too many ranges are being destroyed', backoffMs: 100 }
 
+const nameOf = (regionId: RegionId, sealTs: Ts): string => `${regionId} ${sealTs}`
+
 function recordsOf(seals: readonly Seal[]): Uint8Array {
   const writer = new BatchWriter()
   for (const seal of seals)
@@ -58,6 +60,8 @@ export class SealedRanges implements RegionObserver {
   readonly #watched = new Set<RegionId>()
   /** A late copy of a request must not seal these ranges again. Oldest first. */
   readonly #lifted = new Set<string>()
+  /** When this store last received a request of each call that has a seal in a watched region, or first found that seal. */
+  #aliveAtMs = new Map<Ts, number>()
   #isWaiting = false
 
   constructor(ports: SealPorts) {
@@ -82,16 +86,16 @@ export class SealedRanges implements RegionObserver {
   }
 
   #write(request: Request, { region, term }: RegionView, respond: Respond): void {
-    const { store, scheduler } = this.#ports
+    const { env, store, scheduler } = this.#ports
     const { context, start, sealTs, holdMs } = request
+    if (this.#aliveAtMs.has(sealTs)) this.#aliveAtMs.set(sealTs, env.clock.monotonicMs())
+    if (request.isRenewal === true) return respond(ok({}))
     const { regionId } = region
     const seal = { start, end: endWithin(request.end, region), sealTs, holdMs }
     const { seals } = store.ingestHistory(regionId)
-    const name = `${regionId} ${sealTs}`
-    if (holdMs === 0) {
-      if (this.#lifted.add(name).size > liftedMax) this.#lifted.delete(this.#lifted.values().next().value!)
-    } else if (!isBeforeEnd(start, seal.end)) return respond(ok({}))
-    else if (this.#lifted.has(name)) return respond(err(notSealed))
+    if (holdMs === 0) this.#noteLifted(regionId, sealTs)
+    else if (!isBeforeEnd(start, seal.end)) return respond(ok({}))
+    else if (this.#lifted.has(nameOf(regionId, sealTs))) return respond(err(notSealed))
     else if (!hasRoomForSeal(seals) && !isSealed(seals, sealTs, seal)) return respond(err(full))
     // No command that has missed the seal may follow it in the log.
     let resume = holdMs === 0 ? undefined : scheduler.pause(regionId)
@@ -110,6 +114,11 @@ export class SealedRanges implements RegionObserver {
     )
   }
 
+  #noteLifted(regionId: RegionId, sealTs: Ts): void {
+    if (this.#lifted.add(nameOf(regionId, sealTs)).size > liftedMax)
+      this.#lifted.delete(this.#lifted.values().next().value!)
+  }
+
   onLeading({ regionId }: Region): void {
     if (this.#ports.store.ingestHistory(regionId).seals === undefined) return
     this.#watched.add(regionId)
@@ -121,17 +130,27 @@ export class SealedRanges implements RegionObserver {
     this.#isWaiting = true
     this.#ports.env.setTimer(pollMs, () => {
       this.#isWaiting = false
-      for (const regionId of this.#watched) this.#liftExpired(regionId)
+      const known = this.#aliveAtMs
+      this.#aliveAtMs = new Map()
+      for (const regionId of this.#watched) this.#liftExpired(regionId, known)
       this.#pollLater()
     })
   }
 
   /** The next poll repeats a write that has failed. */
-  #liftExpired(regionId: RegionId): void {
-    const { store, timestamps, resolved } = this.#ports
+  #liftExpired(regionId: RegionId, known: ReadonlyMap<Ts, number>): void {
+    const { env, store, timestamps, resolved } = this.#ports
     const [led, { seals }] = [resolved.get(regionId), store.ingestHistory(regionId)]
     if (led === undefined || seals === undefined) return void this.#watched.delete(regionId)
-    const lifts = seals.filter(one => timestamps.ageMs(one.sealTs) >= one.holdMs).map(one => ({ ...one, holdMs: 0 }))
+    const nowMs = env.clock.monotonicMs()
+    const lifts: Seal[] = []
+    for (const seal of seals) {
+      const aliveAtMs = known.get(seal.sealTs) ?? nowMs
+      this.#aliveAtMs.set(seal.sealTs, aliveAtMs)
+      if (nowMs - aliveAtMs < sealSilenceMsMax && timestamps.ageMs(seal.sealTs) < seal.holdMs) continue
+      this.#noteLifted(regionId, seal.sealTs)
+      lifts.push({ ...seal, holdMs: 0 })
+    }
     if (lifts.length === 0) return
     const [context, place] = [contextOf(led, timeoutMs), singleKey(led.region.startKey)]
     store.write(context, place, recordsOf(lifts), () => {}, { mayUseReserve: true })

@@ -5617,6 +5617,8 @@ export function writeKvSealRangeRequest(w: FrameWriter, v: Requests['KvSealRange
   w.bytes(t + 20, v.end)
   w.setBig(t + 4, v.sealTs)
   w.setU32(t + 24, v.holdMs)
+  if (v.isRenewal === undefined) w.absent(t, 14)
+  else w.setU8(t + 28, v.isRenewal ? 1 : 0)
   return t
 }
 
@@ -5628,6 +5630,7 @@ export function readKvSealRangeRequest(r: BodyReader, t: number): Requests['KvSe
     end: r.bytes(t, vt, 8),
     sealTs: r.fieldBig(t, vt, 10) as never,
     holdMs: r.fieldU32(t, vt, 12),
+    isRenewal: r.fieldU8(t, vt, 14) !== 0,
   }
 }
 

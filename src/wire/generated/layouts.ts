@@ -2915,13 +2915,14 @@ export const kvDeleteRangeRequestLayout: Layout = {
 }
 
 export const kvSealRangeRequestLayout: Layout = {
-  name: 'KvSealRangeRequest', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 16, 20, 4, 24],
+  name: 'KvSealRangeRequest', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 16, 20, 4, 24, 28],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'start', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'end', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'sealTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'holdMs', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isRenewal', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

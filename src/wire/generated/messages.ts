@@ -1449,6 +1449,7 @@ export interface KvSealRangeRequest {
   readonly end: Uint8Array
   readonly sealTs: bigint
   readonly holdMs: number
+  readonly isRenewal?: boolean | undefined
 }
 export interface ReportWaitsRequest {
   readonly regionId: number
