@@ -76,6 +76,36 @@ t.test("a deletion is refused, and not recorded, unless its own call's seal cove
   t.end()
 })
 
+t.test('no lock follows a seal that is still in the log', t => {
+  stores.stallLogs(true)
+  const sealing = stores.ask('KvSealRange', { ...under('f'), sealTs: stores.now(), holdMs: 2_000 })
+  world.runFor(20)
+  const prewrite = stores.ask('KvPrewrite', write('f1'))
+  world.runFor(20)
+  stores.stallLogs(false)
+  stores.answerOf(sealing)
+  world.runFor(50)
+  t.match(prewrite.result, { ok: false, error: { kind: 'ServerIsBusy' } })
+  t.end()
+})
+
+t.test('a deletion is refused if its seal is lifted while it is being recorded', t => {
+  stores.must('KvPrewrite', write('g1'))
+  const sealTs = seal('g')
+  const deletion = stores.ask('KvDeleteRange', { ...under('g'), sealTs })
+  stores.must('KvSealRange', { ...under('g'), sealTs, holdMs: 0 })
+  world.runFor(200)
+  t.match(deletion.result, { ok: false, error: { kind: 'OtherFailure' } })
+  t.equal(read('g1', true), 1)
+  t.end()
+})
+
+t.test('a renewal seals nothing', t => {
+  stores.must('KvSealRange', { ...under('h'), sealTs: stores.now(), holdMs: 5_000, isRenewal: true })
+  t.equal(read('h1', true), 0)
+  t.end()
+})
+
 t.test('seals are limited in time and in size', t => {
   t.equal(refusalOf('KvSealRange', { ...under('e'), sealTs: stores.now(), holdMs: 3_600_001 }), 'InvalidArgument')
   t.equal(refusalOf('KvSealRange', { ...under('e'), sealTs: ts(tsMax / 4n), holdMs: 1 }), 'InvalidArgument')
