@@ -1555,6 +1555,8 @@ interface TxnRequests {
         readonly end: Uint8Array;
         readonly sealTs: Ts;
         readonly holdMs: number;
+        /** Seals nothing, and only reports that the caller is alive. */
+        readonly isRenewal?: boolean | undefined;
     };
     KvBufferGet: InRegion & {
         readonly keys: readonly Uint8Array[];
@@ -3149,6 +3151,7 @@ interface KvSealRangeRequest {
     readonly end: Uint8Array;
     readonly sealTs: bigint;
     readonly holdMs: number;
+    readonly isRenewal?: boolean | undefined;
 }
 interface ReportWaitsRequest {
     readonly regionId: number;
