@@ -105,6 +105,61 @@ test('so does one whose primary was locked before the call', async t => {
   t.same(await stored(one, out), [undefined, isAcknowledged ? 'new' : 'old'])
 })
 
+for (const [mode, isPrimaryInside] of [
+  ['two phases', true],
+  ['async commit', true],
+  ['async commit', false],
+] as const)
+  test(`${mode}: a late prewrite fails although its rollback record was destroyed, primary inside: ${isPrimaryInside}`, async t => {
+    const { prefix, one, out } = await filled()
+    const insideId = await regionOf(one)
+    const client = dying(Infinity, (name, regionId) =>
+      name === 'KvPrewrite' && regionId === insideId ? 'slow' : 'served',
+    )
+    const txn = client.begin({ asyncCommit: mode === 'async commit', lockTtlMs: 1_000 })
+    for (const key of isPrimaryInside ? [one, out] : [out, one]) txn.put(key, 'new')
+    const committed = settled(txn.commit({ timeoutMs: 60_000 }))
+    await pause(1_200)
+    t.same(await stored(out), ['old'])
+    await other.destroyKeys({ prefix }, { only: 'txn' })
+    t.type(await committed, Error)
+    t.same(await stored(one, out), [undefined, 'old'])
+  })
+
+test('so does the late prewrite of a primary key whose pessimistic lock had expired', async t => {
+  const { prefix, one, out } = await filled()
+  const insideId = await regionOf(one)
+  let isLate = true
+  const client = dying(Infinity, (name, regionId) =>
+    name === 'KvPrewrite' && regionId === insideId && isLate ? 'broken' : 'served',
+  )
+  const txn = client.begin({ pessimistic: true, asyncCommit: false })
+  txn.put(one, 'new')
+  await txn.lock([one])
+  await pause(60_000)
+  txn.put(out, 'new')
+  const committed = settled(txn.commit({ timeoutMs: 60_000 }))
+  await pause(100)
+  t.same(await stored(out), ['old'])
+  await pause(100)
+  await other.destroyKeys({ prefix }, { only: 'txn' })
+  isLate = false
+  t.type(await committed, Error)
+  t.same(await stored(one, out), [undefined, 'old'])
+})
+
+test('a large transaction that was rolled back cannot lock its destroyed primary key again', async t => {
+  const { prefix, one, out } = await filled()
+  const txn = dying(Infinity).beginLarge({ lockTtlMs: 1_000, flushBytes: 1 })
+  for (const key of [one, out]) await txn.put(key, 'new')
+  await pause(30_000)
+  t.same(await stored(out), ['old'])
+  await other.destroyKeys({ prefix }, { only: 'txn' })
+  await txn.put(one, 'again')
+  t.type(await settled(txn.commit()), Error)
+  t.same(await stored(one, out), [undefined, 'old'])
+})
+
 for (const late of ['out', 'two'] as const)
   test(`so does an async commit with a lock in the range, whose prewrite of "${late}" is late`, async t => {
     const keys = await filled()

@@ -15,9 +15,10 @@ import type { SimClusterOptions } from './sim-cluster.js'
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it
  * was carried out, `broken`: before; `twice`: the network makes a copy that comes late;
- * `denied`: the client's role does not allow it; `unknown`: the store is too old for it; `older`: it ignores a prewrite's reads.
+ * `denied`: the client's role does not allow it; `unknown`: the store is too old for it; `older`: it ignores a prewrite's reads;
+ * `slow`: it is on its way for 2 s.
  */
-export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'denied' | 'unknown' | 'older'
+export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'denied' | 'unknown' | 'older' | 'slow'
 export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
@@ -69,7 +70,8 @@ class MeddlingChannel implements RpcChannel {
       }
       if (options.signal?.aborted) onAbort()
       else options.signal?.addEventListener('abort', onAbort, { once: true })
-    } else if (fate === 'lost')
+    } else if (fate === 'slow') this.env.setTimer(2_000, () => this.inner.send(name, request, options, done))
+    else if (fate === 'lost')
       this.inner.send(name, request, options, () => {
         fail('ConnectionLost')
       })

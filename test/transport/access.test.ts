@@ -39,6 +39,7 @@ const peersOnly: readonly RpcName[] = [
   'ReportWaits',
   'TellSafeTs',
   'KvReadIndex',
+  'KvCheckCarriedReads',
   'GreetMember',
   'SyncRegions',
   'CheckGrants',

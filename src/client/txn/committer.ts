@@ -11,11 +11,12 @@ import type { CarriedReads } from '../../wire/txn-messages.js'
 import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
-import { mayBeDestroyed, tracesAt } from './commit-records.js'
+import { mayBeDestroyed, mayHaveLostRecord, tracesAt } from './commit-records.js'
 import { checkLockedPut } from './entry-size.js'
-import { CommitUndeterminedError, isBulkWriteConflict, lockOf, txnErrorOf, userKey } from './errors.js'
+import { CommitUndeterminedError, isBulkWriteConflict, lockOf, txnErrorOf, TxnLostError, userKey } from './errors.js'
 import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
+import { hasExpired } from './lock-resolver.js'
 import type { LockResolver } from './lock-resolver.js'
 import type { Mutation } from './write-buffer.js'
 
@@ -102,6 +103,8 @@ export class Committer {
   /** The prewrite has met locks, but its unanswered copies would decide the transaction once those are gone. */
   #isInDoubt = false
   #primarySentAtMs = Infinity
+  /** No lock of the transaction has a shorter TTL. Pessimistic locks may be as old as the transaction. */
+  #lockTtlMin: bigint | undefined
   /** Set once a prewrite has met a lock. */
   #hotKeys: HotKeys | undefined
 
@@ -194,8 +197,31 @@ export class Committer {
       return this.#plan.startTs
     }
     if (!this.#isAsync) return (await this.#committedInOnePhase(deadline)) ?? (await this.#commitPrimary(deadline))
+    if (this.#mayHaveExpired(this.#asyncCommitTs)) await this.#confirmAsyncCommit()
     await this.#commitLater(this.#locking, this.#asyncCommitTs)
     return this.#asyncCommitTs
+  }
+
+  /**
+   * Whether another transaction may have rolled this one back before its last prewrite. That prewrite normally fails on the rollback
+   * record, but `destroyKeys` may have removed it, and the keys in other regions have lost their locks.
+   */
+  #mayHaveExpired(commitTs: Ts): boolean {
+    const { startTs } = this.#plan
+    return this.#locking.length > 1 && hasExpired({ lockVersion: startTs, lockTtl: this.#lockTtlMin! }, commitTs)
+  }
+
+  async #confirmAsyncCommit(): Promise<void> {
+    if ((await this.#forceOutcome(this.#afterwards())) !== tsZero) return
+    this.#rollBack()
+    throw new TxnLostError(this.#plan.startTs, 'its locks had expired')
+  }
+
+  /** Decides the transaction at its primary key, as a reader would. @returns its commit timestamp, or 0 */
+  #forceOutcome(deadline: Deadline): Promise<Ts> {
+    return this.#parts.resolver.end(this.#plan.startTs, this.#plan.primary, deadline).catch((error: unknown) => {
+      throw error instanceof KarstError ? this.#undetermined(error) : error
+    })
   }
 
   // ---- first phase ----
@@ -297,6 +323,8 @@ export class Committer {
     this.#triedOnePc ||= isOnePhase
     const hasPrimary = mutations.some(({ key }) => equalBytes(key, primary))
     if (hasPrimary) this.#primarySentAtMs = Math.min(this.#primarySentAtMs, this.#calls.nowMs)
+    const lockTtl = ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs)
+    this.#lockTtlMin ??= forUpdateTs === tsZero ? lockTtl : BigInt(Math.floor(ttlMs))
     return {
       context,
       // With `wasRead`, a store reports that a key was destroyed, instead of writing it a second time.
@@ -309,7 +337,7 @@ export class Committer {
       isRetryRequest: false,
       assertionLevel: 'Off',
       generation: 0n,
-      lockTtl: ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs),
+      lockTtl,
       txnSize: BigInt(this.#locking.length),
       minCommitTs: this.#minCommitTs,
       obtainsTs: this.#obtainsTs,
@@ -364,15 +392,13 @@ export class Committer {
    * destroyed, so the outcome is unknown.
    */
   async #giveUp(refusal: KeyError, deadline: Deadline): Promise<Ts> {
-    const { startTs, primary } = this.#plan
+    const { startTs } = this.#plan
     const survivingTs = this.#mayBeDecided ? await this.#survivingCommit(deadline, true) : undefined
     if (survivingTs !== undefined) return survivingTs
     if (this.#mayBeDecided && isBulkWriteConflict(refusal)) throw mayBeDestroyed(this.#plan)
     const isFinal = refusal.kind === 'WriteConflict' || refusal.kind === 'AlreadyExist'
     if (!isFinal && (this.#isAsync || this.#tryOnePc)) {
-      const commitTs = await this.#parts.resolver.end(startTs, primary, deadline).catch((error: unknown) => {
-        throw error instanceof KarstError ? this.#undetermined(error) : error
-      })
+      const commitTs = await this.#forceOutcome(deadline)
       if (commitTs !== tsZero) {
         await this.#commitLater(this.#locking, commitTs)
         return commitTs
@@ -400,6 +426,8 @@ export class Committer {
       let isRepeated = false as boolean
       try {
         const commitTs = await this.#commitTs(deadline)
+        if (this.#mayHaveExpired(commitTs) && (await mayHaveLostRecord(this.#calls, this.#plan, deadline)))
+          throw new TxnLostError(startTs, 'its locks had expired, and its primary key was destroyed or ingested')
         if (this.#plan.checkAt !== undefined) await this.#plan.checkAt(commitTs)
         const {
           errors: [error],

@@ -302,6 +302,9 @@ export class LargeTransaction {
       if (compareBytes(key, this.#last) > 0) this.#last = key
     }
     this.#generation++
+    const primary = this.#primary!
+    // A destruction may have removed the transaction's rollback record, so a destroyed primary key must not be locked again.
+    const isLockedAgain = (key: Uint8Array): boolean => this.#kept !== undefined && equalBytes(key, primary)
     const mutations = entries.map(
       ({ key, value }): Mutation => ({
         key,
@@ -310,10 +313,9 @@ export class LargeTransaction {
         assertion: 'None',
         expectedForUpdateTs: undefined,
         pessimisticAction: 'SkipPessimisticCheck',
-        wasRead: this.#readSet.has(textKey(key)),
+        wasRead: this.#readSet.has(textKey(key)) || isLockedAgain(key),
       }),
     )
-    const primary = this.#primary!
     if (this.#kept === undefined) {
       // The primary lock is written first, because it determines the status of all the others.
       const { keeper } = this.#services

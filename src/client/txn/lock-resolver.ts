@@ -37,7 +37,7 @@ const passesMax = 256
 /** A transaction with at least this many keys has its locks resolved per region instead of per key. */
 const largeTxnSize = 16n
 
-export const hasExpired = (lock: LockInfo, now: Ts): boolean =>
+export const hasExpired = (lock: Pick<LockInfo, 'lockVersion' | 'lockTtl'>, now: Ts): boolean =>
   (lock.lockVersion >> tsLogicalBits) + lock.lockTtl < now >> tsLogicalBits
 
 /** An outcome holds for one primary only: at any other key, a committed transaction looks rolled back. */
