@@ -1,6 +1,5 @@
 import { assert } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
-import { extend } from '../common/extend.js'
 import type { LimitName } from '../common/flow/limits.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import type { RequestContext, RpcName, Requests, Responses } from '../wire/messages.js'
@@ -234,7 +233,7 @@ export class Batch<N extends RpcName> {
     // Commits and rollbacks never wait, whatever their size.
     const bytes = writes && priority !== 'finishing' ? part.reduce((sum, index) => sum + this.#bytesOf(index), 0) : 0
     const settings = withBytes(this.#left(), bytes)
-    return onUndetermined === undefined ? settings : extend(settings, { onUndetermined: () => onUndetermined(part) })
+    return onUndetermined === undefined ? settings : { ...settings, onUndetermined: () => onUndetermined(part) }
   }
 
   #bytesOf(index: number): number {

@@ -1,6 +1,5 @@
 import { ByteSlab } from '../common/encoding/byte-slab.js'
 import { compareBytes, equalBytes } from '../common/encoding/bytes.js'
-import { extend } from '../common/extend.js'
 import { engineKeyOf, sharedKeyspace } from '../rawkv/codec.js'
 import type { RawPair, RpcName } from '../wire/messages.js'
 import {
@@ -493,13 +492,14 @@ export class RawClient {
     checkOptions(options)
     return new RawScan(
       this.#router,
-      extend(toWireRange(this.#keyspace, range), {
+      {
+        ...toWireRange(this.#keyspace, range),
         rowsMax: options.limit ?? Infinity,
         keysOnly: options.keysOnly ?? false,
         isReverse,
         pageRows: options.pageRows ?? defaultPageRows,
         family: familyOfRange(range),
-      }),
+      },
       this.#settings('read', options),
       this.#warnings,
     )

@@ -11,7 +11,7 @@ import type { ReceivedOperator } from './messages.js'
  * omit them. A missing field that the kind requires is a BadBody error.
  */
 const noError: FlatServerError = {
-  // The template has every property, because adding one to its copy would be slow (common/extend.ts).
+  // The template has every property, so that all errors share one hidden class.
   kind: 'OtherFailure',
   regionId: undefined,
   leader: undefined,

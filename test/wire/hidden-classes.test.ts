@@ -2,7 +2,6 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInThisContext } from 'node:vm'
 import t from 'tap'
-import { extend } from '../../src/common/extend.js'
 import { regionId } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { flattenKeyError } from '../../src/wire/txn-variants.js'
@@ -15,6 +14,7 @@ const haveSameClass = runInThisContext('(left, right) => %HaveSameMap(left, righ
 ) => boolean
 
 const key = Uint8Array.of(1)
+const base = { kept: 1 }
 const makers: Record<string, () => object> = {
   DeadlineExceeded: () => flattenServerError({ kind: 'DeadlineExceeded' }),
   ServerIsBusy: () => flattenServerError({ kind: 'ServerIsBusy', reason: 'full', backoffMs: 20 }),
@@ -22,7 +22,7 @@ const makers: Record<string, () => object> = {
   LimitExceeded: () => flattenServerError({ kind: 'LimitExceeded', limit: 'keyBytesMax', actual: 2, max: 1 }),
   AlreadyExist: () => flattenKeyError({ kind: 'AlreadyExist', key }),
   TxnNotFound: () => flattenKeyError({ kind: 'TxnNotFound', startTs: tsZero, primaryKey: key }),
-  extend: () => extend({ kept: 1, replaced: 2 }, { replaced: 3, added: 4 }),
+  'a spread that adds a property': () => ({ ...base, added: 4 }),
 }
 
 t.test('objects that are built for each response share a hidden class', async t => {
@@ -30,5 +30,4 @@ t.test('objects that are built for each response share a hidden class', async t 
     const made = Array.from({ length: 1_000 }, make)
     t.ok(haveSameClass(made.at(-1)!, made.at(-2)!), name)
   }
-  t.same(makers['extend']!(), { kept: 1, replaced: 3, added: 4 })
 })

@@ -2,7 +2,6 @@ import { unreachable } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
 import { heldIngestMsMax, isHeldIngest, isRegionError, refusesCertificate } from '../../common/errors.js'
 import type { RequestError, ServerError } from '../../common/errors.js'
-import { extend } from '../../common/extend.js'
 import type { StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
@@ -347,7 +346,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs, limitMs)
     const extras = this.#extrasFor(lane, rank)
-    const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
+    const request = this.#build(extras === undefined ? context : { ...context, extras }, route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#state.mayHaveHappened })
     this.#state.send()
     if (this.#message !== undefined) {

@@ -1,5 +1,4 @@
 import type { Env } from '../../common/env.js'
-import { extend } from '../../common/extend.js'
 import { tsLogicalBits } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
@@ -204,7 +203,7 @@ export class TxnCalls {
   ): Promise<Responses[N]> {
     return new Promise((resolve, reject) => {
       const usual = this.reading(deadline, readFrom, kindOf(name))
-      const settings = onUndetermined === undefined ? usual : extend(usual, { onUndetermined })
+      const settings = onUndetermined === undefined ? usual : { ...usual, onUndetermined }
       this.router.request(name, { key: engineKeyOf(key), isBefore: false }, build, settings, outcome =>
         outcome.kind === 'done' ? resolve(outcome.value) : reject(outcomeError(outcome)),
       )

@@ -1,7 +1,6 @@
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { extend } from '../../common/extend.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -90,9 +89,10 @@ export class FirstRead implements Reads {
     const { reads, done }: Tried<'KvScan'> =
       compareBytes(range.start, range.end) >= 0
         ? { reads: await this.#owner.start(first) }
-        : await this.#try('KvScan', placeOf(range), first, (context, route) =>
-            extend(scanRequest(context, route, at, range), { obtainsTs: true }),
-          )
+        : await this.#try('KvScan', placeOf(range), first, (context, route) => ({
+            ...scanRequest(context, route, at, range),
+            obtainsTs: true,
+          }))
     let isFirst = done === undefined
     const next = (): Deadline => {
       const own = isFirst ? first : deadline()

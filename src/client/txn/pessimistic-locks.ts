@@ -1,5 +1,4 @@
 import { ignore } from '../../common/assert.js'
-import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
@@ -169,7 +168,7 @@ export class PessimisticLocks {
       // A single key is locked at its latest version and returns that value, so it needs no new timestamp.
       const isFair = wanted.length === 1 && conflicts === 0 && this.#givenBackAt === undefined
       const forUpdateTs = wait.unchangedSince ?? (isFair ? this.#owner.startTs : await this.#now(wait.deadline))
-      const how = extend(wait, { waitMs, forUpdateTs })
+      const how = { ...wait, waitMs, forUpdateTs }
       const round = await (conflicts < conflictsMax
         ? this.#request(wanted, primary, how, taken)
         : this.#requestEach(wanted, primary, how, taken))

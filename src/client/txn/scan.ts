@@ -1,4 +1,3 @@
-import { extend } from '../../common/extend.js'
 import { limits } from '../../common/flow/limits.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { checkOptions } from '../arguments.js'
@@ -51,7 +50,7 @@ export function toScanSettings(options: TxnScanOptions, warnings: Warnings): Sca
   if (limit !== Infinity && (!Number.isInteger(limit) || limit < 0)) {
     throw new InvalidArgumentError('limit must be a whole number of rows')
   }
-  return extend(options, { limit, keysOnly, pageRows })
+  return { ...options, limit, keysOnly, pageRows }
 }
 
 /** A scan over keys with a codec. */

@@ -1,5 +1,4 @@
 /** A transaction's scan: the pages of its snapshot under its own writes, recorded as reads. */
-import { extend } from '../../common/extend.js'
 import type { Row } from '../../common/encoding/rows.js'
 import type { KeyRangeInput, TxnKeyInput } from '../arguments.js'
 import { familyOfRange } from '../values/value-keys.js'
@@ -39,7 +38,7 @@ export function scanIn(
   const { access, buffer, timestamps, activity } = txn
   const { keyspace, warnings, plainReads } = access
   const settings = toScanSettings(options, warnings)
-  const whole = extend(settings, extend(toTxnRange(keyspace, range), { isReverse }))
+  const whole = { ...settings, ...toTxnRange(keyspace, range), isReverse }
   const readSet = isSnapshotRead(options) ? undefined : access.readSet
   const open = (hold: ScanHold, cursor: RowCursor): Promise<AsyncIterable<Row[]>> =>
     txn.read(settings, async first => {

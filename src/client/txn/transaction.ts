@@ -1,6 +1,5 @@
 import type { ByteSlab } from '../../common/encoding/byte-slab.js'
 import { textKey } from '../../common/encoding/bytes.js'
-import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { checkList, toBytes } from '../arguments.js'
@@ -421,7 +420,7 @@ export class Transaction {
     if (this.#primary.key !== undefined) return this.#takeAll(locks, keys, this.#primary.key, wait)
     const [primary, ...others] = keys as [Uint8Array]
     const first = this.#primary.takePessimistic(startTs, primary, this.#user(startTs), attempts =>
-      this.#takeAll(locks, [primary], primary, extend(wait, { attempts })),
+      this.#takeAll(locks, [primary], primary, { ...wait, attempts }),
     )
     this.#choosing = first
       .catch(() => undefined)

@@ -1,5 +1,4 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
-import { extend } from '../../common/extend.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
 import type { EarlyAdmission } from '../../common/flow/waiting-request.js'
@@ -76,9 +75,7 @@ function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): Unar
     (run: Command): Command =>
     async (request, caller) => {
       const response = await run(request, caller)
-      return response.regionError === undefined
-        ? extend(response, { execDetailsV2: calls.execDetails(caller) })
-        : response
+      return response.regionError === undefined ? { ...response, execDetailsV2: calls.execDetails(caller) } : response
     }
   const detailed = Object.entries(commands).filter(([name]) => commandOf(name).hasDetails)
   return { ...commands, ...Object.fromEntries(detailed.map(([name, run]) => [name, timed(run as Command)])) }

@@ -3,7 +3,6 @@ import { claimOf, noResourceControl, trustedHints } from '../../meta/resource-co
 import type { ResourceControl } from '../../meta/resource-control.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import { extend } from '../../common/extend.js'
 import { AdmissionQueue, expired } from '../../common/flow/admission-queue.js'
 import { admissionLimits } from '../../common/flow/admission/limits.js'
 import { SlowWrites } from '../../common/flow/admission/slow-writes.js'
@@ -175,7 +174,7 @@ export class RequestAdmission implements EarlyAdmission {
       })
     return {
       run: (given, done, rpc) => {
-        const request = extend(given, { claim: this.claimOf(given.context, given.codec.space.start, rpc) })
+        const request = { ...given, claim: this.claimOf(given.context, given.codec.space.start, rpc) }
         if (rpc === undefined || (this.#loop.mayRun(readyAtOf(rpc), limitMsOf(request.context)) && this.#hasFreeWorker))
           return start(request, done)
         if (hasWaited(rpc) || this.#isMisrouted(request)) return start(request, done)

@@ -1,4 +1,3 @@
-import { extend } from '../../common/extend.js'
 import type { RpcHandlerContext } from '../api.js'
 
 /** The most cancellations that are recorded per connection. Ignoring further ones only causes unneeded responses. */
@@ -12,11 +11,12 @@ export class CancelledRequests {
 
   /** The context for a request whose work stops when it is cancelled. */
   stoppable(id: number, context: RpcHandlerContext): RpcHandlerContext {
-    return extend(context, {
+    return {
+      ...context,
       onAbandoned: (stop: () => void) => {
         ;(this.#stops ??= new Map()).set(id, stop)
       },
-    })
+    }
   }
 
   /** Stops all running requests that can be stopped, because the connection has closed. */

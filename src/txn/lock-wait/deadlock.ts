@@ -1,5 +1,4 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { extend } from '../../common/extend.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { WaitForEntry } from '../../common/keys/key-error.js'
 import { keyspaceIn } from '../../common/tenant.js'
@@ -36,7 +35,7 @@ export class WaitGraph {
   add(wait: WaitForEntry, storeId: StoreId): readonly WaitForEntry[] | undefined {
     const circle = this.#wayTo(wait.waitForTxn, wait.txn, this.#tenancyOf(wait.key))
     if (circle !== undefined) return circle
-    const edge: Edge = extend(wait, { storeId })
+    const edge: Edge = { ...wait, storeId }
     const waits = this.#edges.get(wait.txn)
     if (waits === undefined) this.#edges.set(wait.txn, [edge])
     else waits.push(edge)

@@ -1,5 +1,4 @@
 import type { ServerError } from '../../common/errors.js'
-import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -18,7 +17,7 @@ export const noScan = { ...nothingRead, errors: [], resume: undefined }
 export const withReadTs =
   <Value extends object>(respond: Done<Value>, readTs: () => Ts | undefined): Done<Value> =>
   result => {
-    respond(result.ok ? ok(extend(result.value, { readTs: readTs() }) as Value) : result)
+    respond(result.ok ? ok({ ...result.value, readTs: readTs() } as Value) : result)
   }
 
 /**

@@ -1,6 +1,5 @@
 import { equalBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { rangeOfKeys, singleKey, wholeRegion } from '../../common/keys/request-range.js'
@@ -144,7 +143,7 @@ export class ReplicaReads {
         const [error] = errors
         const free = error?.kind === 'Locked' ? keys.findIndex(key => equalBytes(key, error.lock.key)) : 0
         if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, reply)
-        else respond(ok(extend(nothingRead, { errors, keysRead: 1 })))
+        else respond(ok({ ...nothingRead, errors, keysRead: 1 }))
       },
       serve: (view, seenAt) => {
         this.#reads.serveGet(view, seenAt, keys, respond)
@@ -164,7 +163,7 @@ export class ReplicaReads {
       refused: respond,
       obtained,
       blocked: errors => {
-        respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start })))
+        respond(ok({ ...nothingRead, errors, resume: isReverse ? end : start }))
       },
       serve: (view, seenAt) => {
         this.#reads.serveScan(view, seenAt, request, respond)

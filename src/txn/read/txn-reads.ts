@@ -1,7 +1,6 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { extend } from '../../common/extend.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { limits } from '../../common/flow/limits.js'
@@ -118,7 +117,7 @@ export class TxnReads {
       return free === 0 ? this.#concurrency.blocking(reader, engineKeys[0]!)! : []
     })
     if (blocked.length > 0) {
-      return respond(ok(extend(nothingRead, { errors: blocked, keysRead: 1 })))
+      return respond(ok({ ...nothingRead, errors: blocked, keysRead: 1 }))
     }
     this.serveGet(view, at, keys, respond)
   }
@@ -126,7 +125,7 @@ export class TxnReads {
   /** Reads the keys of an admitted get. It measures the time, which TiDB charges to a resource group, without the wait for a thread. */
   serveGet(view: RegionView, at: ReadAt, keys: readonly Uint8Array[], respond: Respond<'KvGet'>): void {
     const conflict = destructionConflict(this.historyOf(view), at, keys, noRanges)
-    if (conflict !== undefined) return respond(ok(extend(nothingRead, { errors: [conflict], keysRead: 1 })))
+    if (conflict !== undefined) return respond(ok({ ...nothingRead, errors: [conflict], keysRead: 1 }))
     const read = packedRows(getRead(at, keys, this.pageLimits.getBytesMax))
     const clock = this.#clock
     if (clock === undefined) return serveRows(view, read, respond)
@@ -150,8 +149,7 @@ export class TxnReads {
       if (tooOld !== undefined) return respond(tooOld)
       const end = endWithin(request.end, viewed.value.region)
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
-      if (blocked.length > 0)
-        return respond(ok(extend(nothingRead, { errors: blocked, resume: isReverse ? end : start })))
+      if (blocked.length > 0) return respond(ok({ ...nothingRead, errors: blocked, resume: isReverse ? end : start }))
       this.serveScan(viewed.value, at, request, respond)
     })
   }
@@ -166,7 +164,7 @@ export class TxnReads {
       const page = isReverse ? { start: resume ?? start, end } : { start, end: resume ?? end }
       const conflict = destructionConflict(history, at, noKeys, [page])
       if (conflict === undefined) respond(result)
-      else respond(ok(extend(nothingRead, { errors: [conflict], resume: isReverse ? end : start })))
+      else respond(ok({ ...nothingRead, errors: [conflict], resume: isReverse ? end : start }))
     })
   }
 
@@ -381,15 +379,15 @@ const scanRead = (
   at: ReadAt,
   end: Uint8Array,
   { scanBytesMax, scanKeysMax }: PageLimits,
-): ScanRead =>
-  extend(at, {
-    kind: 'scan',
-    start,
-    end,
-    isReverse,
-    rowsMax,
-    bytesMax: scanBytesMax,
-    keysMax: scanKeysMax,
-    keysOnly,
-    sampleStep,
-  })
+): ScanRead => ({
+  ...at,
+  kind: 'scan',
+  start,
+  end,
+  isReverse,
+  rowsMax,
+  bytesMax: scanBytesMax,
+  keysMax: scanKeysMax,
+  keysOnly,
+  sampleStep,
+})

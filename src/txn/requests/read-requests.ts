@@ -1,5 +1,4 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import type { KeyError } from '../../common/keys/key-error.js'
@@ -66,7 +65,7 @@ export class ReadRequests {
     if (request.obtainsTs === true) return (reads === this.#reads ? this.#fresh : reads).get(request, respond)
     this.#timestamps.whenReadable(latestOf(request.at), request.at, doubt => {
       if (doubt === 'unproven') return respond(notSynced)
-      if (doubt === 'ahead') return respond(ok(extend(nothingRead, { errors: aheadErrors(request), keysRead: 1 })))
+      if (doubt === 'ahead') return respond(ok({ ...nothingRead, errors: aheadErrors(request), keysRead: 1 }))
       if (rpc.protocol !== 'kvproto' || reads !== this.#reads) return reads.get(request, respond)
       const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
       this.#readWaits.run(
@@ -95,7 +94,7 @@ export class ReadRequests {
           if (doubt === undefined) return reads.scan(request, respond)
           if (doubt === 'unproven') return respond(notSynced)
           const resume = request.isReverse ? request.end : request.start
-          respond(ok(extend(nothingRead, { errors: aheadErrors(request), resume })))
+          respond(ok({ ...nothingRead, errors: aheadErrors(request), resume }))
         })
       },
     )
