@@ -65,6 +65,8 @@ export interface TxnPorts extends Pick<SchedulerPorts, 'claimOf'> {
   readonly historySinceMs?: () => number | undefined
   /** Whether PD has enabled the feature `rangeSeals`. Absent: it has. */
   readonly hasSeals?: () => boolean
+  /** Likewise for `ingestBounds`. */
+  readonly hasIngestBounds?: () => boolean
   /** Absent: there are none. */
   readonly rewinds?: KnownRewinds
   /** Whether the keyspace of an engine key has a grant. Absent: none has. */
@@ -129,6 +131,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const recorder = new IngestRecorder({
     ...leaders,
     hasPdResponded: () => historySinceMs() !== undefined,
+    hasBounds: ports.hasIngestBounds ?? (() => true),
     feedRanges: regionId => subscriptions.feedRanges(regionId),
     watchedRanges: regionId => hub.watchedRanges(regionId),
   })

@@ -27,6 +27,8 @@ export const features = {
   nodeState: 1n << 30n,
   /** A region's ingest history has the seals of the ranges that are being destroyed. */
   rangeSeals: 1n << 51n,
+  /** A region's ingest history says when each ingest began, and which commit timestamps it has. */
+  ingestBounds: 1n << 52n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

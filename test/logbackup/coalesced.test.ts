@@ -92,8 +92,7 @@ logged('old ingests that are coalesced across a later destruction do not take it
   const after = await one.now()
   for (const name of numbered('z', 62)) await one.ingest([name], oldTs, 'KvIngest')
   await resumeFromHistory(one, log)
-  // The later ingests have versions at `oldTs` too, so they are part of both points.
-  const ingested = Object.fromEntries(['a', 'y', ...numbered('z', 62)].map(name => [name, 'ingested']))
+  const ingested = { a: 'ingested', y: 'ingested' }
   t.same(await log.rows(before), { ...ingested, m: '1' })
   t.same(await log.rows(after), ingested)
 })

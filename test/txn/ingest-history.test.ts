@@ -16,6 +16,7 @@ import {
   ingestsIn,
   isDestruction,
   isMissed,
+  isIngestedAfter,
   joinedHistory,
   noIngests,
   withNote,
@@ -172,3 +173,25 @@ t.test('raised floors follow splits and merges, never fall, and leave no trace o
   )
   t.strictSame(encodeIngestHistory(raise(left, [1, 0], [2, 0])), encodeIngestHistory(paused))
 })
+
+t.test(
+  'the bounds of ingests are stored, and tell a version of a later ingest only if no other can have it',
+  async t => {
+    const [start, key, end] = [Uint8Array.of(1), Uint8Array.of(2), Uint8Array.of(3)]
+    const opened = (history: IngestHistory, oldest: bigint, began?: bigint, rangesMax?: number): IngestHistory => {
+      const bounds = began === undefined ? undefined : { beganTs: ts(began), newestTs: ts(oldest) }
+      const note = { kind: 'open', start, end, oldestTs: ts(oldest), isStamped: true, bounds } as const
+      return withNote(history, decodeIngestNote(encodeIngestNote(note)), rangesMax)
+    }
+    const isLater = (history: IngestHistory): boolean => isIngestedAfter(history, key, ts(5n), ts(20n))
+    const later = opened(opened(noIngests, 4n, 10n), 5n, 30n)
+    t.ok(isLater(later))
+    t.notOk(isLater(opened(later, 5n, 15n)), 'an earlier ingest at the same timestamp')
+    t.notOk(isLater(opened(later, 3n)), 'an ingest without bounds')
+    t.notOk(isLater({ ...later, floorTs: ts(5n) }), 'a dropped range')
+    t.same(opened(later, 6n, 40n, 1).ranges[0]!.bounds, { beganTs: 10n, newestTs: 6n })
+    const mixed = opened(later, 3n)
+    t.strictSame(decodeIngestHistory(encodeIngestHistory(mixed)), mixed)
+    t.equal(encodeIngestHistory(opened(noIngests, 3n))[0], 2, 'release 0.8.0 reads a history without bounds')
+  },
+)

@@ -15,6 +15,7 @@ import { ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { ScanPage, ValuesPage } from '../../engine/api.js'
+import { isIngestedAfter } from '../../meta/files/ingest-history.js'
 import { engineKeyOfVersion, versionBound, versionKey } from '../../mvcc/keys.js'
 import { packedNewerRows } from '../../mvcc/packed-changes.js'
 import type { NewerRows } from '../../mvcc/packed-changes.js'
@@ -83,24 +84,33 @@ const recordsFrom =
     )
   }
 
-/** Yields pages with the last put or delete of each key, under its engine key. A page may be empty. @throws Error */
+/**
+ * Yields pages with the last put or delete of each key, under its engine key. A page may be empty. Versions that are known to have been
+ * ingested after the timestamp do not count.
+ * @throws Error
+ */
 export async function* rangeImage(
   request: ImageRequest,
   limits: Limits,
 ): AsyncGenerator<readonly LoggedChange[], void> {
-  const { range, ts, oldestTs, isStamped = false } = request
+  const { store, region, range, ts, oldestTs, isStamped = false } = request
   const { pageBytes, pageValues } = limits
   /** The key whose last change has been found. Its older versions are skipped. */
   let found: Uint8Array = emptyBytes
   for (let from: Uint8Array | undefined = range.start; from !== undefined;) {
     const page: Records = await read(request, recordsFrom(from, request, limits))
+    // After a split, this history would lack the ingests of some rows.
+    const current = store.regionAt(region.startKey)
+    if (current?.regionId !== region.regionId || current.epoch.version !== region.epoch.version)
+      throw new Error('the region has changed')
+    const history = store.ingestHistory(region.regionId)
     const [complete, long]: [LoggedChange[], Omit<LoggedChange, 'value'>[]] = [[], []]
     for (const row of page.rows) {
       const key = engineKeyOfVersion(row.key)
       const commitTs = readTs(row.key, key.length)
       if (commitTs > ts || equalBytes(key, found)) continue
       const write = decodeWrite(row.value)
-      if (!isData(write)) continue
+      if (!isData(write) || (write.startTs === commitTs && isIngestedAfter(history, key, commitTs, ts))) continue
       found = key
       if (commitTs < oldestTs || (isStamped && write.startTs !== commitTs)) continue
       const isDelete = write.type === WriteType.Delete || isBehindFence(write, ts)

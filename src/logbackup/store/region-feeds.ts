@@ -5,7 +5,12 @@ import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { intersection, overlaps } from '../../common/keys/key-range.js'
-import { destructionsAfter, exactDestructions, ingestedRanges } from '../../meta/files/ingest-history.js'
+import {
+  destructionsAfter,
+  exactDestructions,
+  ingestedRanges,
+  isIngestedAfter,
+} from '../../meta/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
@@ -114,11 +119,15 @@ export class RegionFeeds {
   constructor(ports: FeedPorts) {
     this.#ports = ports
     this.#limits = knobValues(feedKnobs, ports.env.knobs)
-    const { sink } = ports
+    const { store, sink } = ports
     this.#session = ports.changes.open<Feed>('log backup', 'backup', {
       onChanges: ({ tag: feed }, changes) => {
-        for (const { engineKey, startTs, commitTs, isDelete, value } of changes)
+        const history = store.ingestHistory(feed.region.regionId)
+        for (const { engineKey, startTs, commitTs, isDelete, value } of changes) {
+          // A scan also finds ingested versions. Their bulk write logs them, at the time of the ingest.
+          if (startTs === commitTs && isIngestedAfter(history, engineKey, commitTs, commitTs)) continue
           this.#add(feed, { key: engineKey, startTs, commitTs, isDelete, value })
+        }
         if (!sink.isFull()) return
         this.#session.pause()
         // The histories may coalesce the ingests that happen meanwhile.
@@ -288,22 +297,23 @@ export class RegionFeeds {
 
   /**
    * Logs the rows of an ingest as changes at `doneTs`, because their own timestamps may be before the checkpoint or a base backup. If the
-   * client may have got its response before `doneTs`, they are also logged at the earliest timestamp that is still open.
+   * client may have got its response before `doneTs`, they are also logged at the ingest's beginning, as far as that is known and
+   * still open.
    */
   async #logBulkWrite(feed: Feed, write: Feed['bulkWrites'][number]): Promise<void> {
     const { store, sink } = this.#ports
-    const positionTs = feed.position.loggedTs
     const { doneTs, oldestTs, isStamped, isPrompt } = write
+    const firstTs = laterTs(feed.position.loggedTs, write.beganTs ?? tsZero)
+    const ownAfterTs = isPrompt ? tsMax : firstTs
     const range = intersection(write, feed.range)
     if (range === undefined) return
-    if (!isPrompt && oldestTs <= positionTs)
-      await this.#logImage(feed, { range, ts: positionTs, oldestTs, isStamped }, false)
+    if (!isPrompt && oldestTs <= firstTs) await this.#logImage(feed, { range, ts: firstTs, oldestTs, isStamped }, tsMax)
     // GC may have removed an ingested delete. Then only the range's whole contents show what has changed.
     const needsAll = (): boolean =>
       sink.destroy !== undefined && (write.kind === 'destruction' || oldestTs <= store.safePoint)
-    if (!needsAll()) await this.#logImage(feed, { range, ts: doneTs, oldestTs, isStamped }, !isPrompt)
+    if (!needsAll()) await this.#logImage(feed, { range, ts: doneTs, oldestTs, isStamped }, ownAfterTs)
     if (!needsAll()) return
-    await this.#logImage(feed, { range, ts: doneTs, oldestTs: tsZero }, !isPrompt)
+    await this.#logImage(feed, { range, ts: doneTs, oldestTs: tsZero }, ownAfterTs)
     // This comes last, so that no flush has a destruction without the rows that have survived it.
     if (!this.#isLive(feed)) return
     // A destruction that the log lacks has its exact range. Any other range may have been coalesced.
@@ -331,8 +341,8 @@ export class RegionFeeds {
     return pieces.filter(({ start, end }) => compareBytes(start, end) < 0)
   }
 
-  /** @param keepsOwnTs  a version above the feed's position is also logged at its own timestamp */
-  async #logImage(feed: Feed, request: Omit<ImageRequest, 'store' | 'region'>, keepsOwnTs: boolean): Promise<void> {
+  /** @param ownAfterTs  a version above it is also logged at its own timestamp */
+  async #logImage(feed: Feed, request: Omit<ImageRequest, 'store' | 'region'>, ownAfterTs: Ts): Promise<void> {
     const { env, store, sink } = this.#ports
     const { region } = feed
     for await (const page of rangeImage({ store, region, ...request }, this.#limits)) {
@@ -340,7 +350,7 @@ export class RegionFeeds {
       if (!this.#isLive(feed)) throw new Error('the subscription has ended')
       for (const change of page) {
         this.#add(feed, { ...change, commitTs: request.ts })
-        if (keepsOwnTs && change.commitTs > feed.position.loggedTs) this.#add(feed, change)
+        if (change.commitTs > ownAfterTs) this.#add(feed, change)
       }
     }
   }

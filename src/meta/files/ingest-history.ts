@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { compareBytes, concatBytes, equalBytes, utf8 } from '../../common/encoding/bytes.js'
 import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { afterKey, overlaps } from '../../common/keys/key-range.js'
+import { afterKey, containsKey, overlaps } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
@@ -17,6 +17,14 @@ import type { Seal } from './range-seals.js'
 import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
 import type { ReplayedDeletes } from './replayed-deletes.js'
 
+/** What a log backup needs to tell an ingest from the others in its range, long after it (docs/design/log-backup.md#ingests). */
+export interface IngestBounds {
+  /** A timestamp that PD issued after the request had arrived, and before any of its versions became visible. */
+  readonly beganTs: Ts
+  /** No ingested version with equal start and commit timestamps is later. */
+  readonly newestTs: Ts
+}
+
 /** Contains the keys of one ingest, or of several that were coalesced, and perhaps many others. `end` is never empty. */
 export interface IngestedRange extends KeyRange {
   /** No ingested version has an earlier commit timestamp. */
@@ -25,6 +33,8 @@ export interface IngestedRange extends KeyRange {
   readonly ingestedTs: Ts
   /** Each ingested version has equal start and commit timestamps, which tells it from those of transactions. */
   readonly isStamped?: true
+  /** Only ingests of files and of rows have them, once the feature `ingestBounds` is enabled. */
+  readonly bounds?: IngestBounds
 }
 
 /** Immutable: every change makes a new object. */
@@ -110,6 +120,17 @@ export const lastIngestTs = (ranges: readonly IngestedRange[]): Ts =>
 export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, seenTs: Ts): boolean =>
   oldestTs <= position && laterTs(position, seenTs) < ingestedTs
 
+/** Whether a version with equal start and commit timestamps is known to come from an ingest that began after `afterTs`. */
+export function isIngestedAfter(history: IngestHistory, key: Uint8Array, commitTs: Ts, afterTs: Ts): boolean {
+  const { ranges, floorTs } = history
+  // The range of its own ingest may have been dropped.
+  if (commitTs <= floorTs) return false
+  const mayHaveIt = (one: IngestedRange): boolean =>
+    one.oldestTs <= commitTs && commitTs <= (one.bounds?.newestTs ?? one.ingestedTs) && containsKey(one, key)
+  const isLater = ({ bounds }: IngestedRange): boolean => bounds !== undefined && bounds.beganTs > afterTs
+  return ranges.some(one => isLater(one) && mayHaveIt(one)) && ranges.every(one => isLater(one) || !mayHaveIt(one))
+}
+
 // --- changes ---------------------------------------------------------------------------------------------------------
 
 /**
@@ -123,6 +144,7 @@ export type IngestNote =
       readonly kind: 'open'
       readonly oldestTs: Ts
       readonly isStamped?: boolean
+      readonly bounds?: IngestBounds | undefined
       readonly watched?: readonly KeyRange[]
     })
   | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
@@ -172,8 +194,8 @@ function withRangeNote(
   rangesMax: number,
 ): IngestHistory {
   if (note.kind === 'open') {
-    const { start, end, oldestTs, watched } = note
-    const opened = { start, end, oldestTs, ingestedTs: tsMax, ...stampOf(note.isStamped) }
+    const { start, end, oldestTs, bounds, watched } = note
+    const opened = { start, end, oldestTs, ingestedTs: tsMax, ...stampOf(note.isStamped), ...(bounds && { bounds }) }
     return { ranges: bounded([...ranges, opened], rangesMax, watched), floorTs }
   }
   const { ingestedTs, safePoint } = note
@@ -304,6 +326,11 @@ function oldestNeighbours(ranges: readonly IngestedRange[], watched: readonly Ke
     .reduce((best, pair) => (closeness(pair) > closeness(best) ? pair : best), oldest)
 }
 
+const joinedBounds = (left: IngestBounds, right: IngestBounds): IngestBounds => ({
+  beganTs: left.beganTs < right.beganTs ? left.beganTs : right.beganTs,
+  newestTs: laterTs(left.newestTs, right.newestTs),
+})
+
 const coalesced = ([left, right]: Pair): IngestedRange => ({
   start: compareBytes(left.start, right.start) < 0 ? left.start : right.start,
   end: compareBytes(left.end, right.end) > 0 ? left.end : right.end,
@@ -315,6 +342,7 @@ const coalesced = ([left, right]: Pair): IngestedRange => ({
         : right.oldestTs,
   ingestedTs: laterTs(left.ingestedTs, right.ingestedTs),
   ...stampOf(left.isStamped && right.isStamped),
+  ...(left.bounds && right.bounds && { bounds: joinedBounds(left.bounds, right.bounds) }),
 })
 
 // --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
@@ -323,7 +351,17 @@ const coalesced = ([left, right]: Pair): IngestedRange => ({
 const recordVersion = 2
 /** Only a history with seals has this version, so that a store without the feature `rangeSeals` reads all others. */
 const sealsVersion = 3
-const noteKinds = ['open', 'close', 'pause', 'resume', 'floors', 'seal'] as const
+/** Likewise for a history with bounds, and the feature `ingestBounds`. */
+const boundsVersion = 4
+const noteKinds = ['open', 'close', 'pause', 'resume', 'floors', 'seal', 'open with bounds'] as const
+
+const writeBounds = (writer: ByteWriter, bounds: IngestBounds | undefined): ByteWriter =>
+  writer.u64(bounds?.beganTs ?? tsZero).u64(bounds?.newestTs ?? tsZero)
+
+function readBounds(reader: ByteReader): Pick<IngestedRange, 'bounds'> {
+  const bounds = { beganTs: ts(reader.u64()), newestTs: ts(reader.u64()) }
+  return bounds.beganTs === tsZero ? {} : { bounds }
+}
 
 /*
  * A record has no field for `isStamped`, but has the flag in its order: the stamped ranges come last, and the first step back in key order
@@ -359,12 +397,17 @@ const isStampedMark = ({ start, end }: KeyRange): boolean =>
 
 export function encodeIngestHistory(history: IngestHistory): Uint8Array {
   const [{ floorTs, gcPauseTs, deletes, floors, seals }, ranges] = [history, inStoredOrder(history.ranges)]
-  const writer = new ByteWriter('wide').u8(seals === undefined ? recordVersion : sealsVersion)
-  if (seals !== undefined) seals.reduce(writeSeal, writer.uint(seals.length))
+  const hasBounds = ranges.some(({ bounds }) => bounds !== undefined)
+  const version = hasBounds ? boundsVersion : seals === undefined ? recordVersion : sealsVersion
+  const writer = new ByteWriter('wide').u8(version)
+  if (version >= sealsVersion) writer.uint(seals?.length ?? 0)
+  for (const seal of seals ?? []) writeSeal(writer, seal)
   writeFloors(writer, floors ?? new Map())
   writer.u64(floorTs).uint(ranges.length)
-  for (const { start, end, oldestTs, ingestedTs } of ranges)
+  for (const { start, end, oldestTs, ingestedTs, bounds } of ranges) {
     writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
+    if (hasBounds) writeBounds(writer, bounds)
+  }
   if ((gcPauseTs ?? deletes) !== undefined) writer.u64(gcPauseTs ?? tsZero)
   for (const one of deletes ?? []) writeDeletes(writer, one)
   return writer.finish()
@@ -374,9 +417,9 @@ export function encodeIngestHistory(history: IngestHistory): Uint8Array {
 export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistory {
   if (bytes === undefined) return noIngests
   const reader = new ByteReader(bytes, 'ingest history', 'wide')
-  const version = reader.version(sealsVersion)
+  const version = reader.version(boundsVersion)
   const seals: Seal[] = []
-  for (let left = version === sealsVersion ? reader.uint() : 0; left > 0; left--) seals.push(readSeal(reader))
+  for (let left = version >= sealsVersion ? reader.uint() : 0; left > 0; left--) seals.push(readSeal(reader))
   const floors = version >= recordVersion ? readFloors(reader) : undefined
   const floorTs = ts(reader.u64())
   const ranges: IngestedRange[] = []
@@ -386,6 +429,7 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
       end: reader.bytes(),
       oldestTs: ts(reader.u64()),
       ingestedTs: ts(reader.u64()),
+      ...(version >= boundsVersion && readBounds(reader)),
     })
   const gcPauseTs = reader.isAtEnd ? undefined : ts(reader.u64())
   const deletes: ReplayedDeletes[] = []
@@ -395,7 +439,9 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
 }
 
 export function encodeIngestNote(note: IngestNote): Uint8Array {
-  const writer = new ByteWriter('wide').u8(noteKinds.indexOf(note.kind))
+  const bounds = note.kind === 'open' ? note.bounds : undefined
+  const writer = new ByteWriter('wide').u8(noteKinds.indexOf(bounds === undefined ? note.kind : 'open with bounds'))
+  if (bounds !== undefined) writeBounds(writer, bounds)
   if (note.kind === 'pause') {
     writer.u64(note.pauseTs).u64(note.oldestTs)
     if (note.deletes !== undefined) writeDeletes(writer, note.deletes)
@@ -423,9 +469,10 @@ export function decodeIngestNote(bytes: Uint8Array): IngestNote {
   if (kind === 'floors') return { kind, floors: readFloors(reader) }
   if (kind === 'seal') return { kind, seal: readSeal(reader) }
   if (kind === 'resume') return { kind, pauseTs: ts(reader.u64()) }
+  const bounds = kind === 'open with bounds' && readBounds(reader)
   const note: IngestNote =
-    kind === 'open'
-      ? { kind: 'open', start: reader.bytes(), end: reader.bytes(), oldestTs: ts(reader.u64()), watched }
+    kind !== 'close'
+      ? { kind: 'open', ...bounds, start: reader.bytes(), end: reader.bytes(), oldestTs: ts(reader.u64()), watched }
       : { kind: 'close', ingestedTs: ts(reader.u64()), safePoint: ts(reader.u64()) }
   while (note.kind === 'open' && !reader.isAtEnd) watched.push({ start: reader.bytes(), end: reader.bytes() })
   reader.end()

@@ -126,6 +126,7 @@ function openTransactions(
     isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
     historySinceMs: () => cluster.historySinceMs,
     hasSeals: () => hasFeature(cluster.features, 'rangeSeals'),
+    hasIngestBounds: () => hasFeature(cluster.features, 'ingestBounds'),
     rewinds: () => cluster.rewinds && { ...cluster.rewinds, restoreOf },
     isGranted: key => grantsOf(registry.registry).accessTo(keyspaceOf(key)) !== undefined,
     guards: {

@@ -120,26 +120,27 @@ class VersionIngest {
 
   run(): void {
     const { store, bar, checkTs } = this.#ports
-    checkTs(
-      this.#prepared.files.reduce((latest, { newestTs }) => laterTs(latest, newestTs), tsZero),
-      checked => {
-        if (!checked.ok) return this.#fail(checked)
-        this.#bar = bar(this.#context.regionId, this.#span)
-        if (this.#bar === undefined) return this.#fail(deleting)
-        // Once an empty write is visible, so are all commands that were proposed before it.
-        store.write(this.#context, this.#prepared.range, emptyBytes, written => {
-          if (!written.ok) return this.#fail(written)
-          if (this.#oldestTs === tsMax) return this.#proposeValues()
-          store.read(this.#context, this.#prepared.range, viewed => {
-            if (!viewed.ok) return this.#fail(viewed)
-            const view = viewed.value
-            this.#checkForGaps(view, findsGaps => {
-              this.#erase(view, Cf.Lock, () => this.#erase(view, Cf.Write, () => this.#propose(findsGaps)))
-            })
+    checkTs(this.#newestTs, checked => {
+      if (!checked.ok) return this.#fail(checked)
+      this.#bar = bar(this.#context.regionId, this.#span)
+      if (this.#bar === undefined) return this.#fail(deleting)
+      // Once an empty write is visible, so are all commands that were proposed before it.
+      store.write(this.#context, this.#prepared.range, emptyBytes, written => {
+        if (!written.ok) return this.#fail(written)
+        if (this.#oldestTs === tsMax) return this.#proposeValues()
+        store.read(this.#context, this.#prepared.range, viewed => {
+          if (!viewed.ok) return this.#fail(viewed)
+          const view = viewed.value
+          this.#checkForGaps(view, findsGaps => {
+            this.#erase(view, Cf.Lock, () => this.#erase(view, Cf.Write, () => this.#propose(findsGaps)))
           })
         })
-      },
-    )
+      })
+    })
+  }
+
+  get #newestTs(): Ts {
+    return this.#prepared.files.reduce((latest, { newestTs }) => laterTs(latest, newestTs), tsZero)
   }
 
   /** A restore usually fills an empty range, and then one seek spares it the reading of its large files' keys. */
@@ -188,6 +189,7 @@ class VersionIngest {
       context: this.#context,
       range: this.#span,
       oldestTs: this.#oldestTs,
+      newestTs: this.#newestTs,
       isStamped: this.#prepared.isStamped,
       findsGaps,
       hasKey: (matches, done) => this.#prepared.hasKey(matches, done),

@@ -7,7 +7,7 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 import { rangeOfKeys, singleKey } from '../../common/keys/request-range.js'
 import type { RequestRange } from '../../common/keys/request-range.js'
 import { encodeIngestNote, isOpen, recoveryTs } from '../../meta/files/ingest-history.js'
-import type { IngestNote } from '../../meta/files/ingest-history.js'
+import type { IngestBounds, IngestNote } from '../../meta/files/ingest-history.js'
 import { afterKey, overlaps } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { regionContains } from '../../common/cluster/region.js'
@@ -34,6 +34,8 @@ export interface RecordedIngest {
   /** From the smallest to the largest engine key, without timestamps. */
   readonly range: RequestRange
   readonly oldestTs: Ts
+  /** See `IngestBounds`. Absent for a destruction, and for commits that are already visible. */
+  readonly newestTs?: Ts
   /** See `IngestedRange`. */
   readonly isStamped?: boolean
   /** Finds out whether it has an engine key that matches. Absent if no stream can refuse it. */
@@ -63,13 +65,15 @@ interface RecorderPorts {
   readonly resolved: ResolvedTs
   /** Whether PD has responded since the store started. Until then, the store's safe point may be far behind the cluster's. */
   readonly hasPdResponded: () => boolean
+  /** Whether PD has enabled the feature `ingestBounds`. */
+  readonly hasBounds: () => boolean
   /** The ranges of a region's change feeds, and of its watches. */
   readonly feedRanges: (regionId: RegionId) => readonly KeyRange[]
   readonly watchedRanges: (regionId: RegionId) => readonly KeyRange[]
 }
 
 /** An ingest, and ranges within its span that have none of its keys. */
-type CheckedIngest = RecordedIngest & { readonly avoided: readonly KeyRange[] }
+type CheckedIngest = RecordedIngest & { readonly avoided: readonly KeyRange[]; readonly bounds?: IngestBounds }
 
 type Round = IngestRound<CheckedIngest>
 
@@ -160,7 +164,9 @@ export class IngestRecorder implements RegionObserver {
       if (!checked.ok) return refuse(checked)
       const gaps = new WidestGaps(gapsMax)
       const run = (read: Result<unknown, ServerError>): void =>
-        read.ok ? this.#run({ ...given, isStamped, avoided: [...gaps.spans(), ...checked.value] }) : refuse(read)
+        read.ok
+          ? this.#runWithBounds({ ...given, isStamped, avoided: [...gaps.spans(), ...checked.value] })
+          : refuse(read)
       if (isStamped || !findsGaps || hasKey === undefined) return run(checked)
       hasKey(engineKey => {
         gaps.add(engineKey)
@@ -197,6 +203,15 @@ export class IngestRecorder implements RegionObserver {
       done(!read.ok ? read : hit === undefined ? ok(followed) : err(refusals[hit.by]))
     if (hit !== undefined) end(ok(true))
     else hasKey(engineKey => (hit = find(engineKey)) !== undefined, end)
+  }
+
+  #runWithBounds(ingest: CheckedIngest): void {
+    const { newestTs, refuse } = ingest
+    if (newestTs === undefined || !this.#ports.hasBounds()) return this.#run(ingest)
+    this.#ports.timestamps.fresh(beganTs => {
+      if (beganTs === undefined) refuse({ ok: false, error: busy('PD did not issue a timestamp for the ingest') })
+      else this.#run({ ...ingest, bounds: { beganTs, newestTs } })
+    })
   }
 
   #run(ingest: CheckedIngest): void {
@@ -271,6 +286,7 @@ export class IngestRecorder implements RegionObserver {
         kind: 'open',
         oldestTs: oldestTs === recoveryTs ? tsZero : oldestTs,
         isStamped,
+        bounds: ingest.bounds,
         watched: isStamped ? [] : this.#watchedIn(region),
       } as const
       const notes = without(span, isStamped ? [] : fewOf(ingest.avoided)).map(piece => ({ ...note, ...piece }))

@@ -53,6 +53,7 @@ function attempt(ports: RowIngestPorts, request: Requests['KvIngest'], isStamped
         context,
         range,
         oldestTs: commitTs,
+        newestTs: commitTs,
         isStamped,
         findsGaps: true,
         hasKey: (matches, done) =>

@@ -56,6 +56,8 @@ export interface BulkWrite {
   readonly oldestTs: Ts
   /** Each ingested version has equal start and commit timestamps, unlike the range's other versions. */
   readonly isStamped: boolean
+  /** A timestamp that PD issued after the request had arrived, and before it took effect. Absent if the history has none. */
+  readonly beganTs?: Ts | undefined
   /** A timestamp that PD issued after the write had taken effect. */
   readonly doneTs: Ts
 }

@@ -50,5 +50,6 @@ export const bulkWriteOf = (range: IngestedRange): BulkWrite => ({
   end: range.end,
   oldestTs: range.oldestTs,
   isStamped: range.isStamped === true,
+  beganTs: range.bounds?.beganTs,
   doneTs: range.ingestedTs,
 })

@@ -1,0 +1,101 @@
+/** A point has the rows of the ingests before it, and none of a later one, also if the log learns of them late. */
+import type { Test } from 'tap'
+import type { Ts } from '../../src/common/ids.js'
+import { isDestruction, isOpen } from '../../src/meta/files/ingest-history.js'
+import { engineKey } from '../pd/cluster-kit.js'
+import { scenario } from '../txn/watch/importer.js'
+import type { Importer } from '../txn/watch/importer.js'
+import { SimLog } from './kit.js'
+
+type Script = (t: Test, one: Importer, log: SimLog, oldTs: Ts) => Promise<void>
+
+/** The storage is down during the script. `oldTs` is before or after the log's checkpoint. */
+function behind(name: string, script: Script): void {
+  for (const side of ['before', 'after']) {
+    const log = new SimLog()
+    const run = async (t: Test, one: Importer): Promise<void> => {
+      await log.start(one.c)
+      const before = await one.now()
+      await log.catchUp(one.c)
+      log.bucket.downUntilMs = Infinity
+      await one.client.transact(txn => txn.put('row', 'v'))
+      await one.c.sleep(15_000)
+      await script(t, one, log, side === 'before' ? before : await one.now())
+    }
+    scenario(`${name}, with versions from ${side} the checkpoint`, run, {
+      stores: 1,
+      pd: { maxReplicas: 1 },
+      logBackup: log.host,
+    })
+  }
+}
+
+async function restart({ c }: Importer, log: SimLog): Promise<void> {
+  c.kill('store-1')
+  log.bucket.downUntilMs = 0
+  await c.startStore('store-1')
+  await log.catchUp(c)
+}
+
+const keysAt = async (log: SimLog, ts?: Ts): Promise<string> =>
+  Object.keys(await log.rows(ts))
+    .sort()
+    .join()
+
+for (const way of ['file', 'KvIngest'] as const)
+  behind(`${way}: ingests whose keys interleave`, async (t, one, log, oldTs) => {
+    const [secondTs, before] = [await one.now(), await one.now()]
+    await one.ingest(['a', 'c'], oldTs, way)
+    const between = await one.now()
+    await one.ingest(['b', 'd'], secondTs, way)
+    const after = await one.now()
+    await restart(one, log)
+    t.equal(await keysAt(log, before), 'row')
+    t.equal(await keysAt(log, between), 'a,c,row')
+    t.equal(await keysAt(log, after), 'a,b,c,d,row')
+    t.equal(await keysAt(log), 'a,b,c,d,row')
+  })
+
+behind('an ingest that responds before the next leader closes its range', async (t, one, log, oldTs) => {
+  const before = await one.now()
+  const store = one.c.stores.get('store-1')!
+  const write = store.write.bind(store)
+  // A round closes its ranges only after an empty write.
+  t.capture(store, 'write', (context, range, records, done, options) => {
+    if (records.length > 0 || store.ingestHistory(context.regionId).ranges.length === 0)
+      write(context, range, records, done, options)
+    else done({ ok: false, error: { kind: 'StaleCommand' } })
+  })
+  await one.ingest(['a'], oldTs)
+  t.ok((await one.history('a')).ranges.some(isOpen))
+  const after = await one.now()
+  await restart(one, log)
+  t.equal(await keysAt(log, before), 'row')
+  t.equal(await keysAt(log, after), 'a,row')
+})
+
+behind('an ingest into a destroyed range', async (t, one, log, oldTs) => {
+  const { store, context } = await one.leader('a')
+  const request = { context, start: engineKey('a', 'x'), end: engineKey('b', 'x') }
+  await new Promise(resolve =>
+    one.c.txns.get(store)!.destructions.destroy(request, log.checkpoint!.checkpointTs, resolve),
+  )
+  t.ok((await one.history('a')).ranges.some(isDestruction))
+  const between = await one.now()
+  await one.ingest(['a1'], oldTs)
+  await restart(one, log)
+  t.equal(await keysAt(log, between), 'row')
+  t.equal(await keysAt(log), 'a1,row')
+})
+
+behind('more ingests than a history holds', async (t, one, log, oldTs) => {
+  const before = await one.now()
+  const points: Ts[] = []
+  for (let at = 0; at < 70; at++) {
+    await one.ingest([`k${at}`], oldTs, 'KvIngest')
+    points.push(await one.now())
+  }
+  await restart(one, log)
+  t.equal(await keysAt(log, before), 'row')
+  for (const at of [0, 35, 69]) t.equal((await log.rows(points[at]))[`k${at}`], 'ingested')
+})
