@@ -1,5 +1,5 @@
 /** A cluster whose PD folders were copied uploads nothing until the operator confirms it. */
-import { cpSync, readdirSync } from 'node:fs'
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -9,7 +9,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import { homeOf } from '../../src/server/pd/machine-names.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
 import { onCluster } from '../backup/kit.js'
-import { folder, karst } from '../cli/kit.js'
+import { folder, karst, karstUntil } from '../cli/kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { folder as logFolder } from './kit.js'
@@ -161,4 +161,31 @@ await t.test('the commands, on real folders', async t => {
   const pdFolder = join(original, readdirSync(original).find(name => name.startsWith('pd'))!)
   t.equal(homeOf(pdFolder, ['db-1:1']), homeOf(pdFolder, ['db-1:2']))
   t.not(homeOf(pdFolder, ['db-1:1']), homeOf(pdFolder, ['db-2:1']), 'a snapshot of the disk on another host')
+})
+
+await t.test('of two images of one machine, the second to start adds no file to the log', async t => {
+  const root = folder(t)
+  const [machine, image, location] = [join(root, 'machine'), join(root, 'image'), join(root, 'location')]
+  const create = ['create', location, '--continuous']
+  await running(machine, async backup => void t.match(await backup(...create), { code: 0 }))
+  cpSync(machine, image, { recursive: true })
+  await running(machine, async backup => void t.match(await backup(...create), { code: 0 }, 'the first goes on'))
+  // The folders stay, and with them the inode that is part of a home.
+  for (const entry of readdirSync(machine, { recursive: true, withFileTypes: true }))
+    if (!entry.isDirectory()) rmSync(join(entry.parentPath, entry.name))
+  cpSync(image, machine, { recursive: true })
+  const files = readdirSync(location, { recursive: true })
+  await running(machine, async (backup, cluster) => {
+    t.match(await backup(...create), { code: 1, err: /another cluster has continued/ })
+    await backup('confirm')
+    t.match(
+      await karstUntil(['backup', 'status', '--pd', cluster.pdAddresses.join()], ({ out }) =>
+        out.includes('is ahead of this cluster'),
+      ),
+      {
+        code: 1,
+      },
+    )
+    t.same(readdirSync(location, { recursive: true }), files)
+  })
 })
