@@ -65,6 +65,17 @@ t.test('a proof is the MAC that docs/reference/wire-protocol.md describes', asyn
   t.equal(accept.peer?.nodeId, 3)
 })
 
+t.test('a node that learns its cluster id during a handshake accepts the proof', async t => {
+  let clusterId = 0n
+  const dial = new DiallerHandshake(random, () => store(3), secret)
+  const accept = new AcceptorHandshake(random, () => hello('pd', 9, clusterId), secret)
+  const { response } = accept.onHello(dial.greeting) as { response: Hello }
+  const { proof } = dial.onHello(response) as { proof: Uint8Array }
+  clusterId = 7n
+  t.equal(accept.recheck(), undefined)
+  t.equal(accept.onProof(proof), undefined)
+})
+
 t.test('a recorded handshake cannot be replayed, for or by another node', async t => {
   const heard = meet(store(3), store(1))
   const replayed = new AcceptorHandshake(random, () => store(1), secret)

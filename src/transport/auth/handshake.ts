@@ -138,8 +138,10 @@ export class AcceptorHandshake {
   readonly #hello: () => Hello
   readonly #secret: ClusterSecret
   readonly #incarnations: Incarnations | undefined
+  /** As it was sent, because the proof covers it. */
   #ours: Hello | undefined
   #theirs: Hello | undefined
+  #isRechecked = false
   #isDone = false
 
   constructor(random: Random, hello: () => Hello, secret: ClusterSecret, incarnations?: Incarnations) {
@@ -200,11 +202,11 @@ export class AcceptorHandshake {
 
   /** Compares the cluster ids again if this node's was unknown at the handshake. @returns the reason to close the connection */
   recheck(): string | undefined {
-    if (this.#ours?.clusterId !== 0n || this.#theirs?.clusterId === 0n) return undefined
+    if (this.#ours?.clusterId !== 0n || this.#isRechecked || this.#theirs?.clusterId === 0n) return undefined
     const { clusterId } = this.#hello()
     if (clusterId === 0n) return undefined
-    this.#ours = { ...this.#ours, clusterId }
-    return helloMismatch(this.#ours, this.#theirs!)
+    this.#isRechecked = true
+    return helloMismatch({ ...this.#ours, clusterId }, this.#theirs!)
   }
 }
 
