@@ -168,9 +168,10 @@ export class IdentityKeeper {
     return { incarnation, previous }
   }
 
-  /** The highest incarnation that this folder has begun; 0 for none. */
-  get lastIncarnation(): number {
-    return Math.max(0, ...(this.#readRecord()?.lives ?? []))
+  /** Whether another copy of this folder began that incarnation, after the last one that PD accepted from this folder. */
+  isSupersededBy(incarnation: number): boolean {
+    const [confirmed = 0, ...tried] = this.#readRecord()?.lives ?? []
+    return incarnation > confirmed && !tried.includes(incarnation)
   }
   /** What other nodes remember of incarnations below this one no longer counts. */
   get lossAcceptedBy(): number {

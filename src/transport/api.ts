@@ -101,6 +101,8 @@ export interface RpcHandlerContext {
   readonly remote: string
   readonly role: 'client' | 'store' | 'pd'
   readonly nodeId: number
+  /** From the sender's Hello. Absent or 0n if it did not know its cluster then. */
+  readonly clusterId?: bigint
   /** Under TLS: the sender's certificate. Its role has been checked for this request. */
   readonly identity?: Identity | undefined
   /** The feature bits that the sender supports (wire/features.ts). */

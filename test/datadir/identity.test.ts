@@ -380,7 +380,7 @@ t.test('other stores notify an older incarnation of the newer one, also when it 
   t.match(await first.fatal, {
     name: 'StartupError',
     code: 'storeRefused',
-    message: /started again since.*Remove this folder/,
+    message: /now run by another process.*Remove this folder/,
   })
 })
 

@@ -136,6 +136,19 @@ test('a witness that returns later stops the running copy, and it stays refused'
   t.equal(await start(c, ahead), '')
 })
 
+test('the witness that stops a running copy keeps what it knew', async (t, c, { reverted }) => {
+  const revert = copyOf(c, reverted)
+  await write(c, 'acknowledged')
+  for (const name of [...memberNames, ...storeNames]) c.kill(name)
+  revert()
+  await start(c, reverted)
+  void c.startStore('store-2')
+  await c.until('the copy exits', () => c.ended.length > 0)
+  t.match(c.ended.splice(0), [refused])
+  revert()
+  t.match(await start(c, reverted), refused, 'the same snapshot is restored again')
+})
+
 for (const role of ['reverted', 'ahead'] as const)
   test(`a resumed ${role === 'ahead' ? 'leader' : 'follower'} exits before another member gets a message`, async (t, c, roles) => {
     const [resumed, lost] = role === 'ahead' ? [roles.ahead, roles.reverted] : [roles.reverted, roles.ahead]
@@ -165,6 +178,28 @@ test('a power loss during writes refuses nobody', async (t, c) => {
     await writes
     await write(c, 'later')
   }
+})
+
+test('a member that starts is no witness for another cluster with the same secret', async (t, c, { reverted }) => {
+  const others = [...memberNames, ...storeNames].filter(name => name !== reverted)
+  const senders = [
+    { role: 'store', nodeId: c.storeIds.get('store-1')!, port: 2379 },
+    { role: 'pd', nodeId: c.memberId(c.leader), port: 2380 },
+  ] as const
+  c.kill(reverted)
+  for (const name of others) c.links.clog(name, reverted, c.now + 400)
+  const started = start(c, reverted)
+  await c.sleep(100)
+  for (const { role, nodeId, port } of senders) {
+    const hello = (): Hello => ({ ...spoken, features: ownFeatures, clusterId: c.pd.clusterId ^ 1n, role, nodeId })
+    const channel = openChannel({ env: c.env, address: `${reverted}:${port}`, hello, secret })
+    const call = await channel.call('ReportSynced', { incarnation: 2 ** 40, count: 1_000_000 }, { timeoutMs: 100 })
+    t.match(call, { answered: true, result: { ok: false } }, role)
+  }
+  t.equal(await started, '')
+  await write(c, 'later')
+  await c.sleep(10_000)
+  t.strictSame(c.ended.splice(0), [])
 })
 
 test('witnesses that know nothing refuse nobody, and learn the count', async (t, c, { reverted }) => {
@@ -231,8 +266,10 @@ test('silent witnesses delay a start by a bounded time, and a failover hardly', 
   await c.sleep(3_000)
   for (const name of [reverted, lagging]) c.cut(name, [ahead, ...storeNames])
   c.kill(ahead)
-  const failoverMs = await c.until('a leader', () => c.leader !== '')
-  t.ok(failoverMs < 2_000, `${failoverMs} ms`)
+  // The election timeout is random, so it is left out.
+  await c.until('a campaign', () => [...c.members.values()].some(node => node.describe().role !== 'follower'))
+  const electionMs = await c.until('a leader', () => c.leader !== '')
+  t.ok(electionMs < 500, `${electionMs} ms`)
   const withQuorumMs = await msToStart()
   t.ok(withQuorumMs < 550, `${withQuorumMs} ms`)
   c.cut(reverted, [lagging])

@@ -150,6 +150,17 @@ for (const members of [1, 3])
     members,
   )
 
+test('a copy from an earlier run gets the same refusal at every start', async (t, site) => {
+  const { reverted } = site
+  const revert = site.copy()
+  site.powerOff(reverted)
+  await site.start(reverted)
+  await site.write('new')
+  await site.cluster.pause(1_000)
+  revert()
+  for (let start = 0; start < 8; start++) t.match(await site.start(reverted), /another copy of this folder/)
+})
+
 test('the witnesses remember through a power loss of the whole cluster', async (t, site) => {
   const revert = site.copy()
   await site.write('new')
@@ -162,8 +173,9 @@ test('the witnesses remember through a power loss of the whole cluster', async (
 
 test('another store exposes the copy if PD has no counts', async (t, site) => {
   const revert = site.copy()
+  site.powerOff(site.lagging)
   await site.write('new')
-  site.powerOff(...site.members, site.lagging)
+  site.powerOff(...site.members)
   revert()
   for (const member of site.members) {
     forgetCounts(member.disk)

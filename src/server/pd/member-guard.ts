@@ -68,6 +68,8 @@ const isWindow = ({ type, data }: Entry): boolean => type === EntryType.Normal &
 
 /** The RevertGuard of a PD member. Its witnesses are the other members, and the stores with the lowest ids, one of each node. */
 export class MemberGuard implements RevertRecord {
+  /** The member's cluster according to its folder; 0n if that names none yet. */
+  readonly storedClusterId: bigint
   readonly #env: Env
   readonly #keeper: PdIdentityKeeper
   readonly #guard: RevertGuard
@@ -83,10 +85,11 @@ export class MemberGuard implements RevertRecord {
     this.#keeper = folder.keeper
     this.#identity = identity
     const last = identity.witnesses ?? this.#choose(state, [...members, ...state.members.values()])
+    this.storedClusterId = BigInt(last.clusterId)
     // The node knows its cluster only after the replay. Another cluster may have taken an address, and have a member of this name.
     const hello = (): Hello => {
       const own = ownHello()
-      return own.clusterId === 0n ? { ...own, clusterId: BigInt(last.clusterId), pdGeneration: last.generation } : own
+      return own.clusterId === 0n ? { ...own, clusterId: this.storedClusterId, pdGeneration: last.generation } : own
     }
     this.#guard = new RevertGuard({
       env,

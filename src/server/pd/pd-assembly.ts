@@ -3,6 +3,7 @@ import { addressOf } from '../../client/pd-leader.js'
 import { LockCleaner } from '../../client/lock-cleaner.js'
 import type { Env, Network } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
+import { err } from '../../common/result.js'
 import type { RaftLog } from '../../engine/api.js'
 import { LogCoordinator } from '../../logbackup/pd/coordinator.js'
 import { createPdNode } from '../../pd/pd-node.js'
@@ -63,6 +64,8 @@ export interface PdPlace {
 export type PageRequest = 'ForwardHttp' | 'Configure'
 
 type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' | 'openChannel'>
+
+const startingBackoffMs = 100
 
 /** Assembles one PD member from its listeners and its node. Production and the simulator both use it. */
 export class PdAssembly {
@@ -169,10 +172,16 @@ export class PdAssembly {
     return server
   }
 
-  /** A member is a witness before it serves, because members that start together ask each other. */
+  /**
+   * A member is a witness before it serves, because members that start together ask each other. The handshake admits any cluster
+   * until the log is replayed, and clusters use the same node ids. So a foreign report would make a healthy node exit.
+   */
   readonly #onReport: RpcHandler<'ReportSynced'> = (request, respond, context) => {
-    const handler = this.#witness?.handler ?? this.#members.handlers.ReportSynced!
-    handler(request, respond, context)
+    const { clusterId = 0n } = context
+    const own = this.clusterId === 0n ? this.#guard?.storedClusterId : this.clusterId
+    if (this.#witness !== undefined && (clusterId === 0n || clusterId === own))
+      return this.#witness.handler(request, respond, context)
+    respond(err({ kind: 'ServerIsBusy', reason: 'this PD member is starting', backoffMs: startingBackoffMs }))
   }
 
   #openWitness(raftLog: RaftLog): void {
@@ -283,7 +292,7 @@ export class PdAssembly {
       ...handovers.handlers,
       ...new KeyspaceService(this.node!, registry, handovers).handlers,
       ...new RestoreService(this.node!, registry).handlers,
-      ReportSynced: this.#witness!.handler,
+      ReportSynced: this.#onReport,
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }

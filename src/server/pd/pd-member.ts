@@ -126,7 +126,8 @@ export class PdProcess implements PdPageSource {
           new StartupError(
             'memberRefused',
             `${this.name} has since been started from another copy of this folder: the ` +
-              'other members now ignore this process. Remove this folder',
+              'other members now ignore this process. If this is the newest folder and that copy has exited, start this member ' +
+              'again. Otherwise remove this folder',
           ),
         )
       },

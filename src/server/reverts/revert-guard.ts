@@ -3,6 +3,7 @@ import { Pacer } from '../../common/flow/pacer.js'
 import { SyncCount } from '../../datadir/sync-count.js'
 import type { RaftLog } from '../../engine/api.js'
 import type { RpcChannel } from '../../transport/api.js'
+import { noReport } from './sync-witness.js'
 import type { SyncReport } from './sync-witness.js'
 import { Witnesses } from './witnesses.js'
 import type { RoundWait } from './witnesses.js'
@@ -136,7 +137,7 @@ export class RevertGuard {
   }
 
   #report(): SyncReport {
-    if (this.#status.kind !== 'running') return { incarnation: 0, count: 0 }
+    if (this.#status.kind !== 'running') return noReport
     const count = this.#count.durable
     if (count !== this.#reported.at(-1)) this.#reported.push(count)
     if (this.#reported.length > reportsKept) this.#forgotten = this.#reported.shift()!

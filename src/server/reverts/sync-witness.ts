@@ -10,6 +10,9 @@ import type { Requests } from '../../wire/messages.js'
 
 export type SyncReport = Requests['ReportSynced']
 
+/** As a request it only asks. As a response it means that the witness knows nothing. */
+export const noReport: SyncReport = { incarnation: 0, count: 0 }
+
 const ownRecord = regionId(0)
 const version = 1
 const saveMs = 500
@@ -46,7 +49,7 @@ export class SyncWitness {
   /** Responds with the sender's latest earlier report. The sender draws the conclusion. */
   readonly handler: RpcHandler<'ReportSynced'> = ({ incarnation, count }, respond, { role, nodeId }) => {
     const key = role === 'pd' ? memberKeyBase + nodeId : nodeId
-    const known = this.#reports.get(key) ?? { incarnation: 0, count: 0 }
+    const known = this.#reports.get(key) ?? noReport
     respond(ok(known))
     const isLater = incarnation === known.incarnation ? count > known.count : incarnation > known.incarnation
     if (incarnation === 0 || !isLater) return

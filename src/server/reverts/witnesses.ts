@@ -6,6 +6,7 @@ import { nodeLabel } from '../../meta/nodes.js'
 import { anyMember, expecting, storeRef } from '../../transport/api.js'
 import type { NodeRef, RpcChannel } from '../../transport/api.js'
 import type { Member, StoreMeta } from '../../wire/messages.js'
+import { noReport } from './sync-witness.js'
 import type { SyncReport } from './sync-witness.js'
 
 export interface WitnessPorts {
@@ -49,6 +50,8 @@ class Witness {
   readonly #pacer: Pacer
   /** How often a silent connection was closed. Requests that overlap close it only once. */
   #breaks = 0
+  /** Whether this process has received what the witness knows. */
+  #isConsulted = false
   #state: 'idle' | 'sending' | 'sendingOutdated' | 'closed' = 'idle'
 
   constructor(
@@ -90,13 +93,19 @@ class Witness {
     })
   }
 
+  /** A report replaces what the witness knows, which may be the only evidence. So the first request carries none. */
   #send(timeoutMs: number, done: (hasResponded: boolean) => void): void {
-    this.#channel.send('ReportSynced', this.#ports.report(), { timeoutMs, limitMs: responseMsMax }, call => {
+    const report = this.#ports.report()
+    const isWithheld = !this.#isConsulted && report.incarnation !== 0
+    this.#channel.send('ReportSynced', isWithheld ? noReport : report, { timeoutMs, limitMs: responseMsMax }, call => {
       this.isAway = !call.answered && !call.failure.sent && call.failure.kind !== 'ConnectionLost'
       this.isInformed = call.answered && call.result.ok
       // A node of the previous release responds with an error, and remembers nothing.
-      if (call.answered && call.result.ok && this.#state !== 'closed')
+      if (call.answered && call.result.ok && this.#state !== 'closed') {
+        this.#isConsulted = true
         this.#ports.onResponse(call.result.value, this.name)
+        if (isWithheld) this.notify()
+      }
       done(call.answered)
     })
   }

@@ -139,7 +139,7 @@ class Join {
     guard.witnesses.learnStores(id, stores)
     const findings = await guard.checkStart()
     const isLeftToPd =
-      findings.incarnation > keeper.lastIncarnation ||
+      keeper.isSupersededBy(findings.incarnation) ||
       !stores.some(store => store.storeId === id && store.state !== 'tombstone')
     if (findings.evidence !== undefined && lossConsent === undefined && !isLeftToPd)
       throw new RevertedStoreError(id, findings.evidence)
@@ -275,8 +275,8 @@ const apiSettings = (api: string | undefined): string =>
 export const supersededError = (id: StoreId): StartupError =>
   new DataDirError(
     'storeRefused',
-    `store ${id} was started again since, from ` +
-      'another copy of this folder. That process now owns the id, and other stores reject this outdated copy.',
+    `store ${id} is now run by another process, which was started from another copy of this folder. ` +
+      'Other stores reject this outdated copy.',
     'Remove this folder, or start this node with an empty --data-dir to join under a new id.',
   )
 

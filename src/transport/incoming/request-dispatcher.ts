@@ -284,13 +284,14 @@ export class RequestDispatcher {
 
   /** Creates the context that all requests of one message share. */
   #contextAt(arrivedAtMs: number, readyAtMs = arrivedAtMs): RpcHandlerContext {
-    const [{ role, nodeId, features, forwardedFor }, { remote, identity }] = [this.#peer, this.#caller]
+    const [{ role, nodeId, clusterId, features, forwardedFor }, { remote, identity }] = [this.#peer, this.#caller]
     const isForwarded = forwardedFor !== undefined
     return {
       remote,
       identity,
       role,
       nodeId,
+      clusterId,
       features: features ?? 0n,
       arrivedAtMs,
       readyAtMs,
