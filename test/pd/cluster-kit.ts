@@ -206,7 +206,8 @@ export class Cluster implements SimWorld {
     const { node, disk } = this.machine(name)
     const [env, onFatal] = [node.boot(), this.#onFatal(node)]
     const raftLog = disk.openLog(env, onFatal)
-    const assembly = new PdAssembly({ env, secret, hasEvents: this.shape.hasEvents === true })
+    const onSuperseded = (): void => onFatal(new Error('superseded'))
+    const assembly = new PdAssembly({ env, secret, hasEvents: this.shape.hasEvents === true, onSuperseded })
     const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const founder = this.#founders.find(one => one.name === name)
     assembly.memberId = founder?.memberId ?? keeper.load({ name, members: undefined })?.memberId ?? 0

@@ -225,8 +225,10 @@ test('--accept-data-loss starts members whose witnesses are from a later moment,
   const reverts = [...memberNames, ...storeNames].map(name => copyOf(c, name))
   // Only the counts of this store are newer. They are of a later run.
   const { disk } = c.machine('store-1')
-  c.kill('pd-1')
-  await start(c, 'pd-1')
+  for (let run = 0; run < 6; run++) {
+    c.kill('pd-1')
+    await start(c, 'pd-1')
+  }
   await write(c, 'new')
   const bytes = disk.durable.state(regionId(0), LogStateKind.Witnessed)!
   for (const revert of reverts) revert()
