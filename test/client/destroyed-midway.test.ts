@@ -148,6 +148,39 @@ test('so does the late prewrite of a primary key whose pessimistic lock had expi
   t.same(await stored(one, out), [undefined, 'old'])
 })
 
+/** An async commit that is older than its TTL, so that the client confirms it at the primary key, which is the first. */
+async function aged(client: KarstClient, keys: readonly string[]) {
+  const txn = client.begin({ pessimistic: true, lockTtlMs: 1_000 })
+  for (const key of keys) txn.put(key, 'new')
+  await txn.lock(keys.slice(0, 1))
+  await pause(1_500)
+  return txn
+}
+
+for (const second of ['out', 'two'] as const)
+  test(`an async commit of "${second}" is not called lost if its primary key is destroyed before the confirmation`, async t => {
+    const keys = await filled()
+    let isLate = true
+    const client = dying(Infinity, name => (name === 'KvCheckTxnStatus' && isLate ? 'broken' : 'served'))
+    const txn = await aged(client, [keys.one, keys[second]])
+    const committed = settled(txn.commit({ timeoutMs: 60_000 }))
+    await pause(100)
+    await other.destroyKeys({ prefix: keys.prefix }, { only: 'txn' })
+    isLate = false
+    t.same(await stored(keys.one, keys[second]), [undefined, second === 'out' ? 'new' : undefined])
+    if (second === 'out') t.type(await committed, 'bigint')
+    else t.match(await committed, { name: 'CommitUndeterminedError' })
+  })
+
+test('the confirmation of an async commit ends at the timeout of the commit', async t => {
+  const { one, out } = await filled()
+  const client = dying(Infinity, name => (name === 'KvCheckTxnStatus' ? 'deaf' : 'served'))
+  const txn = await aged(client, [one, out])
+  const committed = settled(txn.commit({ timeoutMs: 500 }))
+  t.match(await Promise.race([committed, pause(1_000)]), { name: 'CommitUndeterminedError' })
+  t.same(await stored(one, out), ['new', 'new'])
+})
+
 test('a large transaction that was rolled back cannot lock its destroyed primary key again', async t => {
   const { prefix, one, out } = await filled()
   const txn = dying(Infinity).beginLarge({ lockTtlMs: 1_000, flushBytes: 1 })

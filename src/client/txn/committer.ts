@@ -197,7 +197,7 @@ export class Committer {
       return this.#plan.startTs
     }
     if (!this.#isAsync) return (await this.#committedInOnePhase(deadline)) ?? (await this.#commitPrimary(deadline))
-    if (this.#mayHaveExpired(this.#asyncCommitTs)) await this.#confirmAsyncCommit()
+    if (this.#mayHaveExpired(this.#asyncCommitTs)) await this.#confirmAsyncCommit(deadline)
     await this.#commitLater(this.#locking, this.#asyncCommitTs)
     return this.#asyncCommitTs
   }
@@ -211,8 +211,12 @@ export class Committer {
     return this.#locking.length > 1 && hasExpired({ lockVersion: startTs, lockTtl: this.#lockTtlMin! }, commitTs)
   }
 
-  async #confirmAsyncCommit(): Promise<void> {
-    if ((await this.#forceOutcome(this.#afterwards())) !== tsZero) return
+  async #confirmAsyncCommit(deadline: Deadline): Promise<void> {
+    if ((await this.#forceOutcome(deadline)) !== tsZero) return
+    // Another client may have committed the transaction, and then destroyed the record at its primary key.
+    const { commitTs, locked, isRolledBack } = await tracesAt(this.#calls, this.#plan, this.#secondaries!, deadline)
+    if (commitTs !== tsZero) return
+    if (!isRolledBack && locked.length === 0) throw mayBeDestroyed(this.#plan)
     this.#rollBack()
     throw new TxnLostError(this.#plan.startTs, 'its locks had expired')
   }
