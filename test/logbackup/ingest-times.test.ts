@@ -74,6 +74,18 @@ behind('an ingest that responds before the next leader closes its range', async 
   t.equal(await keysAt(log, after), 'a,row')
 })
 
+behind("a transaction's row with the commit timestamp of a later ingest around it", async (t, one, log, oldTs) => {
+  await one.ingest(['old'], oldTs)
+  const txn = one.client.begin()
+  txn.put('b', 'v')
+  const commitTs = (await txn.commit()) as Ts
+  const between = await one.now()
+  await one.ingest(['a', 'c'], commitTs)
+  await restart(one, log)
+  t.equal(await keysAt(log, between), 'b,old,row')
+  t.equal(await keysAt(log), 'a,b,c,old,row')
+})
+
 behind('an ingest into a destroyed range', async (t, one, log, oldTs) => {
   const { store, context } = await one.leader('a')
   const request = { context, start: engineKey('a', 'x'), end: engineKey('b', 'x') }
@@ -99,3 +111,21 @@ behind('more ingests than a history holds', async (t, one, log, oldTs) => {
   t.equal(await keysAt(log, before), 'row')
   for (const at of [0, 35, 69]) t.equal((await log.rows(points[at]))[`k${at}`], 'ingested')
 })
+
+scenario(
+  'an ingest is refused while its leader cannot reach PD, and leaves no record',
+  async (t, one) => {
+    await one.c.sleep(15_000)
+    for (const way of ['file', 'KvIngest'] as const) {
+      const [commitTs, before] = [await one.now(), await one.history(way)]
+      one.c.cut('store-1', ['pd-1'])
+      await t.rejects(one.ingest([way], commitTs, way), /ServerIsBusy.*PD did not issue/)
+      t.same(await one.history(way), before)
+      one.c.links.healPartitions()
+      await one.c.sleep(5_000)
+      await one.ingest([way], commitTs, way)
+      t.ok(await one.client.snapshot().get(way))
+    }
+  },
+  { stores: 1, pd: { maxReplicas: 1 } },
+)
