@@ -7,6 +7,7 @@ import { ok } from '../../src/common/result.js'
 
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { Cf } from '../../src/engine/api.js'
+import { noIngests } from '../../src/meta/files/ingest-history.js'
 import { ConcurrencyManager } from '../../src/mvcc/concurrency-manager.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { noChange } from '../../src/mvcc/last-change.js'
@@ -32,6 +33,7 @@ t.test('other keys of the request are read, and none counts as absent', t => {
     concurrency.lock({ key, engineKey: encodeBytes(key), lock })
   }
   const view = {
+    region: { regionId: 1 },
     reader: engine,
     countRead: () => {},
     tryCaches: (read: () => unknown) => read(),
@@ -41,6 +43,7 @@ t.test('other keys of the request are read, and none counts as absent', t => {
       readAt: (_context, _range, _times, done) => {
         done(ok(view))
       },
+      ingestHistory: () => noIngests,
     } as Partial<RegionStore> as RegionStore,
     concurrency,
   )
