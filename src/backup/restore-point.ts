@@ -19,6 +19,7 @@ import { filledKeyspaces } from './contents.js'
 import { BackupError } from './errors.js'
 import { findChange } from './foreign-changes.js'
 import { choosePoint } from './points/choose-point.js'
+import { checkExact } from './points/exact-point.js'
 import type { Destructions } from './log/destructions.js'
 import { timeText } from './points/intervals.js'
 import type { Point, WantedPoint } from './points/intervals.js'
@@ -81,6 +82,7 @@ export async function restorePoint(
 
   const startedMs = link.router.nowMs
   const { interval, destructions } = await checkLog({ log, base, toTs }, options)
+  const inexact = await checkExact({ log, base, toTs }, isResumed || options.to === 'latest')
   await restore.registry.check(() => keyspacesOfLog(interval, destructions))
   const checkMs = link.router.nowMs - startedMs
   await restore.passSource(toTs)
@@ -121,7 +123,7 @@ export async function restorePoint(
       keys,
       isResumed,
       isRegistryLogged: restore.registryAt.isComplete,
-      warnings: [...warnings, ...keyspaceWarnings, ...(await restore.finish(writtenTs))],
+      warnings: [...inexact, ...warnings, ...keyspaceWarnings, ...(await restore.finish(writtenTs))],
     }
   })
 }

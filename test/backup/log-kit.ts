@@ -8,6 +8,7 @@ import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { regionId } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
+import type { InexactSpan } from '../../src/kvproto/generated/backup.js'
 import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
 import type { MetaFile } from '../../src/logbackup/format/continuous.js'
 import type { LoggedChange } from '../../src/logbackup/format/entries.js'
@@ -41,6 +42,7 @@ export class LogMaker {
     storeId: number,
     changes: readonly LoggedChange[],
     destructions: readonly Destruction[] = [],
+    inexactSpans: readonly InexactSpan[] = [],
   ): Promise<[string, string]> {
     const previous = this.#heads.get(storeId)
     const writer = new LogFileWriter()
@@ -49,11 +51,16 @@ export class LogMaker {
     const grouped = dataPathOf(storeId, (previous?.sequence ?? 0) + 1, 'n')
     const path = this.isFlat ? grouped.replace(/\/.*\//, '/') : grouped
     const times = [...changes.map(({ commitTs }) => commitTs), ...destructions.map(({ ts }) => ts as Ts)]
+    times.push(...inexactSpans.flatMap(({ fromTs, untilTs }) => [fromTs as Ts, untilTs as Ts]))
     const [minTs, maxTs] = [
       times.reduce((low, ts) => (ts < low ? ts : low)),
       times.reduce((high, ts) => (ts > high ? ts : high)),
     ]
-    const metadata = encodeMetadata({ fileGroups: changes.length > 0 ? [{ ...group, path }] : [], destructions })
+    const metadata = encodeMetadata({
+      fileGroups: changes.length > 0 ? [{ ...group, path }] : [],
+      destructions,
+      inexactSpans,
+    })
     const file = nextMetaFile(previous, { storeId, minTs, maxTs, checkpointTs: this.#checkpointTs }, metadata, logCodec)
     this.#heads.set(storeId, file)
     return [

@@ -1,7 +1,11 @@
 /** A point has the rows of the ingests before it, and none of a later one, also if the log learns of them late. */
 import type { Test } from 'tap'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
+import { Cf } from '../../src/engine/api.js'
 import { isDestruction, isOpen } from '../../src/meta/files/ingest-history.js'
+import { unknownChange } from '../../src/mvcc/last-change.js'
+import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { engineKey } from '../pd/cluster-kit.js'
 import { scenario } from '../txn/watch/importer.js'
 import type { Importer } from '../txn/watch/importer.js'
@@ -42,6 +46,54 @@ const keysAt = async (log: SimLog, ts?: Ts): Promise<string> =>
     .sort()
     .join()
 
+/** The two points that the refusal of a point names, which must be exact themselves. */
+async function nearest(t: Test, log: SimLog, ts: Ts): Promise<Ts[]> {
+  const refusal = await log.checkExact(ts).then(String, String)
+  t.match(refusal, /the log was behind.*nearest exact points are/)
+  const points = [...refusal.matchAll(/--to (\d+)/g)].map(([, digits]) => BigInt(digits!) as Ts)
+  for (const point of points) t.same(await log.checkExact(point), [])
+  return points
+}
+
+behind('overlapping ingests with one commit timestamp', async (t, one, log, oldTs) => {
+  await one.ingest(['a', 'c'], oldTs)
+  const between = await one.now()
+  await one.ingest(['b', 'd'], oldTs)
+  await restart(one, log)
+  const [before, after] = await nearest(t, log, between)
+  t.equal(await keysAt(log, before), 'row')
+  t.equal(await keysAt(log, after), 'a,b,c,d,row')
+  await t.rejects(log.checkExact(between, 0), { code: 'PointUnavailable' })
+  t.same(await log.checkExact(between, 1), [], 'another keyspace')
+})
+
+behind("an ingest that keeps a transaction's timestamps", async (t, one, log) => {
+  const [startTs, commitTs, between] = [await one.now(), await one.now(), await one.now()]
+  const record = encodeWrite(newWrite(WriteType.Put, startTs, utf8('v'), unknownChange, 0n))
+  await one.ingestRow('a', Cf.Write, commitTs, record)
+  await restart(one, log)
+  const [before, after] = await nearest(t, log, between)
+  t.equal(await keysAt(log, before), 'row')
+  t.equal(await keysAt(log, after), 'a,row')
+})
+
+const healthy = new SimLog()
+scenario(
+  'a log that keeps up refuses no point',
+  async (t, one) => {
+    await healthy.start(one.c)
+    await one.c.sleep(15_000)
+    const [commitTs, points] = [await one.now(), [] as Ts[]]
+    for (let at = 0; at < 70; at++) {
+      await one.ingest([`a${at}`, `z${at}`], commitTs, 'KvIngest')
+      points.push(await one.now())
+    }
+    await healthy.catchUp(one.c)
+    t.same((await Promise.all(points.map(ts => healthy.checkExact(ts)))).flat(), [])
+  },
+  { stores: 1, pd: { maxReplicas: 1 }, logBackup: healthy.host },
+)
+
 for (const way of ['file', 'KvIngest'] as const)
   behind(`${way}: ingests whose keys interleave`, async (t, one, log, oldTs) => {
     const [secondTs, before] = [await one.now(), await one.now()]
@@ -52,6 +104,7 @@ for (const way of ['file', 'KvIngest'] as const)
     await restart(one, log)
     t.equal(await keysAt(log, before), 'row')
     t.equal(await keysAt(log, between), 'a,c,row')
+    t.same(await log.checkExact(between), [])
     t.equal(await keysAt(log, after), 'a,b,c,d,row')
     t.equal(await keysAt(log), 'a,b,c,d,row')
   })
@@ -83,6 +136,7 @@ behind("a transaction's row with the commit timestamp of a later ingest around i
   await one.ingest(['a', 'c'], commitTs)
   await restart(one, log)
   t.equal(await keysAt(log, between), 'b,old,row')
+  t.same(await log.checkExact(between), [])
   t.equal(await keysAt(log), 'a,b,c,old,row')
 })
 
@@ -110,6 +164,15 @@ behind('more ingests than a history holds', async (t, one, log, oldTs) => {
   await restart(one, log)
   t.equal(await keysAt(log, before), 'row')
   for (const at of [0, 35, 69]) t.equal((await log.rows(points[at]))[`k${at}`], 'ingested')
+  const isWrong = await Promise.all(points.map(async (ts, at) => Object.keys(await log.rows(ts)).length !== at + 2))
+  const isRefused = await Promise.all(points.map(ts => log.checkExact(ts).then(() => false, Boolean)))
+  t.ok(isWrong.includes(true))
+  t.same(
+    points.filter((_ts, at) => isWrong[at]! && !isRefused[at]!),
+    [],
+    'each point with later rows is refused',
+  )
+  t.notOk(isRefused.at(-1))
 })
 
 scenario(

@@ -1,12 +1,15 @@
+import { LogFolder } from '../../src/backup/log/log-folder.js'
+import { checkExact } from '../../src/backup/points/exact-point.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { decodeCheckpoint } from '../../src/logbackup/format/continuous.js'
 import type { LogCheckpoint } from '../../src/logbackup/format/continuous.js'
 import type { LogBackupHost } from '../../src/logbackup/store/api.js'
 import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
+import { keyspaceRanges } from '../../src/meta/keyspaces.js'
 import { userKey } from '../../src/mvcc/keys.js'
 import { Bucket, isCheckpointPath, plainCodec } from '../../src/sim/log-backup/bucket.js'
-import { replay } from '../../src/sim/log-backup/replay.js'
+import { replay, storageOf } from '../../src/sim/log-backup/replay.js'
 import type { SimEnv } from '../../src/sim/sim-env.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 
@@ -59,6 +62,15 @@ export class SimLog {
   async catchUp(c: Cluster): Promise<number> {
     const now = await c.pd.tso(1)
     return await c.until('the checkpoint', () => this.checkpoint!.checkpointTs >= now)
+  }
+
+  /** Checks a point as the restore of the cluster, or of a keyspace, does. @returns warnings */
+  checkExact(toTs: Ts, keyspace?: number): Promise<string[]> {
+    const checkpoint = this.checkpoint!
+    const base = { name: 'base', ts: checkpoint.fromTs }
+    const folder = new LogFolder(storageOf(this.files), '', plainCodec)
+    const log = { folder, checkpoint, bases: [base], damaged: [], problems: [] }
+    return checkExact({ log, base, toTs }, false, keyspace === undefined ? undefined : keyspaceRanges(keyspace)[1])
   }
 
   /** The rows of keyspace 0 that the log has up to a timestamp, by default its checkpoint. */

@@ -343,7 +343,7 @@ export async function restoreKeyspace(
   const target = await fetchRegistry(link)
   const earlier = unfinishedRestores(target).find(one => one.name === name)
   const options = earlier === undefined ? given : resumedOptions(earlier, mode, given)
-  const source = await openSource(storage, options, mode !== 'fill')
+  const source = await openSource(storage, options, mode !== 'fill', earlier !== undefined)
   const job = jobOf(storage, mode, source, keyspacesOf(target).byName(name), { ...given, raw: options.raw })
   if (
     earlier !== undefined &&

@@ -2,7 +2,7 @@
 import type { Ts } from '../../common/ids.js'
 import { tsPrevious } from '../../common/keys/ts-codec.js'
 import type { RawChoice } from '../../meta/keyspace-restores.js'
-import { keyspaceOfEntry, keyspacesOf } from '../../meta/keyspaces.js'
+import { keyspaceOfEntry, keyspaceRanges, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import { chainOf } from '../catalog.js'
 import type { Backup } from '../catalog.js'
@@ -18,6 +18,7 @@ import { checkedRegistryAt, registryAt } from '../registry-at.js'
 import type { RegistryAt } from '../registry-at.js'
 import { checkDefaultChoice, unusedLog } from '../restore.js'
 import { choosePoint } from '../points/choose-point.js'
+import { checkExact } from '../points/exact-point.js'
 import { checkLog } from '../restore-point.js'
 import type { PointOptions } from '../restore-point.js'
 import type { BackupStorage } from '../storage/api.js'
@@ -63,8 +64,16 @@ async function lastPointOf(storage: BackupStorage, { keyspace, name }: SourceOpt
   return await choosePoint(storage, undefined, { to: { fromTs: ts, toTs: ts }, name })
 }
 
-/** @param prefersLog  without `to` and `name`, a log that is newer than the newest backup is used @throws BackupError */
-export async function openSource(storage: BackupStorage, options: SourceOptions, prefersLog: boolean): Promise<Source> {
+/**
+ * @param prefersLog  without `to` and `name`, a log that is newer than the newest backup is used
+ * @throws BackupError
+ */
+export async function openSource(
+  storage: BackupStorage,
+  options: SourceOptions,
+  prefersLog: boolean,
+  isResumed: boolean,
+): Promise<Source> {
   const { name } = options
   const newest = options.to === undefined ? await chainOf(storage, name) : undefined
   const leftOut = newest === undefined ? [] : await unusedLog(storage, newest.at(-1)!)
@@ -96,5 +105,7 @@ export async function openSource(storage: BackupStorage, options: SourceOptions,
     )
   const pointTs = point?.toTs ?? (BigInt(backup.manifest.ts) as Ts)
   const log = point && (await checkLog(point, options))
+  if (point !== undefined)
+    warnings.push(...(await checkExact(point, isResumed || to === 'latest', keyspaceRanges(keyspace.id)[1])))
   return { backup, pointTs, keyspace, registryAt: found, contents, log, warnings }
 }

@@ -84,7 +84,7 @@ class DataFiles {
 
   constructor(readonly folder: LogFolder) {}
 
-  /** @returns undefined if the data file is there, or if the `.meta` file has only range destructions and needs none */
+  /** @returns undefined if the data file is there, or if the `.meta` file has no rows and needs none */
   async problemOf(file: MetaFile): Promise<BackupError | undefined> {
     if (await this.#isListed(file)) return undefined
     const archived = this.#lastGroups.get(file.storeId)!.archived.get(file.sequence)

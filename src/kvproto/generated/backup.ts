@@ -180,6 +180,13 @@ export interface Destruction {
   readonly ts: bigint
 }
 
+export interface InexactSpan {
+  readonly startKey: Uint8Array
+  readonly endKey: Uint8Array
+  readonly fromTs: bigint
+  readonly untilTs: bigint
+}
+
 export interface Metadata {
   readonly files: readonly DataFileInfo[]
   readonly storeId: bigint
@@ -190,4 +197,5 @@ export interface Metadata {
   readonly metaVersion: number
   readonly destructions: readonly Destruction[]
   readonly salt: Uint8Array
+  readonly inexactSpans: readonly InexactSpan[]
 }

@@ -97,7 +97,7 @@ export interface MetaFile {
   readonly storeId: number
   /** Counts from 1 for each store. A store that crashed may leave a second file with the same number, which no chain includes. */
   readonly sequence: number
-  /** The bounds of the timestamps of its commits and range destructions. */
+  /** The bounds of the timestamps of its commits, range destructions and inexact spans. */
   readonly minTs: Ts
   readonly maxTs: Ts
   /** The largest `maxTs` of the earlier files of the chain; 0 for the first file. */

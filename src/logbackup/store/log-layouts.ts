@@ -29,6 +29,7 @@ import {
 import type { LogCheckpoint, MetaFile } from '../format/continuous.js'
 import { LogFileWriter } from '../format/log-file.js'
 import { encodeMetadata, truncatedTsOf } from '../format/metadata.js'
+import type { InexactSpan } from './inexact-spans.js'
 
 /** The contents of one flush. */
 export class Batch {
@@ -36,7 +37,8 @@ export class Batch {
   /** For `br log`: TiDB's schema keys, which go into a file of their own. */
   readonly schema: LogFileWriter
   readonly destructions: CheckpointSpan[] = []
-  #destructionBytes = 0
+  readonly inexact: InexactSpan[] = []
+  #spanBytes = 0
 
   constructor(partBytes: number) {
     this.rows = new LogFileWriter(partBytes)
@@ -45,11 +47,16 @@ export class Batch {
 
   addDestruction(destruction: CheckpointSpan): void {
     this.destructions.push(destruction)
-    this.#destructionBytes += destruction.start.length + destruction.end.length + 64
+    this.#spanBytes += destruction.start.length + destruction.end.length + 64
+  }
+
+  addInexact(span: InexactSpan): void {
+    this.inexact.push(span)
+    this.#spanBytes += span.start.length + span.end.length + 64
   }
 
   get bytes(): number {
-    return this.rows.bytes + this.schema.bytes + this.#destructionBytes
+    return this.rows.bytes + this.schema.bytes + this.#spanBytes
   }
 }
 
@@ -246,18 +253,23 @@ export class ContinuousLayout implements LogLayout {
       : paths[0]
   }
 
-  async filesOf({ rows, schema, destructions }: Batch, checkpointTs: Ts): Promise<LogFile[]> {
+  async filesOf({ rows, schema, destructions, inexact }: Batch, checkpointTs: Ts): Promise<LogFile[]> {
     assert(schema.bytes === 0, 'the layout of `karst backup` has no file for schema keys')
     const { storeId, codec, random, logKey } = this.#ports
     const path = dataPathOf(storeId, (this.#last?.sequence ?? 0) + 1, toHex(random.bytes(8)))
     const sealed = rows.bytes === 0 ? [] : [await rows.seal(codec, checkpointTs)]
     const fileGroups = sealed.map(({ group }) => ({ ...group, path }))
-    const bounds = boundsOf([...fileGroups, ...destructions.map(({ ts }) => ({ minTs: ts, maxTs: ts }))])
+    const bounds = boundsOf([
+      ...fileGroups,
+      ...destructions.map(({ ts }) => ({ minTs: ts, maxTs: ts })),
+      ...inexact.map(({ fromTs, untilTs }) => ({ minTs: fromTs, maxTs: untilTs })),
+    ])
     const bytes = encodeMetadata({
       storeId: BigInt(storeId),
       resolvedTs: checkpointTs,
       fileGroups,
       destructions: destructions.map(({ start, end, ts }) => ({ startKey: start, endKey: end, ts })),
+      inexactSpans: inexact.map(({ start, end, ...times }) => ({ startKey: start, endKey: end, ...times })),
       ...bounds,
       ...(logKey && { salt: codec.sha256(logKey) }),
     })

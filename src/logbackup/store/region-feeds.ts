@@ -24,6 +24,8 @@ import type { LoggedChange } from '../format/entries.js'
 import { coalesced, coveredTs, reachAbove, spansOutside } from '../spans.js'
 import { sleep } from './api.js'
 import { FeedPosition } from './feed-position.js'
+import { InexactSpans } from './inexact-spans.js'
+import type { InexactSpan } from './inexact-spans.js'
 import { imageKnobs, rangeImage } from './range-image.js'
 import type { ImageRequest } from './range-image.js'
 import type { TaskKeys } from './task-keys.js'
@@ -33,6 +35,8 @@ export interface ChangeSink {
   add(regionId: RegionId, change: LoggedChange): void
   /** Absent if the log cannot express that the versions before `ts` are gone. */
   readonly destroy: ((range: KeyRange, ts: Ts) => void) | undefined
+  /** Absent if the log cannot express that some points are inexact. */
+  readonly markInexact: ((span: InexactSpan) => void) | undefined
   /** The sink takes no more until it calls `RegionFeeds.resume`. */
   readonly isFull: () => boolean
 }
@@ -67,7 +71,8 @@ interface Feed extends RegionFeed {
   /** The pauses before its last resolved timestamp. Until the next, it sees each ingest under the leader that performs it. */
   pausesSeen: number | undefined
   /** The bulk writes whose rows the sink still lacks. They hold the position back. */
-  readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean })[]
+  readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean; readonly heardMs: number })[]
+  readonly inexact: InexactSpans
 }
 
 /** How far the log has come in keys that have no subscription any more. `isScan`: the part that an interrupted scan has finished. */
@@ -83,6 +88,8 @@ const feedKnobs = {
 const bulkWritesMax = ingestedRanges.usual + exactDestructions.countMax
 /** An ingest responds before the timestamp of its end only after this long, or after a leader change (txn/ingest/ingest-recorder.ts). */
 const promptMs = 2_000
+/** A log that keeps up has read the rows of an ingest this long after it has heard of it (ingest-budget.ts). */
+const copyMsMax = 10_000
 const retryMs = 500
 
 const spanOf = ({ region }: Feed, ts: Ts): CheckpointSpan => ({ start: region.startKey, end: region.endKey, ts })
@@ -126,7 +133,9 @@ export class RegionFeeds {
         for (const { engineKey, startTs, commitTs, isDelete, value } of changes) {
           // A scan also finds ingested versions. Their bulk write logs them, at the time of the ingest.
           if (startTs === commitTs && isIngestedAfter(history, engineKey, commitTs, commitTs)) continue
-          this.#add(feed, { key: engineKey, startTs, commitTs, isDelete, value })
+          const change = { key: engineKey, startTs, commitTs, isDelete, value }
+          if (feed.pausesSeen !== this.#pauses) this.#markInexact(feed, change, commitTs, feed.position.loggedTs)
+          this.#add(feed, change)
         }
         if (!sink.isFull()) return
         this.#session.pause()
@@ -222,6 +231,7 @@ export class RegionFeeds {
       pausesSeen: undefined,
       subscription: undefined,
       bulkWrites: [],
+      inexact: new InexactSpans(),
     }
     this.#feeds.set(region.regionId, feed)
     const request = {
@@ -236,6 +246,16 @@ export class RegionFeeds {
   #add(feed: Feed, change: LoggedChange): void {
     feed.position.addRow(change.commitTs)
     this.#ports.sink.add(feed.region.regionId, change)
+  }
+
+  /** Call it before the version is added, so that no flush has the version without its spans. */
+  #markInexact(feed: Feed, version: LoggedChange, ts: Ts, sinceTs: Ts): void {
+    const { store, sink } = this.#ports
+    if (sink.markInexact === undefined) return
+    for (const span of feed.inexact.of(store.ingestHistory(feed.region.regionId), version, ts, sinceTs)) {
+      feed.position.addRow(span.fromTs)
+      sink.markInexact(span)
+    }
   }
 
   #end(feed: Feed): void {
@@ -269,7 +289,8 @@ export class RegionFeeds {
     if (write.kind === 'destruction' && this.#ports.sink.destroy === undefined && write.oldestTs > write.doneTs) return
     const isPrompt =
       feed.pausesSeen === this.#pauses && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
-    if (feed.bulkWrites.push({ ...write, isPrompt }) > bulkWritesMax) this.#end(feed)
+    const heardMs = this.#ports.env.clock.monotonicMs()
+    if (feed.bulkWrites.push({ ...write, isPrompt, heardMs }) > bulkWritesMax) this.#end(feed)
     else if (feed.bulkWrites.length === 1) this.#awaitingImage.add(feed)
   }
 
@@ -345,12 +366,17 @@ export class RegionFeeds {
   async #logImage(feed: Feed, request: Omit<ImageRequest, 'store' | 'region'>, ownAfterTs: Ts): Promise<void> {
     const { env, store, sink } = this.#ports
     const { region } = feed
+    const { isPrompt, heardMs } = feed.bulkWrites[0]!
     for await (const page of rangeImage({ store, region, ...request }, this.#limits)) {
       while (this.#isLive(feed) && sink.isFull()) await sleep(env, 100)
       if (!this.#isLive(feed)) throw new Error('the subscription has ended')
+      const isBehind = !isPrompt || env.clock.monotonicMs() - heardMs > copyMsMax
       for (const change of page) {
+        const isAtOwnTs = change.commitTs > ownAfterTs
+        if (isAtOwnTs) this.#markInexact(feed, change, change.commitTs, ownAfterTs)
+        else if (isBehind) this.#markInexact(feed, change, request.ts, request.ts)
         this.#add(feed, { ...change, commitTs: request.ts })
-        if (change.commitTs > ownAfterTs) this.#add(feed, change)
+        if (isAtOwnTs) this.#add(feed, change)
       }
     }
   }

@@ -216,6 +216,7 @@ export class TaskRun {
               this.#batch.addDestruction({ ...range, ts })
             }
           : undefined,
+        markInexact: this.#isContinuous ? span => this.#batch.addInexact(span) : undefined,
         isFull: () => this.#isBatchFull(),
       },
     })

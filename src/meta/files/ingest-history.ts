@@ -21,7 +21,9 @@ import type { ReplayedDeletes } from './replayed-deletes.js'
 export interface IngestBounds {
   /** A timestamp that PD issued after the request had arrived, and before any of its versions became visible. */
   readonly beganTs: Ts
-  /** No ingested version with equal start and commit timestamps is later. */
+  /** Only in a coalesced range, whose `beganTs` is that of its first ingest: that of its last one. */
+  readonly lastBeganTs?: Ts
+  /** No ingested version has a later commit timestamp. */
   readonly newestTs: Ts
 }
 
@@ -130,6 +132,23 @@ export function isIngestedAfter(history: IngestHistory, key: Uint8Array, commitT
   const isLater = ({ bounds }: IngestedRange): boolean => bounds !== undefined && bounds.beganTs > afterTs
   return ranges.some(one => isLater(one) && mayHaveIt(one)) && ranges.every(one => isLater(one) || !mayHaveIt(one))
 }
+
+export const lastBeganTsOf = (bounds: IngestBounds | undefined): Ts => bounds?.lastBeganTs ?? bounds?.beganTs ?? tsZero
+
+/** The ranges with an ingest that began after `afterTs`, and that may have added the version. */
+export const laterIngestsOf = (
+  { ranges }: IngestHistory,
+  { key, startTs, commitTs }: { readonly key: Uint8Array; readonly startTs: Ts; readonly commitTs: Ts },
+  afterTs: Ts,
+): IngestedRange[] =>
+  ranges.filter(
+    one =>
+      lastBeganTsOf(one.bounds) > afterTs &&
+      one.oldestTs <= commitTs &&
+      commitTs <= one.bounds!.newestTs &&
+      (startTs === commitTs || !one.isStamped) &&
+      containsKey(one, key),
+  )
 
 // --- changes ---------------------------------------------------------------------------------------------------------
 
@@ -328,6 +347,7 @@ function oldestNeighbours(ranges: readonly IngestedRange[], watched: readonly Ke
 
 const joinedBounds = (left: IngestBounds, right: IngestBounds): IngestBounds => ({
   beganTs: left.beganTs < right.beganTs ? left.beganTs : right.beganTs,
+  lastBeganTs: laterTs(lastBeganTsOf(left), lastBeganTsOf(right)),
   newestTs: laterTs(left.newestTs, right.newestTs),
 })
 
@@ -356,11 +376,15 @@ const boundsVersion = 4
 const noteKinds = ['open', 'close', 'pause', 'resume', 'floors', 'seal', 'open with bounds'] as const
 
 const writeBounds = (writer: ByteWriter, bounds: IngestBounds | undefined): ByteWriter =>
-  writer.u64(bounds?.beganTs ?? tsZero).u64(bounds?.newestTs ?? tsZero)
+  writer
+    .u64(bounds?.beganTs ?? tsZero)
+    .u64(bounds?.newestTs ?? tsZero)
+    .u64(bounds?.lastBeganTs ?? tsZero)
 
 function readBounds(reader: ByteReader): Pick<IngestedRange, 'bounds'> {
   const bounds = { beganTs: ts(reader.u64()), newestTs: ts(reader.u64()) }
-  return bounds.beganTs === tsZero ? {} : { bounds }
+  const lastBeganTs = ts(reader.u64())
+  return bounds.beganTs === tsZero ? {} : { bounds: lastBeganTs === tsZero ? bounds : { ...bounds, lastBeganTs } }
 }
 
 /*

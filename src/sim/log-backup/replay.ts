@@ -22,7 +22,7 @@ export interface ReplayedLog {
 const limits = { bytes: 1 << 20, changes: 100, files: 4 }
 
 /** Its paths begin with a slash, because the log's folder has an empty name. */
-const storageOf = (files: ReplayedLog['files']): LogStorage => ({
+export const storageOf = (files: ReplayedLog['files']): LogStorage => ({
   describe: path => path,
   read: path => Promise.resolve(files.get(path.slice(1))),
   async *files(folder) {

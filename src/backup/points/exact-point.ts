@@ -1,0 +1,58 @@
+/** Refuses a point at which the log may have rows of a later ingest (docs/design/log-backup.md#ingests). */
+import type { Ts } from '../../common/ids.js'
+import { overlaps } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { laterTs, tsPrevious } from '../../common/keys/ts-codec.js'
+import { BackupError } from '../errors.js'
+import { inLanes } from '../log/log-folder.js'
+import { readLanes } from '../log/replay.js'
+import { timeText } from './intervals.js'
+import type { Point } from './intervals.js'
+
+/** The timestamps just outside the inexact spans that contain `ts`. Both are `ts` if it is exact. */
+async function around(
+  { log, base }: Point,
+  ts: Ts,
+  range: KeyRange | undefined,
+): Promise<Record<'before' | 'after', Ts>> {
+  const found = { before: ts, after: ts }
+  if (ts <= base.ts || ts > log.checkpoint.checkpointTs) return found
+  const { files } = await log.folder.select(log.checkpoint, tsPrevious(ts), ts)
+  await inLanes(files[Symbol.iterator](), readLanes, async file => {
+    for (const { startKey: start, endKey: end, fromTs, untilTs } of (await log.folder.readMeta(file)).inexactSpans) {
+      if (ts < fromTs || ts >= untilTs || (range !== undefined && !overlaps({ start, end }, range))) continue
+      if (fromTs <= found.before) found.before = laterTs(tsPrevious(fromTs as Ts), base.ts)
+      found.after = laterTs(found.after, untilTs as Ts)
+    }
+  })
+  return found
+}
+
+/**
+ * @param isSettled  the point is the newest, or that of an unfinished restore. It then gets only a warning, as does the log's end.
+ * @param range  the restored engine keys. Default: all.
+ * @returns warnings
+ * @throws BackupError
+ */
+export async function checkExact(point: Point, isSettled: boolean, range?: KeyRange): Promise<string[]> {
+  const { toTs, log } = point
+  const nearest = async (side: 'before' | 'after', ts: Ts): Promise<Ts> => {
+    const next = (await around(point, ts, range))[side]
+    return next === ts ? ts : await nearest(side, next)
+  }
+  const before = await nearest('before', toTs)
+  if (before === toTs) return []
+  const option = (ts: Ts): string => `--to ${ts} (${timeText(ts)})`
+  const cause =
+    'the log was behind during an import, a restore or an ADD INDEX, and may have rows at this point that were ingested later'
+  const { checkpointTs } = log.checkpoint
+  if (isSettled || toTs === checkpointTs) return [`${cause}. The last exact point before it is ${option(before)}`]
+  const after = await nearest('after', toTs)
+  throw new BackupError(
+    'PointUnavailable',
+    `${timeText(toTs)} cannot be restored: ${cause}. Nothing was written. The nearest exact ` +
+      (after <= checkpointTs
+        ? `points are ${option(before)} and ${option(after)}`
+        : `point is ${option(before)}. The log has no later one, but \`--to latest\` restores its end`),
+  )
+}
