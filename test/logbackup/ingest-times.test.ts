@@ -67,6 +67,22 @@ behind('overlapping ingests with one commit timestamp', async (t, one, log, oldT
   t.same(await log.checkExact(between, 1), [], 'another keyspace')
 })
 
+behind('overlapping ingests that the store hears of at once, and reads late', async (t, one, log, oldTs) => {
+  log.settings.fileBytes = 1
+  await one.ingest(['fills the batch'], oldTs)
+  await one.c.sleep(3_000)
+  await one.ingest(['a', 'c'], oldTs)
+  await one.c.sleep(3_000)
+  await one.ingest(['a0', 'c0'], oldTs)
+  const between = await one.now()
+  await one.ingest(['b', 'd'], oldTs)
+  await one.c.sleep(15_000)
+  log.bucket.downUntilMs = 0
+  await log.catchUp(one.c)
+  const [before] = await nearest(t, log, between)
+  t.notMatch(await keysAt(log, before), /\bb\b/)
+})
+
 behind("an ingest that keeps a transaction's timestamps", async (t, one, log) => {
   const [startTs, commitTs, between] = [await one.now(), await one.now(), await one.now()]
   const record = encodeWrite(newWrite(WriteType.Put, startTs, utf8('v'), unknownChange, 0n))
