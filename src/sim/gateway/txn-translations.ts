@@ -1,4 +1,5 @@
 /** The transactional requests of karst's clients, sent as client-go sends them. */
+import { assert } from '../../common/assert.js'
 import { ceilDecoded, encodeBytes } from '../../common/encoding/memcomparable.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import type { Ts } from '../../common/ids.js'
@@ -153,6 +154,11 @@ async function lock(
 }
 
 export const txnTranslations: Translations<StoreTools> = {
+  // A slow commit looks for a destruction of its primary key. kvproto cannot ask for that, and the keys of its clients are not destroyed.
+  KvCheckReads: ({ readTs, commitTs }) => {
+    assert(readTs === commitTs, 'kvproto has no serializable transactions')
+    return Promise.resolve({ errors: [], resume: undefined })
+  },
   KvGet: get,
   KvScan: scan,
   KvPrewrite: prewrite,
