@@ -247,13 +247,14 @@ export function decodeProposal(bytes: Uint8Array): { readonly id: ProposalId; re
   return { id, command }
 }
 
-/** Reads only the start of the proposal. */
-export function isTsoWindow(bytes: Uint8Array): boolean {
+/** Whether an idle PD keeps proposing such commands. It reads only the start of the proposal. */
+export function isPeriodic(bytes: Uint8Array): boolean {
   const reader = new ByteReader(bytes, 'PD command', 'varint')
   reader.version(commandVersion)
   reader.uint()
   reader.uint()
-  return kinds[reader.u8()] === 'tsoWindow'
+  const kind = kinds[reader.u8()]
+  return kind === 'tsoWindow' || kind === 'gcSafePoint'
 }
 
 function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCommand {

@@ -6,7 +6,7 @@ import { nextIncarnation } from '../../datadir/store-identity.js'
 import type { RaftLog } from '../../engine/api.js'
 import type { PdMember } from '../../pd/config.js'
 import type { ClusterState } from '../../pd/core/cluster-state.js'
-import { isTsoWindow } from '../../pd/core/commands.js'
+import { isPeriodic } from '../../pd/core/commands.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import { EntryType } from '../../raft/types.js'
 import type { Entry, Message } from '../../raft/types.js'
@@ -58,13 +58,14 @@ const waits = {
 }
 /** How often the witnesses are chosen again, and those that have missed a report get it. */
 const chooseMs = 1_000
-/** An idle PD keeps saving TSO windows. They are reported only this often, because each report costs a witness a sync. */
-const windowReportMs = 30_000
+/** An idle PD keeps saving TSO windows and GC safe points. They are reported only this often, because each report costs a witness a sync. */
+const periodicReportMs = 30_000
 
 /** A start that accepts the loss skips the incarnations of about 500 runs, which a witness that is down may have seen. */
 const abandonedIncarnations = 2 ** 34
 
-const isWindow = ({ type, data }: Entry): boolean => type === EntryType.Normal && data.length > 0 && isTsoWindow(data)
+const isPeriodicEntry = ({ type, data }: Entry): boolean =>
+  type === EntryType.Normal && data.length > 0 && isPeriodic(data)
 
 /** The RevertGuard of a PD member. Its witnesses are the other members, and the stores with the lowest ids, one of each node. */
 export class MemberGuard implements RevertRecord {
@@ -148,13 +149,13 @@ export class MemberGuard implements RevertRecord {
     this.#guard.confirm(done)
   }
 
-  /** Reports a sync at once, unless it has only TSO windows or a commit index. */
+  /** Reports a sync at once, unless it has only periodic entries or a commit index. */
   onSynced({ term, vote, snapshot, entries }: Message): void {
     const isNewBallot = term !== 0 && (term !== this.#ballot.term || vote !== this.#ballot.vote)
     if (isNewBallot) this.#ballot = { term, vote }
-    const isRoutine = !isNewBallot && snapshot === undefined && entries.every(isWindow)
+    const isRoutine = !isNewBallot && snapshot === undefined && entries.every(isPeriodicEntry)
     const nowMs = this.#env.clock.monotonicMs()
-    if (isRoutine && nowMs - this.#reportedAtMs < windowReportMs) return
+    if (isRoutine && nowMs - this.#reportedAtMs < periodicReportMs) return
     this.#reportedAtMs = nowMs
     this.#guard.witnesses.notify()
   }
