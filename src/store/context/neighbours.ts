@@ -118,6 +118,8 @@ export class Neighbours {
     }
     one.missedPolls = 0
     this.#measure(id, one)
+    // The next poll can follow at once, so it shows no interval of silence.
+    one.silentPolls = -1
     this.farthestMs = Math.max(this.farthestMs, one.rttMs)
   }
 
