@@ -46,6 +46,8 @@ export class GcRule {
     checkWrite(record)
     if (readTs(key, at) > this.#horizon) return 'keep'
     const type = typeOf(record)
+    // A transaction that started at the horizon can still lock keys, so it needs its rollback records.
+    if (type === WriteType.Rollback && readTs(key, at) === this.#horizon) return 'keep'
     if (this.#isCovered || type === WriteType.Lock || type === WriteType.Rollback) return 'drop'
     this.#isCovered = true
     return type === WriteType.Delete || this.#isFenced(record) ? 'end' : 'keep'

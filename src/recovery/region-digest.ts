@@ -7,10 +7,14 @@ import { isTxnValueKey } from '../common/keys/row-kinds.js'
 import { knob, knobValues } from '../common/knobs.js'
 import type { KnobValues } from '../common/knobs.js'
 import { Cf } from '../engine/api.js'
+import { readTs, tsBytes } from '../common/keys/ts-codec.js'
 import type { PendingRead, ReadDone, Row, ScanPage, ValuesPage } from '../engine/api.js'
 import { GcRule, longValueKey } from '../mvcc/gc.js'
+import type { Verdict } from '../mvcc/gc.js'
 import { versionKey } from '../mvcc/keys.js'
 import { decodeLock, LockType } from '../mvcc/lock.js'
+import { typeOf } from '../mvcc/record-bytes.js'
+import { WriteType } from '../mvcc/write.js'
 import { rawExpiring } from '../rawkv/codec.js'
 import type { CheckPoint, Pin } from '../store/api.js'
 
@@ -61,8 +65,15 @@ export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoi
     )
   }
   const rule = new GcRule(horizon)
+  const verdictOf = (row: Row): Verdict => {
+    const verdict = rule.classify(row)
+    // Release 0.8.0 collects a rollback record at the horizon too, so replicas may differ in it.
+    return typeOf(row.value) === WriteType.Rollback && readTs(row.key, row.key.length - tsBytes) === horizon
+      ? 'drop'
+      : verdict
+  }
   for await (const rows of reader.pages(Cf.Write)) {
-    const verdicts = rows.map(row => unlessBadRecord(() => rule.classify(row)))
+    const verdicts = rows.map(row => unlessBadRecord(() => verdictOf(row)))
     for (const [at, row] of rows.entries()) if ((verdicts[at] ?? 'keep') === 'keep') versions.add(row)
     await reader.addValues(rows.filter((_row, at) => verdicts[at] === 'keep').map(longValueKey), values)
   }

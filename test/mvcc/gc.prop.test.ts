@@ -131,7 +131,7 @@ t.test(
     t.equal(
       verdicts(
         50,
-        at(50, newRollback(ts(50n), true)),
+        at(49, newRollback(ts(49n), true)),
         at(45, locked(44)),
         at(40, marked),
         at(35, { ...marked, gcFence: ts(40n) }),
@@ -139,6 +139,7 @@ t.test(
       'drop drop keep drop',
     )
     t.equal(verdicts(49, at(50, newRollback(ts(50n), true))), 'keep')
+    t.equal(verdicts(50, at(50, newRollback(ts(50n), true))), 'keep', 'its transaction is not below the horizon')
   },
 )
 
