@@ -13,9 +13,10 @@ const planOf = (seed: number) => drawPlan(new SimRandom(seed, 'cluster'), {})
 const seeds = Array.from({ length: 3_000 }, (_, at) => at + 1).filter(seed => planOf(seed).feed !== undefined)
 
 t.test('consumers receive rows, and the run is deterministic', async t => {
-  // The run is cut short, so it needs a fast network and fast disks to get anything done.
+  // The run is cut short, so it needs a fast network, fast disks and few faults to get anything done.
   const seed = seeds.find(one => {
-    const { geo, ticksMs, bootstrapKills, freezeMs, faults } = planOf(one)
+    const { geo, ticksMs, bootstrapKills, freezeMs, faults, revertsMember } = planOf(one)
+    if (revertsMember || Object.values(faults.rates).reduce((sum, rate) => sum + rate) > 0.3) return false
     return (
       !geo && !ticksMs && !freezeMs && bootstrapKills === 0 && faults.links.delayMeanMs < 2 && faults.diskSyncMeanMs < 5
     )
