@@ -148,7 +148,7 @@ test('so does the late prewrite of a primary key whose pessimistic lock had expi
   t.same(await stored(one, out), [undefined, 'old'])
 })
 
-/** An async commit that is older than its TTL, so that the client confirms it at the primary key, which is the first. */
+/** An async commit that is older than its TTL, so that the client confirms it. Its primary key is the first. */
 async function aged(client: KarstClient, keys: readonly string[]) {
   const txn = client.begin({ pessimistic: true, lockTtlMs: 1_000 })
   for (const key of keys) txn.put(key, 'new')
@@ -161,7 +161,7 @@ for (const second of ['out', 'two'] as const)
   test(`an async commit of "${second}" is not called lost if its primary key is destroyed before the confirmation`, async t => {
     const keys = await filled()
     let isLate = true
-    const client = dying(Infinity, name => (name === 'KvCheckTxnStatus' && isLate ? 'broken' : 'served'))
+    const client = dying(Infinity, name => (name === 'KvCheckReads' && isLate ? 'broken' : 'served'))
     const txn = await aged(client, [keys.one, keys[second]])
     const committed = settled(txn.commit({ timeoutMs: 60_000 }))
     await pause(100)
@@ -172,9 +172,24 @@ for (const second of ['out', 'two'] as const)
     else t.match(await committed, { name: 'CommitUndeterminedError' })
   })
 
+test('a late async commit needs no further write if none of its keys was destroyed', async t => {
+  const { one, out } = await filled()
+  const sent = new Set<RpcName>()
+  const txn = await aged(
+    dying(Infinity, name => (sent.add(name), 'served')),
+    [one, out],
+  )
+  sent.clear()
+  await txn.commit()
+  t.strictSame(
+    [...sent].filter(name => name !== 'KvCommit'),
+    ['KvPessimisticLock', 'KvPrewrite', 'KvCheckReads'],
+  )
+})
+
 test('the confirmation of an async commit ends at the timeout of the commit', async t => {
   const { one, out } = await filled()
-  const client = dying(Infinity, name => (name === 'KvCheckTxnStatus' ? 'deaf' : 'served'))
+  const client = dying(Infinity, name => (name === 'KvCheckReads' ? 'deaf' : 'served'))
   const txn = await aged(client, [one, out])
   const committed = settled(txn.commit({ timeoutMs: 500 }))
   t.match(await Promise.race([committed, pause(1_000)]), { name: 'CommitUndeterminedError' })

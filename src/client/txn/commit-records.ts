@@ -54,15 +54,29 @@ export const statusAt = (
     deadline,
   )
 
-/** Whether the ingest history has a bulk write at the primary key since the transaction began. */
+/** Whether the ingest history has a bulk write at one of the keys since the transaction began. It writes nothing. */
 export async function mayHaveLostRecord(
   calls: TxnCalls,
   { startTs, primary }: Traced,
   deadline: Deadline,
+  keys: readonly Uint8Array[] = [primary],
 ): Promise<boolean> {
-  const check = { readTs: startTs, commitTs: startTs, keys: [primary], bounds: [], passedLocks: [] }
-  const { errors } = await calls.ask('KvCheckReads', primary, context => ({ context, ...check }), deadline)
-  return errors.some(isBulkWriteConflict)
+  const check = { readTs: startTs, commitTs: startTs, bounds: [], passedLocks: [] }
+  let isFound = false
+  await calls.batch(
+    {
+      name: 'KvCheckReads',
+      keys,
+      valueBytes: () => 0,
+      request: (context, part) => ({ context, ...check, keys: part.map(at => keys[at]!) }),
+      take: (part, { errors }) => {
+        isFound ||= errors.some(isBulkWriteConflict)
+        return part.length
+      },
+    },
+    deadline,
+  )
+  return isFound
 }
 
 /** Sends one request for each key, and changes nothing. @throws CommitUndeterminedError */

@@ -212,7 +212,11 @@ export class Committer {
   }
 
   async #confirmAsyncCommit(deadline: Deadline): Promise<void> {
-    if ((await this.#forceOutcome(deadline)) !== tsZero) return
+    // Slow disks make every commit this late, so the usual case must need no further write.
+    const isTouched = await mayHaveLostRecord(this.#calls, this.#plan, deadline, this.#locking).catch(
+      (error: unknown) => this.#throwUndetermined(error),
+    )
+    if (!isTouched || (await this.#forceOutcome(deadline)) !== tsZero) return
     // Another client may have committed the transaction, and then destroyed the record at its primary key.
     const { commitTs, locked, isRolledBack } = await tracesAt(this.#calls, this.#plan, this.#secondaries!, deadline)
     if (commitTs !== tsZero) return
@@ -223,9 +227,13 @@ export class Committer {
 
   /** Decides the transaction at its primary key, as a reader would. @returns its commit timestamp, or 0 */
   #forceOutcome(deadline: Deadline): Promise<Ts> {
-    return this.#parts.resolver.end(this.#plan.startTs, this.#plan.primary, deadline).catch((error: unknown) => {
-      throw error instanceof KarstError ? this.#undetermined(error) : error
-    })
+    return this.#parts.resolver
+      .end(this.#plan.startTs, this.#plan.primary, deadline)
+      .catch((error: unknown) => this.#throwUndetermined(error))
+  }
+
+  #throwUndetermined(error: unknown): never {
+    throw error instanceof KarstError ? this.#undetermined(error) : error
   }
 
   // ---- first phase ----
