@@ -8,7 +8,6 @@ import { lossOption } from './loss-option.js'
 import type { LossOptions } from './loss-option.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
-import { reportFailure } from '../failures.js'
 import { printJson } from '../output.js'
 import { playgroundOfParent } from '../playground/playground-link.js'
 
@@ -97,5 +96,5 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
         })
       }
     },
-  }).catch((error: unknown) => reportFailure(error, options.json === true))
+  })
 }

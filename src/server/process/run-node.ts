@@ -124,6 +124,10 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
   })
   // Avoids an unhandled rejection before `ended` is awaited below.
   ended.catch(() => {})
+  // An open stdin would keep the process alive for as long as its parent lives.
+  const releaseStdin = (): void => {
+    if (options.stopWithStdin) process.stdin.destroy()
+  }
   try {
     manager?.watch(node)
     manager?.coverRecovery()
@@ -145,12 +149,12 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
       // The caller prints the error, so it is logged only if the log is a file.
       const reason = onFailed(error)
       if (log.isFile() && reason !== undefined) log(node.name, 'error', 'node.fatal', { reason })
+      releaseStdin()
       throw error
     }
   }
   const code = await ended
-  // An open stdin would keep the process alive for as long as its parent lives.
-  if (options.stopWithStdin) process.stdin.destroy()
+  releaseStdin()
   return code
 }
 
