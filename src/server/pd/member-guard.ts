@@ -58,7 +58,7 @@ const waits = {
 }
 /** How often the witnesses are chosen again, and those that have missed a report get it. */
 const chooseMs = 1_000
-/** An idle PD keeps saving TSO windows and GC safe points. They are reported only this often, because each report costs a witness a sync. */
+/** An idle PD keeps saving TSO windows and GC safe points. A report costs a witness a sync, so they are reported only this often. */
 const periodicReportMs = 30_000
 
 /** A start that accepts the loss skips the incarnations of about 500 runs, which a witness that is down may have seen. */
