@@ -36,7 +36,7 @@ export interface Budget {
   readonly keptBytes: number
   /** Up to this size, a leader spares a member that responds. It is catching up, or installing a Raft snapshot. */
   readonly sparedBytes: number
-  /** Above this size, entries are truncated whoever needs them. */
+  /** Above this size, entries are truncated even if a member needs them. */
   readonly hardBytes: number
   readonly indexBytes: number
 }
