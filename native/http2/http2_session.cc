@@ -6,7 +6,8 @@
 #include <utility>
 #include <vector>
 
-// Weak, because a libnghttp2 without the limit lacks the function, and distributions added both without a new version number.
+// Weak, because a libnghttp2 without a limit lacks its function, and distributions added both without a new version number.
+extern "C" __attribute__((weak)) void nghttp2_option_set_glitch_rate_limit(nghttp2_option*, uint64_t burst, uint64_t rate);
 extern "C" __attribute__((weak)) void nghttp2_option_set_stream_reset_rate_limit(nghttp2_option*, uint64_t burst, uint64_t rate);
 
 namespace karst {
@@ -18,6 +19,10 @@ constexpr size_t kFieldBytesMax = size_t{64} << 10;
 constexpr size_t kQueuedFramesMax = 16384;
 /** Cancellations on one connection, in a burst and per second. A client whose calls time out cancels them as fast as it sends them. */
 constexpr uint64_t kResetsMax = 1000000;
+/** Frames for closed streams, likewise. After a request is refused early, up to a window of its frames is still on the way. */
+constexpr uint64_t kGlitchesMax = 1000000;
+/** The connection's window, in stream windows. It is credited on arrival and holds no memory, so it only has to cover a slow link. */
+constexpr uint32_t kConnectionWindows = 16;
 /** The payload of the PING with which gRPC for Go measures the bandwidth-delay product. */
 constexpr std::array<uint8_t, 8> kProbe{2, 4, 16, 16, 9, 14, 7, 7};
 /** A client that receives less between two probes has no use for a larger window. */
@@ -58,6 +63,7 @@ Http2Session::Http2Session(int32_t id, std::string& events, uint32_t windowBytes
     nghttp2_option_set_no_auto_ping_ack(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
     if (nghttp2_option_set_stream_reset_rate_limit != nullptr) nghttp2_option_set_stream_reset_rate_limit(option, kResetsMax, kResetsMax);
+    if (nghttp2_option_set_glitch_rate_limit != nullptr) nghttp2_option_set_glitch_rate_limit(option, kGlitchesMax, kGlitchesMax);
     if (nghttp2_session_server_new2(&session_, callbacks, this, option) != 0) session_ = nullptr;
   }
   nghttp2_option_del(option);
@@ -66,7 +72,7 @@ Http2Session::Http2Session(int32_t id, std::string& events, uint32_t windowBytes
   const std::array<nghttp2_settings_entry, 2> settings{
       {{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, windowBytes}, {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, streamsMax}}};
   Check(nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings.data(), settings.size()));
-  Check(nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, static_cast<int32_t>(windowBytes)));
+  Check(nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, static_cast<int32_t>(kConnectionWindows * windowBytes)));
 }
 
 Http2Session::~Http2Session() { nghttp2_session_del(session_); }
@@ -85,6 +91,14 @@ void Http2Session::SetCallbacks(nghttp2_session_callbacks* callbacks) {
       const uint8_t*, size_t, uint8_t, void*) { return 0; });
   nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, [](nghttp2_session*, const nghttp2_frame* frame, void* self) {
     return static_cast<Http2Session*>(self)->OnFrame(*frame);
+  });
+  // A response that ends before its request is followed by a reset (RFC 9113, section 8.1). gRPC for Go neither finishes nor resets
+  // such a request, so its stream would count against the connection's limit for good.
+  nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, [](nghttp2_session* session, const nghttp2_frame* frame, void* self) {
+    const auto& [length, stream, type, flags, reserved] = frame->hd;
+    if (type == NGHTTP2_HEADERS && (flags & NGHTTP2_FLAG_END_STREAM) != 0 && nghttp2_session_get_stream_remote_close(session, stream) == 0)
+      static_cast<Http2Session*>(self)->Check(nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, stream, NGHTTP2_NO_ERROR));
+    return 0;
   });
   nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, [](nghttp2_session* session, uint8_t, int32_t stream,
       const uint8_t* bytes, size_t size, void* self) {

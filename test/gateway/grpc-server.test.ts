@@ -1,6 +1,7 @@
 /** The gRPC server by itself: call lifetimes, backpressure, budgets, keep-alive and forwarding. */
 import { once } from 'node:events'
-import { constants } from 'node:http2'
+import { constants, createServer as createHttp2Server } from 'node:http2'
+import type { ServerHttp2Stream } from 'node:http2'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { gzipSync } from 'node:zlib'
@@ -263,6 +264,36 @@ t.test('calls are forwarded to registered stores only', async t => {
   target.server.close()
   t.match(await outcome, { code: Status.UNAVAILABLE, details: /cannot forward/ })
   t.match(await client.call(getPath, framed(get(key)), via), { code: Status.UNAVAILABLE })
+})
+
+t.test('four forwarded responses of a megabyte need no round trip beyond that of their requests', async t => {
+  const responseBytes = 1_000_000
+  // A round trip is needed whenever a response exceeds what the target may send at once.
+  const windows: { readonly stream: number; readonly connection: number }[] = []
+  const target = createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
+    const { remoteSettings, state } = stream.session!
+    windows.push({ stream: remoteSettings.initialWindowSize!, connection: state.remoteWindowSize! })
+    stream.respond({ 'grpc-status': '0' }, { endStream: true })
+  })
+  await once(target.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => target.close())
+  const address = `127.0.0.1:${(target.address() as AddressInfo).port}`
+  const { client } = await start(t, { forwardTo: () => Promise.resolve([address]) })
+  const call = () => client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': address })
+  t.match([await call(), await call()], [{ code: Status.OK }, { code: Status.OK }])
+  const { stream, connection } = windows[1]!
+  t.ok(stream >= responseBytes, `a stream's window has ${stream} bytes`)
+  t.ok(connection >= 4 * responseBytes, `the connection's window has ${connection} bytes`)
+})
+
+t.test('a forwarded request that the target refuses before it has ended gets that status', async t => {
+  const target = await start(t)
+  const { client } = await start(t, { forwardTo: () => Promise.resolve([target.address]) })
+  const via = { 'tikv-forwarded-host': target.address }
+  const large = framed(Buffer.alloc(3 << 20), 0, 1 << 30)
+  t.match(await client.call(getPath, large, via), { code: Status.RESOURCE_EXHAUSTED })
+  t.match(await client.call('/tikvpb.Tikv/Unknown', large, via), { code: Status.UNIMPLEMENTED })
+  t.match(await client.call(getPath, framed(get(key)), via), { code: Status.OK })
 })
 
 t.test(

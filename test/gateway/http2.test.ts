@@ -220,6 +220,30 @@ for (const isRelayed of [false, true]) {
       t.same([seen.streams.length, seen.closedStreams, seen.closed], [5_001, 5_000, 0])
     })
 
+    // gRPC for Go neither finishes nor resets a request whose response has ended, and some of its frames are still on their way.
+    t.test('a connection outlives 3,000 requests that are refused before they have ended', async t => {
+      const { seen, raw } = await start(t, isRelayed)
+      const socket = raw().resume()
+      socket.write(Buffer.concat([preface, frame(4, 1, 0, Buffer.of())]))
+      for (let sent = 0; sent < 3_000 && seen.closed === 0; sent += 500) {
+        const ids = Array.from({ length: 500 }, (_, at) => 2 * (sent + at) + 1)
+        socket.write(Buffer.concat(ids.map(id => frame(1, 4, id, Buffer.of(0x83, 0x86, 0x84, 0x01, 1, 0x61)))))
+        await until(() => seen.streams.length === sent + 500 || seen.closed > 0)
+        const before = socket.bytesRead
+        for (const stream of seen.streams.slice(sent)) stream.end(packFields({ result: 'refused' }))
+        await until(() => socket.bytesRead > before || seen.closed > 0)
+        socket.write(Buffer.concat(ids.flatMap(id => Array<Buffer>(4).fill(frame(0, 0, id, Buffer.of(1))))))
+      }
+      await until(() => seen.closedStreams === 3_000 || seen.closed > 0)
+      t.same([seen.closedStreams, seen.closed], [3_000, 0])
+    })
+
+    t.test('the uploads of a connection do not share one window', async t => {
+      const client = (await start(t, isRelayed)).client()
+      await echo(client, Buffer.of())
+      t.ok(client.session.state.remoteWindowSize! >= 8 * client.session.remoteSettings.initialWindowSize!)
+    })
+
     t.test('destroying the socket closes the connection and its streams', async t => {
       const { seen, client: open } = await start(t, isRelayed)
       const client = open()

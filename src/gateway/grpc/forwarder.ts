@@ -48,6 +48,8 @@ interface Target {
 
 /** A forwarded call holds no more memory than its two flow-control windows. */
 const callsMax = 512
+/** The windows for responses. HTTP/2's default of 64 KiB would cost a round trip for each 64 KiB. Only a stream's window holds memory. */
+const windowBytes = { stream: 1 << 20, connection: 16 << 20 } as const
 /** The stores are looked up at most this often. */
 const lookUpMs = 1_000
 /** A known address is used at once, and checked again in the background after this long. */
@@ -163,9 +165,12 @@ export class Forwarder {
         this.#env.log('warn', 'gateway.forward-failed', { remote: address, reason: tls.problemOf(error) })
       })
     }
-    const session = connect(`http://${address}`, {
+    const session: ClientHttp2Session = connect(`http://${address}`, {
       createConnection: () => socket,
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
+      settings: { initialWindowSize: windowBytes.stream },
+    }).once('connect', () => {
+      if (!session.destroyed) session.setLocalWindowSize(windowBytes.connection)
     })
     const ping = (): void => {
       if (!session.destroyed) session.ping(() => {})

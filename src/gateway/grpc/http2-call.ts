@@ -225,7 +225,7 @@ export class Http2Call implements MessageStream, StreamListener {
     this.#timer?.cancel()
     this.#reader.close()
     this.#receiver?.onClose()
-    // Drop the receiver: the stream stays open until the client ends it, and must not keep the receiver's messages alive.
+    // Drop the receiver: the stream stays open until the client has read the response, and must not keep the receiver's messages alive.
     this.#receiver = undefined
     this.#parts = []
     for (const queued of this.#queued) queued.onWritten = undefined

@@ -100,7 +100,7 @@ export class Http2Stream {
     this.#discardInput()
   }
 
-  /** Reads and discards the remaining input, because a stream closes only when the client has sent all of its request. */
+  /** Discards the remaining input. Once the response has left, the addon resets a stream whose request has not ended. */
   #discardInput(): void {
     this.isEnded = true
     this.#isPaused = false
