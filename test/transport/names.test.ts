@@ -130,6 +130,7 @@ t.test('a look-up has its own time limit and messages, and a late result serves 
   const host = new Host(t)
   const address = await host.startStores()
   const ping = (meanwhile: () => void): Promise<string> => host.ping(host.open(address), meanwhile)
+  t.match(await ping(() => host.fail('ENOTFOUND')), /^cannot resolve store.test: the name is not known/)
   t.match(await ping(() => host.fail('EAI_AGAIN')), /^cannot resolve store.test: no name server responds/)
   t.match(host.log_.at(-1), { level: 'warn', event: 'transport.lookup-failed' })
   t.match(await ping(() => host.world.runFor(30_000)), /^cannot resolve store.test within 30000 ms/)
@@ -138,8 +139,14 @@ t.test('a look-up has its own time limit and messages, and a late result serves 
   host.respond(second)
   t.equal(await ping(() => host.fail('EAI_AGAIN')), 'store 2', 'while the name servers are down')
   t.equal(await ping(() => host.respond(first)), 'store 1', 'a prompt response wins')
-  t.match(await ping(() => host.fail('ENOTFOUND')), /^cannot resolve store.test: the name is not known/)
-  t.match(await ping(() => host.fail('EAI_AGAIN')), /no name server/, 'a name that was removed is forgotten')
+  // With `hosts: files dns myhostname`, that is how glibc reports that the name servers are down.
+  const logged = host.log_.length
+  t.equal(await ping(() => host.fail('ENOTFOUND')), 'store 1', 'while the name is said to be unknown')
+  t.equal(await ping(() => host.fail('ENOTFOUND')), 'store 1')
+  t.match(
+    host.log_.slice(logged).filter(({ level }) => level === 'warn'),
+    [{ event: 'transport.lookup-failed', fields: { host: 'store.test', reason: /the name is not known/ } }],
+  )
 })
 
 t.test("a channel refuses another store, resolves the name again, and tries the name's other addresses", async t => {

@@ -25,6 +25,18 @@ const rememberedMax = 4_096
 /** A look-up that takes this long is logged, unless the one before it was slow too. */
 const slowMs = 1_000
 
+const errorTexts: Readonly<Record<string, string>> = {
+  ENOTFOUND: 'the name is not known',
+  EAI_AGAIN: 'no name server responds',
+}
+
+interface KnownName {
+  readonly addresses: readonly LookupAddress[]
+  readonly wasSlow: boolean
+  /** A look-up has failed since these addresses were found. */
+  readonly hasFailed?: boolean
+}
+
 function remember<T>(map: Map<string, T>, key: string, value: T): void {
   map.delete(key)
   map.set(key, value)
@@ -36,13 +48,13 @@ function remember<T>(map: Map<string, T>, key: string, value: T): void {
  *
  * A look-up blocks a thread of libuv's pool and cannot be cancelled. libuv gives look-ups at most half of the pool, so file I/O goes
  * on, but the other look-ups queue. So all dials to a name share one look-up, and its result is kept even if they have all given up.
- * A dial whose look-up is slow or gets no response uses the last result. That is safe, because the dialler checks whom it reaches.
+ * A dial whose look-up is slow or fails uses the last result. That is safe, because the dialler checks whom it reaches.
  */
 export class NameResolver {
   readonly #env: Env
   readonly #lookUp: LookUp
   readonly #pending = new Map<string, Set<Waiter>>()
-  readonly #known = new Map<string, { readonly addresses: readonly LookupAddress[]; readonly wasSlow: boolean }>()
+  readonly #known = new Map<string, KnownName>()
   /** For each `host:port`, the IP address at which a dial last failed. */
   readonly #avoided = new Map<string, string>()
 
@@ -111,13 +123,14 @@ export class NameResolver {
     return ok(addresses)
   }
 
-  #onError(host: string, { code, message }: NodeJS.ErrnoException): Resolution {
-    if (code === 'ENOTFOUND') {
-      this.#known.delete(host)
-      return err(`cannot resolve ${host}: the name is not known (${code})`)
-    }
+  /** Known addresses outlive any error. With `myhostname` after `dns` in nsswitch.conf, failed name servers give ENOTFOUND too. */
+  #onError(host: string, { code = '', message }: NodeJS.ErrnoException): Resolution {
+    const reason = `cannot resolve ${host}: ${code in errorTexts ? `${errorTexts[code]} (${code})` : message}`
     const last = this.#known.get(host)
-    if (last !== undefined) return ok(last.addresses)
-    return err(`cannot resolve ${host}: ${code === 'EAI_AGAIN' ? `no name server responds (${code})` : message}`)
+    if (last === undefined) return err(reason)
+    if (last.hasFailed !== true)
+      this.#env.log('warn', 'transport.lookup-failed', { host, reason, hint: 'its earlier addresses are used' })
+    this.#known.set(host, { ...last, hasFailed: true })
+    return ok(last.addresses)
   }
 }
