@@ -1,6 +1,7 @@
 import { InFlightSet } from '../common/flow/in-flight.js'
 import { emptyBytes, hashBytes, utf8 } from '../common/encoding/bytes.js'
 import { failed, reportException } from '../common/containment.js'
+import { notStarted } from '../wire/context.js'
 import type { Env, Timer } from '../common/env.js'
 import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
@@ -33,7 +34,7 @@ export interface CoprocessorOptions {
 
 const busy = (reason: string): CoprocessorResult => err({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 const late = err<ServerError>({ kind: 'DeadlineExceeded' })
-const stopping = busy('the store is starting or stopping')
+const stopping = busy('the store is stopping')
 
 /** A resource group's number is a hash above all keyspace ids. Two groups with the same hash would only share their time. */
 const numbered = ({ share, weight, urgency }: Claim): TaskSpec['claim'] => ({
@@ -154,7 +155,8 @@ export class CoprocessorService implements Coprocessor {
   #admit(running: Running): void {
     const { context, at, deadlineAtMs, ranges: given } = running.request
     const reads = this.#options.reads()
-    if (reads === undefined || this.#isClosed) return this.#finish(running, stopping)
+    if (this.#isClosed) return this.#finish(running, stopping)
+    if (reads === undefined) return this.#finish(running, err(notStarted(context)))
     if (given.length > rangesMax)
       return this.#finish(
         running,

@@ -1,3 +1,4 @@
+import type { RegionError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Term } from '../common/ids.js'
 import type { Epoch } from '../common/cluster/region.js'
 import type { RequestTrace, Waterfall } from '../common/metrics/request-trace.js'
@@ -64,3 +65,15 @@ export const noExtras: RequestExtras = {
   continues: false,
   isMaintenance: false,
 }
+
+/**
+ * The response of a store that has not started, which lasts for as long as PD is down. It sends the client to the region's other
+ * replicas. After ServerIsBusy, clients would keep retrying here.
+ */
+export const notStarted = ({
+  regionId,
+  extras,
+}: Pick<RequestContext, 'regionId'> & Partial<RequestContext>): RegionError =>
+  (extras?.readMode ?? 'leader') === 'leader'
+    ? { kind: 'NotLeader', regionId, leader: undefined }
+    : { kind: 'RegionNotInitialized', regionId }

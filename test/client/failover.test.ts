@@ -1,5 +1,10 @@
 /** What clients notice when a store ends, with default settings and in virtual time. Real processes: test/e2e/failover and stop. */
+import { peerOnStore } from '../../src/common/cluster/region.js'
 import { storeId } from '../../src/common/ids.js'
+import type { PeerId } from '../../src/common/ids.js'
+import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
+import { noExtras } from '../../src/wire/context.js'
+import type { Requests, RpcName } from '../../src/wire/messages.js'
 import { median } from '../e2e/kit.js'
 import { isLong, rounds } from '../long.js'
 import { TestClient } from '../txn/test-client.js'
@@ -71,4 +76,42 @@ test('all stores and PD are killed at once: serving within 5 s', async t => {
   await Promise.all([0, 1, 2].map(index => cluster.startStore(index)))
   await client.raw.put('after', 'x', { retryUndetermined: true })
   t.ok(cluster.nowMs - startMs <= 5_000, `after ${Math.round(cluster.nowMs - startMs)} ms`)
+})
+
+// A store serves only once PD has accepted it.
+test('while PD is down, a restarted store sends its clients to the other replicas', async t => {
+  await pause(3_000)
+  await client.raw.put('starting', 'x')
+  const { storeId: id, address } = cluster.stores[0]!
+  const { region } = (await client.pd.getRegion(engineKeyOf(wireKeyOfText(0, 'starting'))))!
+  const { regionId, epoch } = region
+  const context = { regionId, epoch, peerId: peerOnStore(region, storeId(id))!.peerId, timeoutMs: 1_000 }
+  const send = async <N extends RpcName>(name: N, request: Requests[N]): Promise<unknown> => {
+    const response = await cluster.connection().channel(address).call(name, request, { timeoutMs: 1_000 })
+    return response.answered && !response.result.ok && response.result.error.kind
+  }
+  for (const one of cluster.stores)
+    await cluster
+      .connection()
+      .channel(one.address)
+      .call(
+        'TransferLeader',
+        { context: { ...context, peerId: 0 as PeerId }, toStoreId: storeId(id) },
+        { timeoutMs: 1_000 },
+      )
+  await pause(1_000)
+  await client.raw.get('starting')
+  await cluster.stopPd(0)
+  cluster.killStore(0)
+  cluster.world.storeHosts[0]!.boot()
+  await pause(5_000)
+  t.ok(await client.raw.get('starting'))
+  await client.raw.put('starting', 'y')
+  const key = wireKeyOfText(0, 'starting')
+  t.equal(await send('RawGet', { context, key }), 'NotLeader')
+  const ofReplica = { ...context, extras: { ...noExtras, readMode: 'replica' } } as const
+  t.equal(await send('RawGet', { context: ofReplica, key }), 'RegionNotInitialized', 'which says nothing of the leader')
+  t.equal(await send('ListPeers', { regionId }), 'ServerIsBusy', "an operator's request waits")
+  cluster.startPd(0)
+  await pause(5_000)
 })

@@ -14,7 +14,9 @@ import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import type { Caller, MessageReceiver, MessageStream } from '../../src/gateway/grpc/call.js'
 import type { BatchCommandsResponse, BatchedResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
+import { RpcEndpoint } from '../../src/server/network/rpc-endpoint.js'
 import type { RpcHandler } from '../../src/transport/api.js'
+import { servedBy } from '../../src/wire/requests.js'
 import { framed, listen, RawGrpc, testEnv } from './raw-grpc.js'
 
 const context = {
@@ -116,6 +118,17 @@ t.test('each kind of command waits in its keyspace, and its refusal has its own 
     t.same([keyspace, writes, startMs, timeoutMs], expected, name)
     t.match(responses[at]?.[name]?.regionError?.serverIsBusy, { backoffMs: 250n, estimatedWaitMs: 300 }, name)
   }
+})
+
+t.test('a store that has not started redirects each kind of command', async t => {
+  const { Coprocessor: _, ...others } = queued
+  const ranges = [{ startKey: rawKey }]
+  const commands = Object.entries({ ...others, RawBatchScan: { context, ranges, eachLimit: 1 }, ScanLock: { context } })
+  const { handlers } = new RpcEndpoint(servedBy('store'))
+  const batch = commands.map(([name, command]) => ({ [name]: command }))
+  const { responses } = await send(t, batch, admit, { handlers })
+  for (const [at, [name]] of commands.entries())
+    t.match(responses[at], { [name]: { regionError: { notLeader: { regionId: 7n, leader: undefined } } } }, name)
 })
 
 t.test('an admitted command runs once, without a second wait, and is still checked', async t => {

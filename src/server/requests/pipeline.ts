@@ -67,7 +67,7 @@ export const pdEndpoint = (admission: RequestAdmission, timings: RequestTimings)
 export const pdPeerEndpoint = (timings: RequestTimings): Endpoint =>
   endpointOf(servedBy('pdPeer'), { always: [each(timings.timed)] })
 
-/** Until `open`, a request gets ServerIsBusy between the two lists. */
+/** Until `open`, a request is refused between the two lists. */
 function endpointOf(
   names: readonly RpcName[],
   { always, onceOpen = [] }: { always: Wrapper[]; onceOpen?: Wrapper[] },

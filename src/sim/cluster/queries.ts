@@ -6,6 +6,7 @@
  * queries import this file.
  */
 import { indexPrefix, readDatums } from '../../client/table/keys.js'
+import { notStarted } from '../../wire/context.js'
 import type { Column } from '../../client/table/schema.js'
 import { StoredRow } from '../../client/table/stored-row.js'
 import { latin1Of } from '../../client/table/values.js'
@@ -47,7 +48,7 @@ export const simulatedQueries = (reads: () => RangeReads | undefined): RpcHandle
   queryHandler({
     run: (request, done) => {
       const store = reads()
-      if (store === undefined) done(err({ kind: 'ServerIsBusy', reason: 'the store is starting', backoffMs: 100 }))
+      if (store === undefined) done(err(notStarted(request.context)))
       store?.openRanges(request, {
         refused: done,
         blocked: ([error]) => {
