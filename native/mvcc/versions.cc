@@ -40,9 +40,8 @@ class VersionFilter : public rocksdb::CompactionFilter {
     WriteRecord record;
     // Damage is for those to find who read it.
     if (TsOf(commitTs) < horizon_ || !record.Parse(value)) return Decision::kKeep;
-    // A transaction that started at the horizon can still lock keys, so it needs its rollback records.
-    if (record.type() == WriteRecord::kRollback && TsOf(commitTs) == horizon_) return Decision::kKeep;
-    if (!record.isData()) return Decision::kRemove;
+    // A transaction that started at the horizon can still lock keys, so it needs its rollbacks. A Lock record can hold one too.
+    if (!record.isData()) return TsOf(commitTs) == horizon_ ? Decision::kKeep : Decision::kRemove;
     if (cover_ != Cover::kNone && record.type() == WriteRecord::kPut && !record.hasShortValue()) {
       // Without a log of its own the engine may lose the value's delete and keep the file that this writes: both go in one batch.
       Report();

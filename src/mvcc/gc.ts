@@ -3,7 +3,15 @@ import { readTs, tsBytes, tsZero } from '../common/keys/ts-codec.js'
 import { Cf } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { afterVersions, engineKeyOfVersion, versionKey, versionKeyOfBytes } from './keys.js'
-import { checkWrite, gcFenceAt, isDeleteRecord, shortValueOf, writeStartTsAt, WriteType } from './write.js'
+import {
+  checkWrite,
+  gcFenceAt,
+  hasOverlappedRollback,
+  isDeleteRecord,
+  shortValueOf,
+  writeStartTsAt,
+  WriteType,
+} from './write.js'
 import { typeOf } from './record-bytes.js'
 
 /**
@@ -46,9 +54,10 @@ export class GcRule {
     checkWrite(record)
     if (readTs(key, at) > this.#horizon) return 'keep'
     const type = typeOf(record)
-    // A transaction that started at the horizon can still lock keys, so it needs its rollback records.
-    if (type === WriteType.Rollback && readTs(key, at) === this.#horizon) return 'keep'
-    if (this.#isCovered || type === WriteType.Lock || type === WriteType.Rollback) return 'drop'
+    // A transaction that started at the horizon can still lock keys, so it needs its rollbacks. A Lock record can hold one too.
+    if (type === WriteType.Lock || type === WriteType.Rollback)
+      return readTs(key, at) === this.#horizon ? 'keep' : 'drop'
+    if (this.#isCovered) return 'drop'
     this.#isCovered = true
     return type === WriteType.Delete || this.#isFenced(record) ? 'end' : 'keep'
   }
@@ -92,6 +101,13 @@ export interface Garbage {
 }
 
 /**
+ * Whether a Delete holds the rollback of a transaction that started at the horizon. Its verdict is still `end`, because an ingest must
+ * remove it on every replica (store/ingest/key-history.ts).
+ */
+const holdsNeededRollback = ({ key, value }: Row, horizon: Ts): boolean =>
+  hasOverlappedRollback(value) && readTs(key, key.length - tsBytes) === horizon
+
+/**
  * The rows of one key that GC may delete.
  * @param rows   the key's records in CF write, including at least those at and below the horizon
  * @param isAll  whether `rows` reaches the oldest record. If not, a deletion that hides older records is kept.
@@ -100,7 +116,7 @@ export function garbageOf(rows: readonly Row[], horizon: Ts, isAll = true): Garb
   const rule = new GcRule(horizon)
   return rows.flatMap(row => {
     const verdict = rule.classify(row)
-    if (verdict === 'keep' || (verdict === 'end' && !isAll)) return []
+    if (verdict === 'keep' || (verdict === 'end' && (!isAll || holdsNeededRollback(row, horizon)))) return []
     const value = longValueKey(row)
     return [...(value === undefined ? [] : [{ cf: Cf.Default, key: value }]), { cf: Cf.Write, key: row.key }]
   })

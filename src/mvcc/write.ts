@@ -172,6 +172,8 @@ export const isBehindFence = (write: Write, readTs: Ts): boolean =>
 export const shortValueOf = (record: Uint8Array): Uint8Array | undefined =>
   record[1]! & flag.shortValue ? record.subarray(writeValueAt, writeValueAt + shortValueBytesOf(record)) : undefined
 
+export const hasOverlappedRollback = (record: Uint8Array): boolean => (record[1]! & flag.overlappedRollback) !== 0
+
 /** The offset of the GC fence, or -1. */
 export const gcFenceAt = (record: Uint8Array): number =>
   record[1]! & flag.gcFence ? writeValueAt + shortValueBytesOf(record) : -1

@@ -67,8 +67,8 @@ export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoi
   const rule = new GcRule(horizon)
   const verdictOf = (row: Row): Verdict => {
     const verdict = rule.classify(row)
-    // Release 0.8.0 collects a rollback record at the horizon too, so replicas may differ in it.
-    return typeOf(row.value) === WriteType.Rollback && readTs(row.key, row.key.length - tsBytes) === horizon
+    // Release 0.8.0 collects the rollbacks at the horizon too, so replicas may differ in them. It keeps only a Put there.
+    return typeOf(row.value) !== WriteType.Put && readTs(row.key, row.key.length - tsBytes) === horizon
       ? 'drop'
       : verdict
   }

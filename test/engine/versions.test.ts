@@ -4,6 +4,7 @@ import { toHex } from '../../src/common/encoding/bytes.js'
 import { composeTs, ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { readTs, tsBytes } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import type { Engine, Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
@@ -12,7 +13,7 @@ import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { GcRule, longValueKey, versionRules } from '../../src/mvcc/gc.js'
 import { engineKeyOfVersion, versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
-import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
+import { decodeWrite, encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { rounds } from '../long.js'
 import { randomHistories, recordsOf, tsEnd } from '../mvcc/random-mvcc.js'
 import type { KeyHistory } from '../mvcc/random-mvcc.js'
@@ -129,17 +130,46 @@ for (const kind of kinds) {
       t.same(keys.map(toHex).sort(), [...new Set(reported.map(({ row }) => toHex(engineKeyOfVersion(row.key))))].sort())
       const deletes = garbageDeletes(engine, horizon, keys)
       if (deletes !== undefined) await submitted(engine, deletes)
+      const hasNeededRollback = ({ key, value }: Row): boolean =>
+        decodeWrite(value).hasOverlappedRollback && readTs(key, key.length - tsBytes) === horizon
       const again = new GcRule(horizon)
-      t.ok(writesOf(engine).every(row => again.classify(row) === 'keep'))
+      t.ok(writesOf(engine).every(row => again.classify(row) === 'keep' || hasNeededRollback(row)))
       t.equal(
         keysOf(engine, Cf.Write),
         verdicts
-          .filter(({ verdict }) => verdict === 'keep')
+          .filter(({ row, verdict }) => verdict === 'keep' || hasNeededRollback(row))
           .map(({ row }) => toHex(row.key))
           .join('\n'),
       )
       await flushed(engine)
     }
+  })
+
+  t.test(`${kind.name}: only a transaction that started below the horizon loses its rollbacks`, async t => {
+    const { engine, remove } = kind.open()
+    t.teardown(remove)
+    const commit = (type: WriteType) => newWrite(type, ts(40n), undefined, unknownChange, 0n)
+    const recordsAt = (at: Ts) => ({
+      rollback: newRollback(at, true),
+      'rollback in a Lock': { ...commit(WriteType.Lock), hasOverlappedRollback: true },
+      'rollback in a Delete': { ...commit(WriteType.Delete), hasOverlappedRollback: true },
+      Delete: commit(WriteType.Delete),
+    })
+    const [batch, names] = [new BatchWriter(), new Map<string, string>()]
+    for (const at of [ts(49n), ts(50n)])
+      for (const [name, record] of Object.entries(recordsAt(at))) {
+        const key = versionKey(encodeBytes(Buffer.from(`${name} at ${at}`)), at)
+        batch.put(Cf.Write, key, encodeWrite(record))
+        names.set(toHex(key), `${name} at ${at}`)
+      }
+    await submitted(engine, batch.finish())
+    await flushed(engine)
+    const left = () => writesOf(engine).map(({ key }) => names.get(toHex(key)))
+    engine.setHorizon(ts(50n))
+    kind.compactAll(engine)
+    await until(() => !left().includes('rollback at 49'), 'the compaction is over')
+    await submitted(engine, garbageDeletes(engine, ts(50n))!)
+    t.strictSame(left(), ['rollback at 50', 'rollback in a Delete at 50', 'rollback in a Lock at 50'])
   })
 
   t.test(`${kind.name}: a crash at any moment leaves no value without its record`, async t => {

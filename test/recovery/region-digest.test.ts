@@ -10,7 +10,7 @@ import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
-import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
+import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { storedValue } from '../../src/rawkv/codec.js'
 import { digestOf } from '../../src/recovery/region-digest.js'
 import type { CheckPoint, Pin } from '../../src/store/api.js'
@@ -75,4 +75,16 @@ t.test('the digest of the same rows is the recorded one, in memory, in memtables
     await engine.close()
   }
   folder.remove()
+})
+
+t.test('the digest omits the rollbacks at the horizon, which a replica of 0.8.0 has collected', async t => {
+  const engine = new MemEngine({ defer: setImmediate })
+  for (const first of [0, 1, 2]) await submitted(engine, rows(first))
+  const lock = { ...newWrite(WriteType.Lock, ts(24n), undefined, unknownChange, 0n), hasOverlappedRollback: true }
+  for (const [at, record] of [newRollback(ts(25n), true), lock].entries()) {
+    const key = versionKey(engineKey(`k${at}`, 'x'), ts(25n))
+    await submitted(engine, new BatchWriter().put(Cf.Write, key, encodeWrite(record)).finish())
+    t.same(await digest(engine), recorded)
+  }
+  await engine.close()
 })
