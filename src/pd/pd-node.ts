@@ -335,7 +335,7 @@ export class PdNode implements MemberNode, RegistrySource {
 
   members(): readonly Member[] {
     const { leaderId } = this.#group
-    const leader = leaderId === this.#deps.memberId && !this.#group.isServing ? 0 : leaderId
+    const leader = leaderId === this.#deps.memberId && !this.isLeader ? 0 : leaderId
     return [...new Set([...this.#group.memberIds, ...this.#state.awaitedMembers.keys()])].map(id => {
       const leaderPriority = this.#state.leaderPriorityOf(id)
       const member = { ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }

@@ -67,6 +67,14 @@ t.test('a new cluster has the floor before it has a store, and its history is co
   t.has(leadership!.config, { copysets: 'auto', resourceControl: 'auto' })
 })
 
+t.test('a member calls itself the leader only once it has the floor and serves', async t => {
+  const group = new Group(new World(1), 1)
+  group.startAll()
+  const node = group.members[0]!.node!
+  group.world.until(() => node.members()[0]?.isLeader === true, 10_000)
+  t.ok(node.isLeader)
+})
+
 t.test('an old cluster gets the floor although a store is down, and all members agree', async t => {
   const { group, state } = upgraded([{ kind: 'enableFeatures', features: of040 }])
   t.equal(state.features, floor, 'when its leader first serves')
