@@ -1,12 +1,12 @@
 /** Puts the reads of a serializable transaction into its prewrite, so that it can commit in one phase (docs/design/serializable.md). */
-import { compareBytes } from '../../common/encoding/bytes.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { carriedRegionsMax } from '../../wire/messages.js'
 import type { CarriedReads, ReadRegion } from '../../wire/txn-messages.js'
+import { RangeQueue } from '../routing/range-queue.js'
 import type { Route } from '../routing/route.js'
 import type { Router } from '../routing/router.js'
-import { partRangesMax } from './read-check.js'
+import { engineRangeOf, partRangesMax } from './read-check.js'
 import type { ReadsToCheck } from './read-check.js'
 
 /** What a prewrite may carry. The leader holds the latches of the written keys while it checks. */
@@ -56,15 +56,13 @@ function countsOf(counts: Map<Route, Counts>, route: Route): Counts {
 /** Cuts ranges of wire keys at the boundaries of regions, and counts the parts. @returns their bounds as engine keys */
 function boundsOf(router: Router, ranges: readonly KeyRange[], counts: Map<Route, Counts>): Uint8Array[] | undefined {
   const bounds: Uint8Array[] = []
-  for (const range of ranges) {
-    const end = engineKeyOf(range.end)
-    for (let start = engineKeyOf(range.start); start !== end; start = bounds.at(-1)!) {
-      const route = routeOf(router, start)
-      if (route === undefined || counts.size > carriedRegionsMax) return undefined
-      countsOf(counts, route).ranges++
-      const { endKey } = route.region
-      bounds.push(start, endKey.length === 0 || compareBytes(end, endKey) <= 0 ? end : endKey)
-    }
+  for (const queue = new RangeQueue(ranges.map(engineRangeOf), false); !queue.isEmpty;) {
+    const route = router.find(queue.place)
+    if (route === undefined || counts.size > carriedRegionsMax) return undefined
+    const part = queue.within(route.region)
+    countsOf(counts, route).ranges += part.length
+    for (const { start, end } of part) bounds.push(start, end)
+    queue.drop(part)
   }
   return bounds
 }

@@ -30,6 +30,11 @@ const partsAtOnce = 32
 /** The most transactions whose locks a request passes. Earlier ones are checked again if they are met again. */
 const passedMax = 4_096
 
+export const engineRangeOf = ({ start, end }: KeyRange): KeyRange => ({
+  start: engineKeyOf(start),
+  end: engineKeyOf(end),
+})
+
 /** @returns a check that throws StaleReadError if a read no longer holds at the commit timestamp */
 export const readCheck =
   (parts: Parts, reads: ReadsToCheck): CommitCheck =>
@@ -94,7 +99,7 @@ class ReadCheck {
 
   async #checkRanges(): Promise<void> {
     const { calls } = this.parts
-    const all = this.reads.ranges.map(({ start, end }) => ({ start: engineKeyOf(start), end: engineKeyOf(end) }))
+    const all = this.reads.ranges.map(engineRangeOf)
     const parts: KeyRange[][] = []
     for (const queue = new RangeQueue(all, false); !queue.isEmpty; queue.drop(parts.at(-1)!))
       parts.push(
