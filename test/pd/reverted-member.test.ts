@@ -296,3 +296,15 @@ test('an idle member reports its TSO windows only twice a minute, which exposes 
   revert()
   t.match(await start(c, reverted), refused)
 })
+
+test('an idle member reports its GC safe points only twice a minute', async (t, c) => {
+  await c.sleep(10_000)
+  const { disk } = c.machine('store-1')
+  const counts = new Set<string>()
+  for (let round = 0; round < 20; round++) {
+    c.members.get(c.leader)!.leadership!.gc.raise(await c.pd.tso(1), 'pd', () => {})
+    await c.sleep(1_000)
+    counts.add(String(disk.durable.state(regionId(0), LogStateKind.Witnessed)))
+  }
+  t.ok(counts.size <= 1 + memberNames.length, `${counts.size} different counts in 20 s`)
+})

@@ -83,6 +83,19 @@ t.test('a store whose link keeps stalling without breaking stays unstable', asyn
   t.same(neighbours.unstable, [2])
 })
 
+t.test('a new link is interrupted only after two full intervals of silence', async t => {
+  const path = { rttMs: 300, recentRttMs: 300, receivedBytes: 1, connections: 1 }
+  const neighbours = new Neighbours({
+    env: { clock: { monotonicMs: () => 0 } },
+    config: {},
+    deps: { storeId: 1, links: {}, topology: { zoneOf: String, pathTo: () => path } },
+    peers: new Map(),
+  } as unknown as NeighboursHolder)
+  neighbours.onLinkUp(storeId(2))
+  const isStableAfterPoll = (): boolean => (neighbours.poll(), neighbours.isStable(storeId(2)))
+  t.strictSame(Array.from({ length: 3 }, isStableAfterPoll), [true, true, false])
+})
+
 t.test('a store reports a new delay after two pings, and counts itself as distant after eight', async t => {
   const path = new PeerPath()
   const neighbours = new Neighbours({
