@@ -133,8 +133,12 @@ async function resolveAndDestroy(client: Destroyer, ranges: readonly KeyRange[],
   if (txn.isClosed()) throw new ClosedError()
   const sealTs = await txn.calls.timestamp(whole)
   const deadline = { ...whole, atMs: whole.atMs - Math.min(liftMsMax, timeoutMs / 10) }
-  const seal = (part: KeyRange, forMs: number, { atMs }: Deadline): Promise<KarstError | undefined> =>
-    sendToRegions(router, 'KvSealRange', part, { sealTs, holdMs: forMs }, { timeoutMs, deadlineMs: atMs, regions: 0 })
+  const receivedAtMs = router.nowMs
+  const seal = (part: KeyRange, forMs: number, { atMs }: Deadline): Promise<KarstError | undefined> => {
+    const elapsedMs = (): number => Math.min(Math.floor(router.nowMs - receivedAtMs), sealHoldMsMax)
+    const fields = (): Fields<'KvSealRange'> => ({ sealTs, holdMs: forMs, elapsedMs: elapsedMs() })
+    return sendToRegions(router, 'KvSealRange', part, fields, { timeoutMs, deadlineMs: atMs, regions: 0 })
+  }
   const holdMs = Math.min(Math.ceil(timeoutMs), sealHoldMsMax)
   const tried: KeyRange[] = []
   const ended = new AbortController()
@@ -177,7 +181,8 @@ async function renewSeals(
 ): Promise<void> {
   const renew = async (part: KeyRange): Promise<void> => {
     const progress = { timeoutMs: renewMs, deadlineMs: router.nowMs + renewMs, regions: 0, signal }
-    if (!signal.aborted) await sendToRegions(router, 'KvSealRange', part, { ...seal, isRenewal: true }, progress)
+    if (!signal.aborted)
+      await sendToRegions(router, 'KvSealRange', part, () => ({ ...seal, isRenewal: true }), progress)
   }
   while (!signal.aborted) {
     await router.sleep(renewMs, signal)
@@ -257,7 +262,7 @@ async function destroy(
 ): Promise<void> {
   const failures: KarstError[] = []
   await inLanes(parts, async part => {
-    const failure = await sendToRegions(router, 'KvDeleteRange', part, fieldsOf(part), progress)
+    const failure = await sendToRegions(router, 'KvDeleteRange', part, () => fieldsOf(part), progress)
     if (failure !== undefined) failures.push(failure)
   })
   const failure = failures.find(error => error.isUndetermined) ?? failures[0]
@@ -283,7 +288,7 @@ async function sendToRegions<N extends RangeRpc>(
   router: Router,
   name: N,
   { start, end }: KeyRange,
-  fields: Fields<N>,
+  fields: () => Fields<N>,
   progress: Progress,
 ): Promise<KarstError | undefined> {
   for (let from = start; isBeforeEnd(from, end);) {
@@ -293,7 +298,7 @@ async function sendToRegions<N extends RangeRpc>(
     const outcome = await router.call(
       name,
       { key: at, isBefore: false },
-      context => ({ context, start: at, end, ...fields }) as Requests[N],
+      context => ({ context, start: at, end, ...fields() }) as Requests[N],
       { kind: 'idempotentWrite', timeoutMs: leftMs, givenMs: progress.timeoutMs, signal: progress.signal },
     )
     if (outcome.kind !== 'done') return outcomeError(outcome)

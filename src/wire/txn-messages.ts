@@ -171,6 +171,8 @@ export interface TxnRequests {
     readonly holdMs: number
     /** Seals nothing, and only reports that the caller is alive. */
     readonly isRenewal?: boolean | undefined
+    /** How long ago the caller received `sealTs`. Absent: 0. */
+    readonly elapsedMs?: number | undefined
   }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
   /**

@@ -42,6 +42,15 @@ test('a slow caller keeps its seal, also through a leader change', async t => {
   t.equal(await other.snapshot().get(key), undefined)
 })
 
+test('a call can seal a region that it has not reached for a minute', async t => {
+  let isCut = true
+  const client = world.client(name => (isCut && name === 'KvSealRange' ? 'broken' : 'served'))
+  const destroyed = client.destroyKeys({ prefix: 'd/' }, { only: 'txn', timeoutMs: 600_000 })
+  await pause(60_000)
+  isCut = false
+  await t.resolves(destroyed)
+})
+
 test('a program that starts its watch again after each MissedIngestError does not spin', async t => {
   const { caller, outcome } = await stalled('c/')
   const released = pause(2_000).then(() => (caller.state = 'running'))

@@ -76,6 +76,20 @@ t.test("a deletion is refused, and not recorded, unless its own call's seal cove
   t.end()
 })
 
+for (const [name, holdMs, lateMs] of [
+  ['i', 600_000, 32_000],
+  ['j', 1_000, 3_000],
+] as const)
+  t.test(`a new leader refuses the copy of a seal with a hold of ${holdMs} ms that its predecessor has lifted`, t => {
+    const sealTs = seal(name, holdMs)
+    world.runFor(lateMs)
+    stores.transfer()
+    world.runFor(100)
+    t.equal(refusalOf('KvSealRange', { ...under(name), sealTs, holdMs }), 'OtherFailure')
+    t.equal(read(`${name}1`, true), 0)
+    t.end()
+  })
+
 t.test('no lock follows a seal that is still in the log', t => {
   stores.stallLogs(true)
   const sealing = stores.ask('KvSealRange', { ...under('f'), sealTs: stores.now(), holdMs: 2_000 })

@@ -246,7 +246,9 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
     { context, start: emptyBytes, end: key, isUnsafe: false },
     { context, start: key, end: emptyBytes, isUnsafe: true, sealTs: startTs },
   ],
-  KvSealRange: [{ context, start: key, end: emptyBytes, sealTs: startTs, holdMs: 10_000, isRenewal: true }],
+  KvSealRange: [
+    { context, start: key, end: emptyBytes, sealTs: startTs, holdMs: 10_000, isRenewal: true, elapsedMs: 7 },
+  ],
   SurveyLocks: [
     { maxTs: ts(2n ** 60n), wantsDigests: false },
     { maxTs: ts(1n), spans: [utf8('a'), emptyBytes], wantsDigests: true },

@@ -42,6 +42,9 @@ const liftedMax = 1_024
 /** The difference that is allowed between a store's estimate of PD's time and a timestamp that PD has just issued. */
 const aheadMsMax = 60_000
 
+/** It is less than `sealSilenceMsMax` by a margin for the error in a store's estimate of PD's time. */
+const transitMsMax = 20_000
+
 const full: ServerError = { kind: 'ServerIsBusy', reason: 'too many ranges are being destroyed', backoffMs: 100 }
 
 const nameOf = (regionId: RegionId, sealTs: Ts): string => `${regionId} ${sealTs}`
@@ -95,7 +98,7 @@ export class SealedRanges implements RegionObserver {
     const { seals } = store.ingestHistory(regionId)
     if (holdMs === 0) this.#noteLifted(regionId, sealTs)
     else if (!isBeforeEnd(start, seal.end)) return respond(ok({}))
-    else if (this.#lifted.has(nameOf(regionId, sealTs))) return respond(err(notSealed))
+    else if (this.#lifted.has(nameOf(regionId, sealTs)) || this.#isLate(request)) return respond(err(notSealed))
     else if (!hasRoomForSeal(seals) && !isSealed(seals, sealTs, seal)) return respond(err(full))
     // No command that has missed the seal may follow it in the log.
     let resume = holdMs === 0 ? undefined : scheduler.pause(regionId)
@@ -112,6 +115,14 @@ export class SealedRanges implements RegionObserver {
       },
       { term, mayUseReserve: true, onSettled },
     )
+  }
+
+  /**
+   * Whether another leader may have lifted this seal as expired since the request was sent. The range may then have new locks, and a
+   * second seal would let its caller delete them.
+   */
+  #isLate({ sealTs, holdMs, elapsedMs = 0 }: Request): boolean {
+    return this.#ports.timestamps.ageMs(sealTs) >= Math.min(holdMs, elapsedMs + transitMsMax)
   }
 
   #noteLifted(regionId: RegionId, sealTs: Ts): void {

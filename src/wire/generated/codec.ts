@@ -5618,7 +5618,9 @@ export function writeKvSealRangeRequest(w: FrameWriter, v: Requests['KvSealRange
   w.setBig(t + 4, v.sealTs)
   w.setU32(t + 24, v.holdMs)
   if (v.isRenewal === undefined) w.absent(t, 14)
-  else w.setU8(t + 28, v.isRenewal ? 1 : 0)
+  else w.setU8(t + 32, v.isRenewal ? 1 : 0)
+  if (v.elapsedMs === undefined) w.absent(t, 16)
+  else w.setU32(t + 28, v.elapsedMs)
   return t
 }
 
@@ -5631,6 +5633,7 @@ export function readKvSealRangeRequest(r: BodyReader, t: number): Requests['KvSe
     sealTs: r.fieldBig(t, vt, 10) as never,
     holdMs: r.fieldU32(t, vt, 12),
     isRenewal: r.fieldU8(t, vt, 14) !== 0,
+    elapsedMs: r.fieldU32OrNone(t, vt, 16),
   }
 }
 

@@ -2915,7 +2915,7 @@ export const kvDeleteRangeRequestLayout: Layout = {
 }
 
 export const kvSealRangeRequestLayout: Layout = {
-  name: 'KvSealRangeRequest', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 16, 20, 4, 24, 28],
+  name: 'KvSealRangeRequest', isResponse: false, tableBytes: 36, vtable: [18, 36, 12, 16, 20, 4, 24, 32, 28],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'start', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2923,6 +2923,7 @@ export const kvSealRangeRequestLayout: Layout = {
     { path: 'sealTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'holdMs', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isRenewal', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'elapsedMs', slot: 16, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

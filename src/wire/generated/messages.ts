@@ -1450,6 +1450,7 @@ export interface KvSealRangeRequest {
   readonly sealTs: bigint
   readonly holdMs: number
   readonly isRenewal?: boolean | undefined
+  readonly elapsedMs?: number | undefined
 }
 export interface ReportWaitsRequest {
   readonly regionId: number
