@@ -448,7 +448,8 @@ const heartbeatFields: readonly Field[] = [
     max: 64 * gib,
     doc:
       'Bandwidth limit for snapshots sent by this store, or by all stores of a node. While a store serves clients, snapshots for ' +
-      'regions that are not missing a replica get a tenth of it, or 10 MiB/s if that is more.',
+      'regions that are not missing a replica get a tenth of it, or 10 MiB/s if that is more. ' +
+      'A separate limit of the same size applies to the catch-up of followers from the Raft log.',
   },
   {
     key: 'server.concurrent-send-snap-limit',

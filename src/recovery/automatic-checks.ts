@@ -7,7 +7,7 @@ import type { RegionChecks } from './region-checks.js'
 
 export interface AutomaticChecksPorts {
   readonly env: Env
-  readonly store: Pick<StoreApi, 'checks' | 'safePoint' | 'foreground'>
+  readonly store: Pick<StoreApi, 'checks' | 'safePoint' | 'budget'>
   readonly digests: Pick<RegionChecks, 'restedAtMs'>
   readonly channelTo: (to: StoreId) => RpcChannel | undefined
 }
@@ -22,7 +22,7 @@ const checkMsMax = 600_000
 export function automaticChecks({ env, store, digests, channelTo }: AutomaticChecksPorts): () => void {
   let isRunning = false
   return () => {
-    if (isRunning || store.foreground.isOverloaded || env.clock.monotonicMs() < digests.restedAtMs) return
+    if (isRunning || store.budget.isOverloaded || env.clock.monotonicMs() < digests.restedAtMs) return
     const due = store.checks.takeDue()
     const channel = due && channelTo(due.leader)
     if (due === undefined || channel === undefined) return

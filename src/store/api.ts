@@ -1,3 +1,4 @@
+import type { BackgroundBudget } from '../common/flow/background-budget.js'
 import { StorageError } from '../common/errors.js'
 import type { RequestRange } from '../common/keys/request-range.js'
 import type { Condition } from '../meta/conditions.js'
@@ -576,18 +577,6 @@ export interface StoreChecks {
   markDamaged(suspect: SuspectReplica): void
 }
 
-/** A store's client load, from light to heavy. Each background job yields to the load that it would disturb. */
-export interface LoadSignal {
-  /** A local leader had recent requests. Snapshots that are not urgent slow down. */
-  readonly hasClients: boolean
-  /** The store handles at least 200 requests or Raft entries a second. The staging of ingests slows down. */
-  readonly isServing: boolean
-  /** The event loop runs code for over half of its time. Exports pause between their steps. */
-  readonly isSaturated: boolean
-  /** The store rejects writes with ServerIsBusy. GC, TTL sweeps and consistency checks wait. */
-  readonly isOverloaded: boolean
-}
-
 /** The store's interface for server/ and sim/. */
 export interface StoreApi extends RegionStore {
   /** Recovers from the engine and the Raft log, and starts ticking. Synchronous. @throws StorageError */
@@ -655,7 +644,7 @@ export interface StoreApi extends RegionStore {
   regionBefore(engineKey: Uint8Array): Region | undefined
   stats(): StoreStats
   readonly traffic: TrafficMeter
-  readonly foreground: LoadSignal
+  readonly budget: BackgroundBudget
   /** Transfers leaders for at most `timeoutMs`, then stops ticking and drains applies. The engine and the log stay open. */
   stop(timeoutMs: number, done: () => void): void
   /** Counters and gauges for /metrics, by metric name. */

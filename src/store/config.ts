@@ -195,8 +195,6 @@ export const storeLimits = {
   /** After each page, a sweep pauses for this multiple of the page's duration, and for at least `sweepPauseMsMin`. */
   sweepPauseFactor: 4,
   sweepPauseMsMin: 10,
-  /** How long a sweep waits if the store is busy. */
-  sweepBusyMs: 1_000,
   /** The pause of GC after a batch of deleted keys. */
   gcPauseMs: 5,
   /** A key whose region changes during this many reads is left for a later compaction to report. */

@@ -1,3 +1,4 @@
+import type { BackgroundBudget } from '../common/flow/background-budget.js'
 import type { Env } from '../common/env.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
@@ -59,8 +60,7 @@ export interface TxnPorts extends Pick<SchedulerPorts, 'claimOf'> {
   readonly findDetector: FindDetector
   readonly channelTo: ChannelTo
   readonly findRoute: FindRoute
-  /** Whether clients need all of the event loop's time. Absent: never. */
-  readonly isSaturated?: () => boolean
+  readonly budget: BackgroundBudget
   /** PD's time before which ingests may be unrecorded; undefined until PD has responded since the store started. Absent: 0. */
   readonly historySinceMs?: () => number | undefined
   /** Whether PD has enabled the feature `rangeSeals`. Absent: it has. */
@@ -104,7 +104,7 @@ export interface Txns extends RangeReads {
 /** Creates the parts of the service, and connects them to each other and to the store. */
 export function openTxns(ports: TxnPorts): Txns {
   const { env, store, storeId, requestTimestamp, findDetector, channelTo, leaderLocks, watchBytes } = ports
-  const { advanceMs = () => advanceMsDefault, findRoute, isSaturated = () => false, historySinceMs = () => 0 } = ports
+  const { advanceMs = () => advanceMsDefault, findRoute, budget, historySinceMs = () => 0 } = ports
   const concurrency = new ConcurrencyManager()
   const waits = new LockWaits(env)
   const memoryLocks = new LeaderLocks(env.clock, leaderLocks ?? defaultLeaderLockLimits)
@@ -127,7 +127,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const hub = new WatchHub({ ...changes, memoryBytes: watchBytes })
   const rounds = new SafeTsRounds({ env, storeId, timestamps, resolved, safe, channelTo, advanceMs })
   const calls = new LeaderCalls({ env, store, storeId, channelTo, findRoute, handlers: () => handlers })
-  const subscriptions = new Subscriptions({ ...changes, rounds, calls, isSaturated, historySinceMs })
+  const subscriptions = new Subscriptions({ ...changes, rounds, calls, budget, historySinceMs })
   const recorder = new IngestRecorder({
     ...leaders,
     hasPdResponded: () => historySinceMs() !== undefined,

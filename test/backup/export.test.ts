@@ -30,7 +30,7 @@ import { keyspaceMax, storedValue, wireKey } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { ExportPacer } from '../../src/backup/export/export-pacer.js'
-import { ForegroundLoad } from '../../src/store/context/foreground-load.js'
+import { BackgroundBudget } from '../../src/common/flow/background-budget.js'
 import { tidbHostsOf } from '../../src/backup/external/tidb-hosts.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { GrpcClient } from '../gateway/grpc-client.js'
@@ -448,16 +448,16 @@ await t.test("exports share the store's rate, and pause while its event loop is 
     let nowMs = 0
     const sleep = (ms: number): Promise<void> => Promise.resolve(void (nowMs += ms))
     const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs, activeMs: () => nowMs * utilization }
-    const load = new ForegroundLoad({ clock, activeLeaders: () => 0, work: () => 0, isOverloaded: () => false })
+    const budget = new BackgroundBudget(clock, { load: 'light', isOverloaded: false })
     const pacer = new ExportPacer(
       () => bytesPerSecond,
-      () => load.isSaturated,
+      () => budget,
       { nowMs: () => nowMs, sleep },
     )
     for (let step = 0; step < 100; step++) await pacer.afterStep((nowMs += 10) - 10, 1_000, signal)
     return nowMs
   }
-  t.same([await elapsedMs(0, 0.4), await elapsedMs(10_000, 0.4), await elapsedMs(0, 0.9)], [1_000, 9_900, 3_730])
+  t.same([await elapsedMs(0, 0.4), await elapsedMs(10_000, 0.4), await elapsedMs(0, 0.9)], [1_000, 9_900, 1_904])
 })
 
 await t.test('karst backup', async t => {

@@ -71,7 +71,6 @@ export class TxnStores {
     for (const machine of this.cluster.machines) this.#handlersOf(machine)
   }
 
-  isSaturated = false
   claimOf: (engineKey: Uint8Array) => Claim = () => usualClaim
   historySinceMs: number | undefined = 0
   /** The protocol that requests arrive in. */
@@ -126,7 +125,7 @@ export class TxnStores {
       },
       claimOf: (_context, engineKey) => this.claimOf(engineKey),
       advanceMs: () => this.advanceMs,
-      isSaturated: () => this.isSaturated,
+      budget: machine.store!.budget,
       historySinceMs: () => this.historySinceMs,
       leaderLocks: this.leaderLocks,
       channelTo: to => this.#channel(machine, this.cluster.machines[to - 1]!),

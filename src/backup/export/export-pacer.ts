@@ -1,10 +1,7 @@
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { BackgroundBudget } from '../../common/flow/background-budget.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
-
-/** While the event loop is saturated, an export pauses for this many times as long as its last step took. */
-const pauseFactor = 3
-const pauseMsMax = 250
 
 export interface PacerWorld {
   readonly nowMs: () => number
@@ -17,22 +14,22 @@ const realWorld: PacerWorld = {
   sleep: (ms, signal) => sleep(ms, undefined, { signal }).catch(() => {}),
 }
 
-/** Keeps all exports of a store within its rate, and slows them while the store is busy. */
+/** Keeps all exports of a store within its rate, and within its budget for background work. */
 export class ExportPacer {
   readonly #bytesPerSecond: () => number
   /** Its tokens are milliseconds, so that a step keeps its cost when the rate is changed. */
   readonly #time: TokenBucket
-  readonly #isSaturated: () => boolean
+  readonly #budget: () => BackgroundBudget | undefined
   readonly #world: PacerWorld
 
   /**
    * @param bytesPerSecond  0: no limit
-   * @param isSaturated  see `LoadSignal`
+   * @param budget  undefined until the store serves
    */
-  constructor(bytesPerSecond: () => number, isSaturated: () => boolean, world = realWorld) {
+  constructor(bytesPerSecond: () => number, budget: () => BackgroundBudget | undefined, world = realWorld) {
     this.#bytesPerSecond = bytesPerSecond
     this.#time = new TokenBucket(() => (bytesPerSecond() === 0 ? 0 : 1_000))
-    this.#isSaturated = isSaturated
+    this.#budget = budget
     this.#world = world
   }
 
@@ -44,10 +41,8 @@ export class ExportPacer {
   async afterStep(startMs: number, bytes: number, signal: AbortSignal): Promise<void> {
     const [nowMs, rate] = [this.nowMs, this.#bytesPerSecond()]
     this.#time.take(rate === 0 ? 0 : (1_000 * bytes) / rate, startMs)
-    const waitMs = Math.max(
-      this.#time.waitMs(nowMs),
-      this.#isSaturated() ? Math.min(pauseMsMax, pauseFactor * (nowMs - startMs)) : 0,
-    )
+    this.#budget()?.chargeThread('export', nowMs - startMs)
+    const waitMs = Math.max(this.#time.waitMs(nowMs), this.#budget()?.waitMs('export') ?? 0)
     if (waitMs >= 1) await this.#world.sleep(waitMs, signal)
   }
 }

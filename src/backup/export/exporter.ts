@@ -73,9 +73,9 @@ export class Exporter implements Exports {
   constructor(options: ExporterOptions) {
     this.#limits = knobValues(knobs, options.knobs)
     this.#options = options
-    const isSaturated = (): boolean => options.store()?.foreground.isSaturated === true
-    this.#pacer = new ExportPacer(() => options.settings.bytesPerSecond, isSaturated)
-    this.#digestPacer = new ExportPacer(options.importBytesPerSecond, isSaturated)
+    const budget = (): StoreApi['budget'] | undefined => options.store()?.budget
+    this.#pacer = new ExportPacer(() => options.settings.bytesPerSecond, budget)
+    this.#digestPacer = new ExportPacer(options.importBytesPerSecond, budget)
   }
 
   peers(): readonly PeerInfo[] {

@@ -85,6 +85,8 @@ export class RateBorrower {
   #grant = { bytesPerSecond: 0, atMs: -Infinity }
   /** What the node was last sent. */
   #need: Need = 'none'
+  /** The argument of the last `renew`. */
+  #renewed: Need = 'none'
   #measured = { bytes: 0, sinceMs: 0 }
 
   /** @param isExempt  the store has a limit of its own, which no grant changes */
@@ -109,6 +111,7 @@ export class RateBorrower {
   }
 
   onUsed(bytes: number): void {
+    this.raise('normal')
     this.#measured.bytes += bytes
   }
 
@@ -118,12 +121,14 @@ export class RateBorrower {
     if (this.#need !== need && this.#need !== 'urgent') this.#send(need, everything)
   }
 
-  /** Call it once a second. A store keeps its grant during a short gap between two transfers. */
+  /** Call it once a second. A store keeps its grant while it uses any, and its urgency during a short gap between two transfers. */
   renew(need: Need): void {
     const { bytes, sinceMs } = this.#measured
     const ms = this.#nowMs() - sinceMs
     if ((need === 'none' && this.#need === 'none') || ms < measuredMsMin) return
-    this.#send(need === 'none' && bytes > 0 ? this.#need : need, (headroom * 1_000 * bytes) / ms)
+    const kept = this.#renewed === 'none' ? 'normal' : this.#need
+    this.#renewed = need
+    this.#send(need === 'none' && bytes > 0 ? kept : need, (headroom * 1_000 * bytes) / ms)
   }
 
   #send(need: Need, bytesPerSecond: number): void {

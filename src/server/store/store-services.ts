@@ -123,7 +123,7 @@ function openTransactions(
     findRoute: (engineKey, done) => {
       adapter.route(engineKey, logging(env, done))
     },
-    isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
+    budget: store.budget,
     historySinceMs: () => cluster.historySinceMs,
     hasSeals: () => hasFeature(cluster.features, 'rangeSeals'),
     hasIngestBounds: () => hasFeature(cluster.features, 'ingestBounds'),

@@ -2,6 +2,7 @@
  * Raft snapshots that take the time that the stores' limits allow. Each modelled store has a real `SnapshotPace`, and each node a real
  * `RateLender`. Disks and networks are infinitely fast.
  */
+import { BackgroundBudget } from '../../common/flow/background-budget.js'
 import { RateBorrower, RateLender } from '../../common/flow/shared-rate.js'
 import { nodeLabel } from '../../meta/nodes.js'
 import { defaultStoreConfig } from '../../store/config.js'
@@ -46,7 +47,8 @@ export class ModelSnapshots {
           lender.request(nodeRate, demand, model.time.now),
         )
         const config = { ...defaultStoreConfig, snapshotBytesPerSecond: part }
-        const pace = new SnapshotPace({ clock, config, hasClients: () => true, nodeRate })
+        const budget = new BackgroundBudget(clock, { load: 'serving', isOverloaded: false })
+        const pace = new SnapshotPace({ clock, config, budget, nodeRate })
         this.#senders.set(store, { pace, running: new Set() })
       }
     }

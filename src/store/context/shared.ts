@@ -1,6 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { isUnreadable } from '../../common/errors.js'
 import type { StorageError } from '../../common/errors.js'
+import { BackgroundBudget } from '../../common/flow/background-budget.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { ConditionTracker } from '../../meta/condition-tracker.js'
 import { TrafficMeter } from '../../common/cluster/traffic.js'
@@ -99,6 +100,7 @@ export class StoreShared {
   readonly traffic: TrafficMeter
   readonly busy = new BusyWatch()
   readonly foreground: ForegroundLoad
+  readonly budget: BackgroundBudget
   readonly conditions = new ConditionTracker()
   readonly disks: DiskStates
   readonly syncLatency: LatencyWatch
@@ -135,14 +137,14 @@ export class StoreShared {
     this.syncLatency = new LatencyWatch(deps.env.clock)
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.foreground = new ForegroundLoad({
-      clock: deps.env.clock,
-      activeLeaders: () => this.activeLeaders.size,
+      hasRequests: () => this.activeLeaders.size > 0,
       work: () => {
         const { writes, leaseReads, roundReads, indexReads, replicaReads } = this.counters
         return Math.max(writes, this.applier.entriesApplied) + leaseReads + roundReads + indexReads + replicaReads
       },
       isOverloaded,
     })
+    this.budget = new BackgroundBudget(deps.env.clock, this.foreground)
     this.table = new RegionTable(deps.env.knobs)
     this.pins = new Pins(this)
     this.backlog = new CompactionBacklog({

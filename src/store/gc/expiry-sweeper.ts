@@ -23,7 +23,7 @@ const knobs = {
   watchedBytesMax: knob('store.sweep.watched-bytes', { usual: 4 << 20, least: 0 }),
 }
 
-type Shared = Pick<StoreShared, 'engine' | 'env' | 'foreground' | 'guarded' | 'later' | 'peers' | 'ttlClock'>
+type Shared = Pick<StoreShared, 'budget' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'ttlClock'>
 
 export interface SweeperPorts {
   readonly markDirty: (peer: Peer) => void
@@ -173,10 +173,8 @@ export class ExpirySweeper {
   /** Reads the next page, as soon as all writes that were proposed before the watch began are visible. */
   #page(sweep: Sweep): void {
     const { peer } = sweep
-    if (this.#shared.foreground.isOverloaded)
-      return this.#shared.later(storeLimits.sweepBusyMs, () => {
-        this.#page(sweep)
-      })
+    const waitMs = this.#shared.budget.waitMs('sweep')
+    if (waitMs > 0) return this.#shared.later(waitMs, () => this.#page(sweep))
     const sinceMs = this.#shared.env.clock.monotonicMs()
     const watch = new WriteWatch(peer, this.#limits.watchedBytesMax)
     const read = (): void => {
@@ -195,7 +193,7 @@ export class ExpirySweeper {
         result => {
           this.#shared.guarded(() => {
             // A failed scan only leaves the rows in place. Client reads will report the damage.
-            if (result.ok) this.#sweep(sweep, watch, result.value, sinceMs)
+            if (result.ok) this.#shared.budget.run('sweep', () => this.#sweep(sweep, watch, result.value, sinceMs))
             else this.#end(sweep)
           })
         },
@@ -217,6 +215,7 @@ export class ExpirySweeper {
     const writer = new BatchWriter()
     for (const key of keys) writer.del(Cf.Default, key)
     const records = writer.finish()
+    this.#shared.budget.chargeBytes('sweep', records.length)
     const isProposed = peer.proposeWatched(watch, {
       records,
       bytes: records.length,

@@ -1,5 +1,6 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { StorageError } from '../../common/errors.js'
+import type { BackgroundBudget } from '../../common/flow/background-budget.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
@@ -8,7 +9,7 @@ import type { Knobs, KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine, Row, ScanOptions, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { LoadSignal, VersionedRows } from '../api.js'
+import type { VersionedRows } from '../api.js'
 import type { Applier, ReplicaState } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
 import type { Pins } from '../context/pins.js'
@@ -24,6 +25,7 @@ const knobs = {
 
 export interface CollectorPorts {
   readonly engine: Engine
+  readonly budget: BackgroundBudget
   readonly config: { readonly gcCheckMs: number }
   readonly safePoint: { readonly ts: Ts; readonly durable: Ts }
   readonly pins: Pick<Pins, 'oldestReadTs' | 'end'>
@@ -66,7 +68,6 @@ export class VersionCollector {
   readonly #limits: KnobValues<typeof knobs>
   readonly #shared: CollectorPorts
   readonly #rows: VersionedRows
-  readonly #load: Pick<LoadSignal, 'isOverloaded'>
   #horizon = tsZero
   /** The next task is the last. */
   #tasks: Task[] = []
@@ -76,16 +77,10 @@ export class VersionCollector {
   #unflushed = 0
   #versions = 0
 
-  constructor(
-    shared: CollectorPorts,
-    rows: VersionedRows,
-    load: Pick<LoadSignal, 'isOverloaded'>,
-    knobsOfNode?: Knobs,
-  ) {
+  constructor(shared: CollectorPorts, rows: VersionedRows, knobsOfNode?: Knobs) {
     this.#limits = knobValues(knobs, knobsOfNode)
     this.#shared = shared
     this.#rows = rows
-    this.#load = load
   }
 
   metrics(): Readonly<Record<string, number>> {
@@ -118,8 +113,9 @@ export class VersionCollector {
 
   /** Processes one batch of garbage per turn, with pauses in between. */
   #collect(): void {
-    const { engine } = this.#shared
-    if (this.#load.isOverloaded) return this.#later(storeLimits.sweepBusyMs)
+    const { engine, budget } = this.#shared
+    const waitMs = budget.waitMs('gc')
+    if (waitMs > 0) return this.#later(waitMs)
     if (this.#tasks.length === 0) this.#tasks = this.#postponed.splice(0).reverse()
     if (this.#tasks.length === 0)
       this.#tasks = engine
@@ -127,7 +123,7 @@ export class VersionCollector {
         .map(key => ({ key, tries: 0 }))
         .reverse()
     if (this.#tasks.length === 0) this.#end()
-    else this.#next()
+    else budget.run('gc', () => this.#next())
   }
 
   #later(ms: number): void {
@@ -146,10 +142,11 @@ export class VersionCollector {
 
   /** Ends a run. Files are rewritten only after a flush, when a crash can no longer undo the deletes. */
   #end(): void {
-    const { engine, config } = this.#shared
+    const { engine, config, budget } = this.#shared
     const tidy = (): void => {
       this.#isCollecting = false
-      engine.tidy(config.gcCheckMs * storeLimits.gcFileAgeChecks)
+      // The budget cannot pace compactions, and an overloaded store may be waiting for its own.
+      if (!budget.isOverloaded) engine.tidy(config.gcCheckMs * storeLimits.gcFileAgeChecks)
     }
     if (this.#unflushed === 0) return tidy()
     engine.flush(() => {

@@ -1,9 +1,9 @@
 import { burstMsDefault, TokenBucket } from '../../common/flow/token-bucket.js'
 import type { StoreShared } from '../context/shared.js'
 import { ingestLimits } from './limits.js'
-import type { Priority } from './limits.js'
+import { Priority } from './limits.js'
 
-type Shared = Pick<StoreShared, 'backlog' | 'config' | 'env' | 'foreground' | 'later'>
+type Shared = Pick<StoreShared, 'backlog' | 'budget' | 'config' | 'env' | 'later'>
 
 /** The longest wait between two payments. */
 const paymentMs = 100
@@ -11,14 +11,18 @@ const paymentMs = 100
 interface Debt {
   /** The time that its bytes take at the rate of its arrival, less what is paid. */
   ms: number
+  readonly bytes: number
   /** Its priority may rise while it waits. */
   readonly owner: { readonly priority: Priority }
   readonly go: () => void
 }
 
+/** A region's writes wait for a committed ingest. */
+const jobOf = ({ owner }: Debt) => (owner.priority === Priority.Committed ? 'urgent' : 'ingest')
+
 /**
  * Rate-limits the rows that a store stages (`import.max-bytes-per-sec`), and serves the highest priority first.
- * Foreground requests and a compaction backlog lower the rate.
+ * The store's budget and a compaction backlog lower the rate.
  */
 export class IngestPace {
   readonly #shared: Shared
@@ -36,26 +40,22 @@ export class IngestPace {
     this.#shared = shared
   }
 
-  get bytesPerSecond(): number {
-    const { config, backlog, foreground } = this.#shared
-    return (
-      (config.ingestBytesPerSecond / (foreground.isServing ? ingestLimits.busyShare : 1)) * (1 - 0.9 * backlog.level)
-    )
-  }
-
   /** Runs `go` once the rate allows for `bytes` more. */
   take(bytes: number, owner: Debt['owner'], go: () => void): void {
-    this.#debts.push({ ms: (1_000 * bytes) / this.bytesPerSecond, owner, go })
+    const { config, backlog, budget } = this.#shared
+    const bytesPerSecond = config.ingestBytesPerSecond * budget.bandwidth('ingest') * (1 - 0.9 * backlog.level)
+    this.#debts.push({ ms: (1_000 * bytes) / bytesPerSecond, bytes, owner, go })
     this.#pay()
   }
 
   #pay(): void {
-    const [debts, timer] = [this.#debts, ++this.#timer]
+    const [{ budget }, debts, timer] = [this.#shared, this.#debts, ++this.#timer]
     debts.sort((left, right) => right.owner.priority - left.owner.priority)
     const paid: Debt[] = []
     const [time, nowMs] = [this.#time, this.#shared.env.clock.monotonicMs()]
     // A timer cannot wait for less than a millisecond, so that much is lent.
-    while (debts.length > 0 && debts[0]!.ms <= time.tokens(nowMs) + 1) {
+    while (debts.length > 0 && debts[0]!.ms <= time.tokens(nowMs) + 1 && budget.waitMs(jobOf(debts[0]!)) === 0) {
+      budget.chargeBytes(jobOf(debts[0]!), debts[0]!.bytes)
       time.take(debts[0]!.ms, nowMs)
       paid.push(debts.shift()!)
     }
@@ -63,13 +63,13 @@ export class IngestPace {
     if (next !== undefined) {
       const paidMs = time.tokens(nowMs)
       time.take(paidMs, nowMs)
-      next.ms -= paidMs
+      next.ms = Math.max(0, next.ms - paidMs)
       // Wake up at intervals, because the priority of another debt may rise.
-      this.#shared.later(Math.min(paymentMs, next.ms), () => {
+      this.#shared.later(Math.min(paymentMs, Math.max(next.ms, budget.waitMs(jobOf(next)))), () => {
         if (timer === this.#timer) this.#pay()
       })
     }
     this.#isWaiting = next !== undefined
-    for (const { go } of paid) go()
+    for (const debt of paid) budget.run(jobOf(debt), debt.go)
   }
 }

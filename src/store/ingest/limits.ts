@@ -40,8 +40,6 @@ export const ingestLimits = {
    * a replica that waits there applies nothing else. An ingest adds a flush and perhaps its own file.
    */
   level0: { proposeFilesMax: 22, applyFilesMax: 26, filesPerIngest: 2 },
-  /** While the store is serving (`LoadSignal`), staging gets 1/`busyShare` of its rate. */
-  busyShare: 8,
   /** A replica that waits for a requested snapshot accepts no entries for this long after each response of the leader. */
   pauseMs: 1_500,
   /** The pause between two checks of a condition that an ingest waits for. */

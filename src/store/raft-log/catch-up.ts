@@ -9,12 +9,11 @@ import { payloadBytes } from '../../raft/message.js'
 import type { Entry } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 import type { StoreShared } from '../context/shared.js'
-import { background } from '../snapshot/snapshot-pace.js'
 import type { Peer } from '../replica/peer.js'
 
 type Shared = Pick<
   StoreShared,
-  'applier' | 'config' | 'env' | 'foreground' | 'later' | 'log' | 'neighbours' | 'warnUnreadable'
+  'applier' | 'budget' | 'config' | 'deps' | 'env' | 'later' | 'log' | 'neighbours' | 'warnUnreadable'
 >
 
 export interface CatchUpEvents {
@@ -40,8 +39,6 @@ const appendEntriesMax = 256
 const pollMs = 10
 /** Limits what the store reads for all followers in one poll, with `storeLimits.entryReadBytes` added for each entry. */
 const pollReadBytesMax = 8 << 20
-/** The share of the rate that remains while clients saturate the event loop. */
-const saturatedShare = 1 / 4
 
 interface Append {
   readonly peer: Peer
@@ -65,6 +62,7 @@ function isAwaited({ peer, to, isProbe, firstIndex, lastIndex }: Append): boolea
 
 /** `urgent`: writes wait for the follower. */
 type Priority = 'urgent' | 'paced'
+const jobOf = { urgent: 'urgent', paced: 'catchUp' } as const
 
 /** A store with followers that are catching up. */
 interface Recipient {
@@ -109,10 +107,9 @@ export class CatchUp {
 
   /** The rate of Raft snapshots, plus that of new writes, which a follower has to outrun. */
   get #bytesPerSecond(): number {
-    const { config, foreground } = this.#shared
-    const { hasClients } = foreground
-    const rate = Math.max(background.bytesMin, (hasClients ? background.share : 1) * config.snapshotBytesPerSecond)
-    return rate * (hasClients && foreground.isSaturated ? saturatedShare : 1) + this.#written.perSecond
+    const { budget, config, deps } = this.#shared
+    const limit = deps.snapshotRate?.bytesPerSecond ?? config.snapshotBytesPerSecond
+    return Math.min(limit, budget.replicationRate('catchUp', limit)) + this.#written.perSecond
   }
 
   get #nowMs(): number {
@@ -168,7 +165,7 @@ export class CatchUp {
     }
     this.#resumed = undefined
     try {
-      const entries = read(readBytesMax, appendEntriesMax, hasTime)
+      const entries = this.#shared.budget.run(jobOf[priority], () => read(readBytesMax, appendEntriesMax, hasTime))
       this.#pollReadMs += this.#nowMs - startMs
       if (entries !== 'compacted') this.#onSent(recipient, priority, { peer, to, isProbe }, entries)
       return entries
@@ -195,7 +192,11 @@ export class CatchUp {
     const [cost, atMs] = [bytes + entries.length * entryCostBytes, this.#nowMs]
     this.sentBytes += bytes
     this.#pollReadBytes += bytes + entries.length * storeLimits.entryReadBytes
-    if (priority === 'paced') this.#bucket.take(cost, atMs)
+    this.#shared.budget.chargeBytes(jobOf[priority], cost)
+    if (priority === 'paced') {
+      this.#bucket.take(cost, atMs)
+      this.#shared.deps.snapshotRate?.onUsed(cost)
+    }
     recipient.inFlight.push({ ...append, firstIndex: entries[0]!.index, lastIndex: entries.at(-1)!.index, cost, atMs })
     recipient.inFlightCost += cost
   }
@@ -234,7 +235,8 @@ export class CatchUp {
     const windows = Math.max(1, (2 * roundTripBytes) / nearWindow.bytes) * (priority === 'urgent' ? urgentWindows : 1)
     if (inFlight.length >= windows * nearWindow.appends) return false
     if (priority === 'urgent') return inFlightCost < windows * nearWindow.bytes
-    return inFlightCost < windows * this.#windowBytes && this.#bucket.waitMs(this.#nowMs) === 0
+    const waitMs = this.#bucket.waitMs(this.#nowMs) + this.#shared.budget.waitMs('catchUp')
+    return inFlightCost < windows * this.#windowBytes && waitMs === 0
   }
 
   #settle(recipient: Recipient): void {

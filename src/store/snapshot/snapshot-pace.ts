@@ -1,6 +1,7 @@
 import type { Clock } from '../../common/env.js'
 import type { PeerId } from '../../common/ids.js'
 import { votes } from '../../common/cluster/region.js'
+import type { BackgroundBudget, Job } from '../../common/flow/background-budget.js'
 import type { RateBorrower } from '../../common/flow/shared-rate.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { Peer } from '../replica/peer.js'
@@ -10,13 +11,11 @@ import type { StoreShared } from '../context/shared.js'
 export interface PacePorts {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly config: Pick<StoreConfig, 'snapshotBytesPerSecond' | 'snapshotConcurrencyMax'>
-  readonly hasClients: () => boolean
+  readonly budget: BackgroundBudget
   /** Absent: the store is not part of a node. */
   readonly nodeRate: RateBorrower | undefined
 }
 
-/** The bandwidth that non-urgent snapshots share: a fraction of the limit, but at least `bytesMin` bytes per second. */
-export const background = { share: 1 / 10, bytesMin: 10 << 20 } as const
 /** Above this many written bytes per second, a region's log might outrun a slow snapshot, so the snapshot is urgent. */
 const writtenBytesMax = 1 << 20
 const votersMin = 3
@@ -51,11 +50,9 @@ export class SnapshotPace {
   #repairWaitedAtMs = -Infinity
 
   constructor(ports: PacePorts) {
-    const { config, nodeRate } = (this.#ports = ports)
+    const { config, budget, nodeRate } = (this.#ports = ports)
     this.#all = new TokenBucket(() => nodeRate?.bytesPerSecond ?? config.snapshotBytesPerSecond)
-    this.#leisurely = new TokenBucket(() =>
-      Math.max(background.bytesMin, background.share * config.snapshotBytesPerSecond),
-    )
+    this.#leisurely = new TokenBucket(() => budget.replicationRate('snapshot', config.snapshotBytesPerSecond))
   }
 
   get #isRepairWaiting(): boolean {
@@ -80,19 +77,20 @@ export class SnapshotPace {
 
   /** The time until the transfer may send its next chunk. */
   waitMs(transfer: Transfer): number {
-    const nowMs = this.#ports.clock.monotonicMs()
-    return Math.ceil(Math.max(this.#all.waitMs(nowMs), this.#hasLeisure(transfer) ? this.#leisurely.waitMs(nowMs) : 0))
+    const [nowMs, job] = [this.#ports.clock.monotonicMs(), this.jobOf(transfer)]
+    const shareMs = this.#ports.budget.bandwidth(job) < 1 ? this.#leisurely.waitMs(nowMs) : 0
+    return Math.ceil(Math.max(this.#all.waitMs(nowMs), shareMs, this.#ports.budget.waitMs(job)))
   }
 
   take(transfer: Transfer, bytes: number): void {
-    const nowMs = this.#ports.clock.monotonicMs()
-    this.#all.take(bytes, nowMs)
-    this.#ports.nodeRate?.onUsed(bytes)
-    if (this.#hasLeisure(transfer)) this.#leisurely.take(bytes, nowMs)
+    const [{ clock, budget, nodeRate }, job] = [this.#ports, this.jobOf(transfer)]
+    this.#all.take(bytes, clock.monotonicMs())
+    nodeRate?.onUsed(bytes)
+    budget.chargeBytes(job, bytes)
+    if (budget.bandwidth(job) < 1) this.#leisurely.take(bytes, clock.monotonicMs())
   }
 
-  /** A transfer is slowed if the store has client load that a burst would disturb, and no repair waits for it. */
-  #hasLeisure(transfer: Transfer): boolean {
-    return this.#ports.hasClients() && !this.#isRepairWaiting && transfer.canWait
+  jobOf(transfer: Transfer): Job {
+    return transfer.canWait && !this.#isRepairWaiting ? 'snapshot' : 'urgent'
   }
 }

@@ -50,13 +50,13 @@ const knobs = {
 
 type Shared = Pick<
   StoreShared,
+  | 'budget'
   | 'checksum'
   | 'config'
   | 'counters'
   | 'deps'
   | 'engine'
   | 'env'
-  | 'foreground'
   | 'guarded'
   | 'later'
   | 'neighbours'
@@ -105,12 +105,8 @@ export class SnapshotSender {
   constructor(shared: Shared, onEnd: (peer: Peer) => void) {
     this.#shared = shared
     this.#onEnd = onEnd
-    this.#pace = new SnapshotPace({
-      clock: shared.env.clock,
-      config: shared.config,
-      hasClients: () => shared.foreground.hasClients,
-      nodeRate: shared.deps.snapshotRate,
-    })
+    const { env, config, budget, deps } = shared
+    this.#pace = new SnapshotPace({ clock: env.clock, config, budget, nodeRate: deps.snapshotRate })
     this.delegate = new SnapshotDelegate(shared, this)
   }
 
@@ -419,17 +415,17 @@ class SendJob implements StandbyJob {
       this.#shared.env.setTimer(Math.min(waitMs, paceMsMax), again)
       return
     }
-    const sendNext = (): void => {
-      const rows = this.#unsent.shift()
-      if (rows !== undefined) this.#sendChunk(rows)
+    const sendNext = (page?: ScanPage): void => {
+      this.#shared.budget.run(this.#pace.jobOf(this), () => {
+        const bytesMax = this.#shared.config.snapshotChunkBytes
+        if (page !== undefined) this.#unsent = splitBatch(this.#packed(page), { bytesMax, rowsMax: chunkRowsMax })
+        const rows = this.#unsent.shift()
+        if (rows !== undefined) this.#sendChunk(rows)
+      })
       this.#shared.env.defer(again)
     }
-    if (this.#unsent.length > 0) return sendNext()
-    this.#read(page => {
-      const bytesMax = this.#shared.config.snapshotChunkBytes
-      this.#unsent = splitBatch(this.#packed(page), { bytesMax, rowsMax: chunkRowsMax })
-      sendNext()
-    })
+    if (this.#unsent.length > 0) sendNext()
+    else this.#read(sendNext)
   }
 
   #sendChunk(rows: Uint8Array): void {

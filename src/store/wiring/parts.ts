@@ -171,8 +171,7 @@ export class StoreParts {
       lacksFile: peer => ingests.apply.lacksFile(peer),
     })
     this.sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, { markDirty })
-    this.versions =
-      deps.versions && new VersionCollector(this.#collectorPorts(), deps.versions, shared.foreground, deps.env.knobs)
+    this.versions = deps.versions && new VersionCollector(this.#collectorPorts(), deps.versions, deps.env.knobs)
   }
 
   #peerContext(): PeerContext {
@@ -197,9 +196,10 @@ export class StoreParts {
   }
 
   #collectorPorts(): CollectorPorts {
-    const { engine, config, safePoint, pins, applier, onReadFailed, table, peers } = this.shared
+    const { engine, budget, config, safePoint, pins, applier, onReadFailed, table, peers } = this.shared
     return {
       engine,
+      budget,
       config,
       safePoint,
       pins,

@@ -142,8 +142,8 @@ class Store implements StoreApi {
   get traffic(): StoreApi['traffic'] {
     return this.#shared.traffic
   }
-  get foreground(): StoreApi['foreground'] {
-    return this.#shared.foreground
+  get budget(): StoreApi['budget'] {
+    return this.#shared.budget
   }
   get isBusy(): boolean {
     return this.#parts.writes.isBusy

@@ -1,9 +1,8 @@
 import type { Env, Timer } from '../../common/env.js'
+import type { BackgroundBudget } from '../../common/flow/background-budget.js'
 import type { NewerPage } from '../../mvcc/packed-changes.js'
 import type { StreamSettings } from './api.js'
 
-/** While the store is saturated, scans get this share of their rate and one read at a time. */
-const saturatedShare = 1 / 8
 /** The unused rate that may be spent at once. */
 const burstMs = 50
 
@@ -28,7 +27,7 @@ export interface PageReader {
 export class ScanQueue {
   readonly #env: Env
   readonly #settings: () => StreamSettings
-  readonly #isSaturated: () => boolean
+  readonly #budget: BackgroundBudget | undefined
   readonly #waiting = new Set<PageReader>()
   #running = 0
   /** The time at which the bytes that were read so far are paid for. */
@@ -36,10 +35,11 @@ export class ScanQueue {
   #timer: Timer | undefined
   #isScheduled = false
 
-  constructor(env: Env, settings: () => StreamSettings, isSaturated: () => boolean) {
+  /** @param budget  absent: the reads are no background work */
+  constructor(env: Env, settings: () => StreamSettings, budget?: BackgroundBudget) {
     this.#env = env
     this.#settings = settings
-    this.#isSaturated = isSaturated
+    this.#budget = budget
   }
 
   add(reader: PageReader): void {
@@ -53,8 +53,14 @@ export class ScanQueue {
 
   /** Counts bytes that were read for a scan against the rate. */
   charge(bytes: number): void {
-    const rate = this.#settings().scanBytesPerSecond * (this.#isSaturated() ? saturatedShare : 1)
+    const rate = this.#settings().scanBytesPerSecond
+    this.#budget?.chargeBytes('scan', bytes)
     this.#freeAtMs = Math.max(this.#freeAtMs, this.#env.clock.monotonicMs() - burstMs) + (1_000 * bytes) / rate
+  }
+
+  /** Runs a step of a scan, and charges its time to the budget. */
+  run<T>(step: () => T): T {
+    return this.#budget === undefined ? step() : this.#budget.run('scan', step)
   }
 
   /** Forgets the debt, which was computed at the old rate. */
@@ -68,16 +74,16 @@ export class ScanQueue {
   #soon(): void {
     if (this.#isScheduled || this.#timer !== undefined || this.#waiting.size === 0) return
     this.#isScheduled = true
-    this.#env.defer(this.#run)
+    this.#env.defer(this.#admit)
   }
 
-  readonly #run = (): void => {
+  readonly #admit = (): void => {
     this.#isScheduled = false
     // A read that ends at once frees its slot for a later iteration of the event loop.
-    let slots = (this.#isSaturated() ? 1 : this.#settings().scanConcurrency) - this.#running
+    let slots = (this.#budget?.isContended === true ? 1 : this.#settings().scanConcurrency) - this.#running
     for (const reader of this.#waiting) {
       if (slots-- <= 0) return
-      const waitMs = this.#freeAtMs - this.#env.clock.monotonicMs()
+      const waitMs = Math.max(this.#freeAtMs - this.#env.clock.monotonicMs(), this.#budget?.waitMs('scan') ?? 0)
       if (waitMs > 0) return this.#wait(waitMs)
       this.#waiting.delete(reader)
       this.#running++

@@ -205,7 +205,7 @@ export class Session implements ChangeSession<unknown>, Owner {
     const visit = (subscription: RegionSubscription): void => {
       this.#ready.delete(subscription)
       this.#unread.delete(subscription)
-      if (!this.#deliverChanges(subscription, budget)) return
+      if (!subscription.charged(() => this.#deliverChanges(subscription, budget))) return
       this.#deliverProgress(subscription, due)
       if (this.isPaused || (subscription.queue.length > 0 && !subscription.isReading)) again.add(subscription)
     }

@@ -276,6 +276,11 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     if (this.#isCleared && !this.isEnded && this.queue.needsPage) this.#parts.scans.add(this)
   }
 
+  /** Runs a step, which counts as background work while the subscription catches up. */
+  charged<T>(step: () => T): T {
+    return this.queue.isPaging || this.queue.status === 'draining' ? this.#parts.scans.run(step) : step()
+  }
+
   readPage(done: (bytes: number) => void): void {
     const { queue } = this
     if (!queue.needsPage || !this.verify() || !this.owner.admitsPage(this)) return done(0)
@@ -370,11 +375,11 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     const once = (found: Result<T, ServerError>): void => {
       if (!isDone) {
         isDone = true
-        done(found)
+        this.charged(() => done(found))
       } else if (!found.ok) this.stop({ kind: 'region', error: found.error })
     }
     this.#parts.store.readReplica(contextOf(led, timeoutMs), wholeRegion, led.index, viewed => {
-      if (viewed.ok) read(viewed.value, once)
+      if (viewed.ok) this.charged(() => read(viewed.value, once))
       else once(viewed)
     })
   }

@@ -1,3 +1,4 @@
+import type { BackgroundBudget } from '../../common/flow/background-budget.js'
 import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
@@ -83,8 +84,7 @@ export interface SubscriptionPorts extends FollowPorts {
   readonly safe: SafeTs
   readonly rounds: SafeTsRounds
   readonly calls: LeaderCalls
-  /** Whether clients need all of the event loop's time. */
-  readonly isSaturated: () => boolean
+  readonly budget: BackgroundBudget
   /** See `TxnPorts`. */
   readonly historySinceMs: () => number | undefined
   readonly rewinds: KnownRewinds
@@ -125,7 +125,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const { env, store } = ports
     this.#ports = ports
     this.#steppedRegionsMin = knobValue(steppedRegionsMin, env.knobs)
-    const scans = new ScanQueue(env, () => this.#settings, ports.isSaturated)
+    const scans = new ScanQueue(env, () => this.#settings, ports.budget)
     const counters = { changes: 0, scannedRows: 0, overflows: 0 }
     this.#parts = { env, store, scans, counters, limits: knobValues(subscriptionKnobs, env.knobs) }
     this.#floors = new FloorRaiser(ports, led => this.#prompt(led))

@@ -117,11 +117,7 @@ export class WatchHub implements RegionObserver {
     this.#ports = ports
     this.#logBytesMax = knobValue(logBytes, ports.env.knobs)
     this.#responses = new WatchResponses(ports.env, ports.store, ports.rewinds, ports.memoryBytes)
-    const scans = new ScanQueue(
-      ports.env,
-      () => defaultStreamSettings,
-      () => false,
-    )
+    const scans = new ScanQueue(ports.env, () => defaultStreamSettings)
     this.#searches = { store: ports.store, scans, pageRows: this.#responses.limits.searchRows }
   }
 

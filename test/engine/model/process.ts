@@ -1,4 +1,5 @@
 /** The product's version collector and ingest code, on a bare engine. One instance lasts from a store's start to its crash. */
+import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
 import { compareBytes, emptyBytes } from '../../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../../src/common/errors.js'
 import { physicalOf } from '../../../src/common/ids.js'
@@ -67,6 +68,7 @@ export class Process {
     this.#ports = { engine, guarded, later, write, safePoint }
     const ports: CollectorPorts = {
       engine: this.#watched(engine),
+      budget: new BackgroundBudget({ monotonicMs: () => 0 }, { load: 'idle', isOverloaded: false }),
       config: { gcCheckMs: 0 },
       safePoint,
       pins: { oldestReadTs: undefined, end: () => {} },
@@ -83,7 +85,7 @@ export class Process {
         this.#onCollectorIdle()
       },
     }
-    this.#collector = new VersionCollector(ports, rules, { isOverloaded: false })
+    this.#collector = new VersionCollector(ports, rules)
   }
 
   /** Notices the end of a collector's run, whose last call is `tidy`. */

@@ -1,3 +1,4 @@
+import { backgroundLoads } from './background-loads.js'
 import { clusterLoads } from './cluster-loads.js'
 import type { Loads } from './load.js'
 import { requestLoads } from './request-loads.js'
@@ -12,4 +13,5 @@ export const table: Record<string, Loads> = {
   "client-go's transactions": transactionLoads,
   "karst's client": windowLoads,
   "karst's client, on a cluster": clusterLoads,
+  'background jobs': backgroundLoads,
 }

@@ -1,4 +1,6 @@
 import t from 'tap'
+import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
+import type { Load } from '../../../src/common/flow/background-budget.js'
 import { TokenBucket } from '../../../src/common/flow/token-bucket.js'
 import { ExportPacer } from '../../../src/backup/export/export-pacer.js'
 import { ForegroundLoad } from '../../../src/store/context/foreground-load.js'
@@ -24,12 +26,11 @@ await t.test('a token bucket saves one burst, and repays a debt at the current r
 
 await t.test('a store is serving from 200 requests a second', async t => {
   let work = 0
-  const clock = { monotonicMs: () => 0, wallMs: () => 0 }
-  const load = new ForegroundLoad({ clock, activeLeaders: () => 0, work: () => work, isOverloaded: () => false })
+  const load = new ForegroundLoad({ hasRequests: () => true, work: () => work, isOverloaded: () => false })
   const isServing = [5_000, 199, 200, 0].map((requests, second) => {
     work += requests
     load.sample(1_000 * second)
-    return load.isServing
+    return load.load === 'serving'
   })
   t.same(isServing, [false, false, true, false])
 })
@@ -38,16 +39,16 @@ await t.test('a waiting upload keeps the cost of its arrival, and late timers do
   const stagedAtMs = (lateMs: number, servingUntilMs: number): number => {
     let [nowMs, isStaged] = [0, false]
     const timers: (() => void)[] = []
-    const foreground = { isServing: servingUntilMs > 0 }
+    const signal = { load: (servingUntilMs > 0 ? 'serving' : 'idle') as Load, isOverloaded: false }
     const pace = new IngestPace({
       env: { clock: { monotonicMs: () => nowMs } },
       config: { ingestBytesPerSecond: 1_000 },
       backlog: { level: 0 },
-      foreground,
+      budget: new BackgroundBudget({ monotonicMs: () => nowMs }, signal),
       later: (ms: number, run: () => void) =>
         timers.push(() => {
           nowMs += ms + lateMs
-          foreground.isServing = nowMs < servingUntilMs
+          signal.load = nowMs < servingUntilMs ? 'serving' : 'idle'
           run()
         }),
     } as unknown as ConstructorParameters<typeof IngestPace>[0])
@@ -66,7 +67,7 @@ await t.test('a new export rate applies only to the bytes that are read after th
   const sleep = (ms: number): Promise<void> => Promise.resolve(void waits.push(ms))
   const pacer = new ExportPacer(
     () => perSecond,
-    () => false,
+    () => undefined,
     { nowMs: () => 0, sleep },
   )
   for (perSecond of [1_000, 100, 10_000, 0, 1_000]) await pacer.afterStep(0, 1_000, signal)

@@ -1,5 +1,6 @@
 // The window of appends to a store that is catching up.
 import t from 'tap'
+import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
 import { logIndex, peerId, regionId, term } from '../../../src/common/ids.js'
 import { Progress } from '../../../src/raft/tracker/progress.js'
 import { EntryType } from '../../../src/raft/types.js'
@@ -22,7 +23,8 @@ function leaders(count: number, readMs = 0) {
   const shared = {
     env,
     config: { ...defaultStoreConfig, snapshotBytesPerSecond: 40 << 20 },
-    foreground: { hasClients: false },
+    budget: new BackgroundBudget(env.clock, { load: 'idle', isOverloaded: false }),
+    deps: {},
     neighbours: { rttMs: () => 0, farthestMs: 0 },
     later: (ms: number, run: () => void) => env.setTimer(ms, run),
   }
@@ -146,7 +148,7 @@ await t.test('leaders that wait for their turn need no ticks, and recover from l
   const keys = names('k', 8)
   const stores = new LeasedStores(keys, 3, {
     logGcBytesLimit: 512 << 20,
-    snapshotBytesPerSecond: 1 << 20,
+    snapshotBytesPerSecond: 10 << 20,
     regionHeartbeatMs: 10_000,
   })
   const ids = keys.map(key => stores.at(key))

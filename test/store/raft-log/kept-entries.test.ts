@@ -260,7 +260,7 @@ await t.test("nothing is kept for a store that PD counts as down, or beyond an o
 
 await t.test('catching up is paced, unless a quorum needs the replica', async t => {
   const [pacedMs, urgentMs] = [false, true].map(isNeeded => {
-    const stores = new Away({ snapshotBytesPerSecond: mib, logGcBytesLimit: 128 * mib })
+    const stores = new Away({ snapshotBytesPerSecond: 10 * mib, logGcBytesLimit: 128 * mib })
     stores.kill(stores.on(3))
     stores.fill('abc', 32, { bytes: 128 * kib, pauseMs: 0 })
     stores.world.runFor(2_500)
@@ -282,7 +282,7 @@ await t.test('catching up is paced, unless a quorum needs the replica', async t 
 })
 
 await t.test('writes do not wait for a follower that is catching up', async t => {
-  const stores = new Away({ snapshotBytesPerSecond: mib, logGcBytesLimit: 128 * mib })
+  const stores = new Away({ snapshotBytesPerSecond: 10 * mib, logGcBytesLimit: 128 * mib })
   // Store 2 is the follower that gets entries at once, and store 3 the lazy one.
   stores.kill(stores.on(2))
   stores.fill('a', 96, { bytes: 128 * kib, pauseMs: 0 })
@@ -528,8 +528,8 @@ await t.test('a key rotation waits half an hour for a kept log that it cannot mo
 })
 
 /** Store 3 has missed `count` entries of the region of a, and has just received the first of them. */
-function returning(count: number, bytes: number, prepare: (stores: Away) => void = () => {}) {
-  const stores = new Away({ snapshotBytesPerSecond: mib, logGcBytesLimit: 512 * mib, checksInvariants: false })
+function returning(count: number, bytes: number, prepare: (stores: Away) => void = () => {}, rate = 10 * mib) {
+  const stores = new Away({ snapshotBytesPerSecond: rate, logGcBytesLimit: 512 * mib, checksInvariants: false })
   const id = stores.ids[0]!
   const lag = (): number => stores.infoOn(1, id)!.lastIndex - stores.infoOn(3, id)!.lastIndex
   stores.kill(stores.on(3))
@@ -543,13 +543,10 @@ function returning(count: number, bytes: number, prepare: (stores: Away) => void
 }
 
 await t.test('a paced replica is pending, and becomes urgent within a window when the other log hangs', async t => {
-  const { stores, id, lag } = returning(240, 128 * kib, ({ machines }) => {
-    Object.defineProperty(machines[0]!.store!.foreground, 'isSaturated', { value: true })
-    Object.defineProperty(machines[0]!.store!.foreground, 'hasClients', { value: true })
-  })
+  const { stores, id, lag } = returning(240, 128 * kib, undefined, 2.5 * mib)
   const pending = (): number[] => stores.beats.get(regionId(id))!.pendingPeers.map(one => one.storeId)
   stores.world.runFor(2_200)
-  t.ok(lag() > 180 && lag() < 210, `a saturated store sends 2.5 MiB/s, and ${lag()} entries are left`)
+  t.ok(lag() > 180 && lag() < 210, `the store sends 2.5 MiB/s, and ${lag()} entries are left`)
   t.same(pending(), [3])
 
   const bytesByMs = new Map<number, number>()

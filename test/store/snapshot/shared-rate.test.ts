@@ -1,5 +1,6 @@
 /** The stores of a node share one snapshot rate, and repairs come first. */
 import t from 'tap'
+import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
 import { RateBorrower, RateLender } from '../../../src/common/flow/shared-rate.js'
 import { SnapshotPace } from '../../../src/store/snapshot/snapshot-pace.js'
 import { names, Stores } from '../situation-kit.js'
@@ -29,7 +30,13 @@ class Node {
       () => this.exempt.has(at),
     )
     const config = { snapshotBytesPerSecond: 3 * mib, snapshotConcurrencyMax: 4 }
-    return new SnapshotPace({ clock: { monotonicMs: () => this.nowMs }, config, hasClients: () => false, nodeRate })
+    const clock = { monotonicMs: () => this.nowMs }
+    return new SnapshotPace({
+      clock,
+      config,
+      budget: new BackgroundBudget(clock, { load: 'idle', isOverloaded: false }),
+      nodeRate,
+    })
   })
 
   start(store: number, canWait: boolean, linkMib = Infinity): void {

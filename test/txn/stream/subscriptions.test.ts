@@ -1,5 +1,6 @@
 /** What a subscription receives from its store, in virtual time. */
 import t from 'tap'
+import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
 import { isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
 import type { Test } from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
@@ -587,7 +588,7 @@ scenario('a restarted store neither ingests nor streams until PD has responded',
   t.match(world.ingest('row1', world.now()), /"ok":true/)
 })
 
-scenario('scans are limited in number and rate, and slow down while the store is saturated', (t, world) => {
+scenario("scans are limited in number and rate, and keep within the store's budget", (t, world) => {
   const from = world.now()
   for (const prefix of 'abcde') world.writeRows(prefix, 1_000, 'v'.repeat(100))
   const until = world.now()
@@ -596,8 +597,17 @@ scenario('scans are limited in number and rate, and slow down while the store is
   const ms = world.reach(first, until)
   t.ok(ms > 600 && ms < 1_200, `${ms} ms for 0.9 MB`)
   t.match(third.error, { kind: 'busy' })
-  world.isSaturated = true
-  t.ok(world.reach(world.subscribe(from), until) > 6 * ms)
+  world.stream.configure({ scanBytesPerSecond: 1 << 30, scansMax: 2 })
+  t.ok(world.reach(world.subscribe(from), until) < 300)
+  const { env, store } = world.cluster.leader()!
+  const spent = new BackgroundBudget(env.clock, { load: 'serving', isOverloaded: false })
+  const run = <T>(job: 'scan', step: () => T): T => {
+    spent.chargeBytes(job, 1 << 30)
+    return step()
+  }
+  Object.assign(store!.budget, { run, waitMs: (job: 'scan') => spent.waitMs(job) })
+  const spentMs = world.reach(world.subscribe(from), until)
+  t.ok(spentMs > 3_900, `${spentMs} ms, at a page a second`)
 })
 
 scenario('a checkpoint below the safe point is a gap, also when the safe point passes a stalled one', (t, world) => {
