@@ -257,6 +257,7 @@ export class ClusterLink {
     const isFenced = restorePdWrites.some(one => one === name)
     const request = isFenced ? { ...given, restoreRun: this.#restoreRun?.() } : given
     const { timeoutMs, atMs } = this.#deadline()
+    let problem = `did not respond to ${name} within ${timeoutMs} ms`
     while (this.router.nowMs < atMs) {
       const url = (await this.pd.getMembers()).find(({ isLeader }) => isLeader)?.clientUrls[0]
       const channel = url === undefined ? undefined : expecting(anyMember, this.#parts.openChannel(addressOf(url)))
@@ -270,10 +271,11 @@ export class ClusterLink {
         const { error } = result
         if (!isRegionError(error) && error.kind !== 'Undetermined' && error.kind !== 'DeadlineExceeded')
           throw new PdRefusedError(name, error)
+        if (error.kind === 'ServerIsBusy') problem = `could not finish ${name} within ${timeoutMs} ms: ${error.reason}`
       }
       await this.router.sleep(200, undefined)
     }
-    throw new PdUnreachableError(`the PD leader did not respond to ${name} within ${timeoutMs} ms`)
+    throw new PdUnreachableError(`the PD leader ${problem}`)
   }
 
   async keyView(): Promise<string> {

@@ -65,8 +65,11 @@ interface Restore {
 }
 
 export interface UnfinishedRestore extends Restore {
-  /** `written`: the command has written all rows, so its delayed writes are refused too. */
-  readonly phase: 'writing' | 'written' | 'abandoning'
+  /**
+   * `preparing`: a connected store may still serve the number.
+   * `written`: the command has written all rows, so its delayed writes are refused too.
+   */
+  readonly phase: 'preparing' | 'writing' | 'written' | 'abandoning'
   readonly job: RestoreJob
   /** The keyspace that PD has disabled for the last step, and enables again if the restore stops there. */
   readonly closedId?: number | undefined
@@ -98,10 +101,11 @@ const isJob = (job: unknown): job is Record<string, unknown> =>
 /** An entry has no field for its phase. A finished one lacks `job`, and the run of an abandoned one is 0. */
 export function restoreChange({ id, ...restore }: KeyspaceRestore): RegistryChange & { readonly value: string } {
   const { phase, ...fields } = restore
+  const flags = { isWritten: phase === 'written', isPreparing: phase === 'preparing' || undefined }
   const stored =
     restore.phase === 'restored'
       ? { finishedTs: String(restore.finishedTs) }
-      : { run: phase === 'abandoning' ? 0 : restore.run, job: { ...restore.job, isWritten: phase === 'written' } }
+      : { run: phase === 'abandoning' ? 0 : restore.run, job: { ...restore.job, ...flags } }
   return { table: 'restores', key: String(id), value: JSON.stringify({ ...fields, ...stored }) }
 }
 
@@ -114,8 +118,8 @@ export function parseKeyspaceRestore(id: number, text: string): KeyspaceRestore 
   if (job === undefined && isDecimal(finishedTs))
     return { ...fields, id, phase: 'restored', finishedTs: BigInt(finishedTs) } as FinishedRestore
   if (!isJob(job)) return undefined
-  const phase = Number(run) <= 0 ? 'abandoning' : job['isWritten'] === true ? 'written' : 'writing'
-  return { ...fields, id, phase } as UnfinishedRestore
+  const running = job['isWritten'] === true ? 'written' : job['isPreparing'] === true ? 'preparing' : 'writing'
+  return { ...fields, id, phase: Number(run) <= 0 ? 'abandoning' : running } as UnfinishedRestore
 }
 
 /** Keyed by the registry, so nodes that share a process share no state. */

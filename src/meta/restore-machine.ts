@@ -9,8 +9,8 @@
  *
  * The phase of a keyspace's number follows from its record and that of its restore (keyspace-restores.ts).
  *
- *   idle, restored or removed ──► writing ◄──► written ──► restored        idle or restored ──► removing ──► removed
- *                                 writing or written ──► abandoning ──► removed
+ *   idle, restored or removed ──► preparing ──► writing ◄──► written ──► restored        idle or restored ──► removing ──► removed
+ *                                 preparing, writing or written ──► abandoning ──► removed
  */
 import { assert } from '../common/assert.js'
 import type { ServerError } from '../common/errors.js'
@@ -73,8 +73,10 @@ type Phase = UnfinishedRestore['phase'] | 'idle' | 'restored' | 'removing' | 're
 
 /** For each step, the phases that allow it, and where it leads. A step that stays in its phase is a repeated request. */
 const steps = {
-  begin: { idle: 'writing', restored: 'writing', removed: 'writing' },
-  resume: { writing: 'writing', written: 'writing' },
+  begin: { idle: 'preparing', restored: 'preparing', removed: 'preparing' },
+  /** PD takes this step once the connected stores refuse the number. */
+  confirm: { preparing: 'writing' },
+  resume: { preparing: 'preparing', writing: 'writing', written: 'writing' },
   advance: { writing: 'writing' },
   /** Disables the keyspace that has the name early, so that its raw rows can be copied. */
   close: { writing: 'writing' },
@@ -82,7 +84,7 @@ const steps = {
   finish: { written: 'restored', restored: 'restored' },
   beginRemoval: {
     ...{ idle: 'removing', restored: 'removing', removing: 'removing' },
-    ...{ writing: 'abandoning', written: 'abandoning', abandoning: 'abandoning' },
+    ...{ preparing: 'abandoning', writing: 'abandoning', written: 'abandoning', abandoning: 'abandoning' },
   },
   finishRemoval: { removing: 'removed', abandoning: 'removed', removed: 'removed' },
 } as const satisfies Record<string, Partial<Record<Phase, Phase>>>
@@ -117,8 +119,13 @@ export function begin(registry: Registry, sent: UnfinishedRestore, config: Keysp
   const name = sideName(registry, sent.name, 'restoring', id)
   return ok([
     keyspaceChange({ ...kept, id, name, state: 'tombstone', stateChangedAt: secondsOf(ts) }),
-    restoreChange({ ...sent, phase: 'writing', job: { ...job, beganTs: String(ts) } }),
+    restoreChange({ ...sent, phase: 'preparing', job: { ...job, beganTs: String(ts) } }),
   ])
+}
+
+export function confirm(registry: Registry, { id, run }: UnfinishedRestore): RegistryChange[] {
+  const stored = unfinishedOf(registry, id)
+  return stored?.run === run && allows(registry, id, 'confirm') ? [restoreChange({ ...stored, phase: 'writing' })] : []
 }
 
 /** Stores the record, and enables the keyspace that PD has disabled for the last step. */
@@ -133,7 +140,7 @@ export function resume(registry: Registry, { id, run, job }: UnfinishedRestore):
   const stored = unfinishedOf(registry, id)
   if (stored?.job.beganTs !== job.beganTs || !allows(registry, id, 'resume')) return displaced
   const { location, flags } = job
-  const phase = stored.run === run ? stored.phase : 'writing'
+  const phase = stored.run !== run && stored.phase === 'written' ? 'writing' : stored.phase
   return ok(reopened(registry, { ...stored, phase, run, job: { ...stored.job, location, flags } }))
 }
 

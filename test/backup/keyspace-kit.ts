@@ -63,8 +63,10 @@ export const atPoint = 'a=2 c=1 old/2=1 raw:r=base'
 export const atEnd = 'a=mistake old/2=1 raw:r=later'
 
 /** `shop` (1) has a base and a log with puts, deletes and a destruction. `mail` (2) is its neighbour. */
-export async function openShop(): Promise<{ readonly site: Site; readonly base: string; readonly pointTs: Ts }> {
-  const site = await openSite()
+export async function openShop(
+  pd?: Parameters<typeof openSite>[1],
+): Promise<{ readonly site: Site; readonly base: string; readonly pointTs: Ts }> {
+  const site = await openSite(undefined, pd)
   for (const name of ['shop', 'mail']) await addTenant(site, name)
   await write(site, { a: '0', b: '0', 'old/1': '0' })
   await write(site, { a: 'mail' }, 'mail')

@@ -3,7 +3,8 @@ import t from 'tap'
 import { createBackup } from '../../src/backup/create.js'
 import { Claim } from '../../src/backup/keyspace/claim.js'
 import { restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
-import { toHex } from '../../src/common/encoding/bytes.js'
+import { emptyBytes, toHex } from '../../src/common/encoding/bytes.js'
+import { unfinishedRestores } from '../../src/meta/keyspace-restores.js'
 import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
 import { work } from '../../src/sim/disaster/site.js'
 import type { Site } from '../../src/sim/disaster/site.js'
@@ -274,3 +275,42 @@ await t.test('a backup names the keyspace that it lacks, and the rules reach a s
   })
   t.same(warnings, ['keyspace "copy" was restored while this backup ran, so the backup lacks it. Take another backup'])
 })
+
+/** A store counts as down after `storeDisconnectMs`, unless it leads the number's region, or no store is left. */
+const unreachable = [
+  { what: 'a follower', storeDisconnectMs: 10_000, isCut: (leads: boolean) => !leads },
+  { what: 'the leader', storeDisconnectMs: 2_000, isCut: (leads: boolean) => leads },
+  { what: 'any store', storeDisconnectMs: 2_000, isCut: () => true },
+]
+for (const { what, storeDisconnectMs, isCut } of unreachable)
+  await t.test(`a restore neither lists nor fills its number while PD cannot reach ${what}`, async t => {
+    const { site } = await openShop({ storeDisconnectMs })
+    const { world } = site
+    const reads = t.capture(site.storage, 'read', site.storage.read)
+    const downloads = (): number => reads.calls.filter(({ args }) => args[0].endsWith('.gz')).length
+    const names = (): Promise<string> =>
+      site.operate('list', async ({ pd }) => (await pd.listKeyspaces({})).keyspaces.map(({ name }) => name).join())
+    let outcome: unknown
+    world.spawn(world.addGuest('restore'), async ({ pd }, env) => {
+      outcome = await restoreKeyspace(site.linkOf(pd, env), site.storage, { ...shop, as: 'copy' }).catch(String)
+    })
+    while (unfinishedRestores(stateOf(site).registry).length === 0) await world.pass(0.05)
+    const { leaderStore } = world.pdHosts[0]!.pd!.leadership!.tree.byKey(keyspaceRanges(3)[1].start)!
+    for (const { storeId, address } of stateOf(site).stores.values()) {
+      if (!isCut(storeId === leaderStore)) continue
+      const { name } = world.storeHosts.find(host => host.address === address)!.node
+      world.links.cut(name, 'pd-1')
+      world.links.cut('pd-1', name)
+    }
+    const before = downloads()
+    await world.pass(5_000)
+    t.same([await names(), downloads()], ['DEFAULT,shop,mail', before])
+    await world.pass(30_000)
+    if (what === 'any store') {
+      t.match(outcome, /store [\d, ]+ has not confirmed/)
+      world.links.healPartitions()
+      await world.pass(5_000)
+      await restore(site, { as: 'copy' })
+    }
+    t.equal(await names(), 'DEFAULT,shop,mail,copy')
+  })

@@ -17,6 +17,7 @@ const job = {
 const own = { name: 'shop', run: 7, hasRaw: true }
 const stored: Readonly<Record<string, readonly [KeyspaceState, object?]>> = {
   idle: ['disabled'],
+  preparing: ['tombstone', { ...own, job: { ...job, isPreparing: true } }],
   writing: ['tombstone', { ...own, job }],
   written: ['tombstone', { ...own, job: { ...job, isWritten: true }, closedId: 1 }],
   abandoning: ['tombstone', { ...own, run: 0, job: { ...job, isWritten: true } }],
@@ -42,8 +43,8 @@ t.test('each stored record has its phase, and is written in the same form', t =>
   for (const [phase, [, restore]] of Object.entries(stored)) {
     t.equal(machine.phaseOf(registryIn(phase), id), phase)
     const written = restore && restoreChange(parseKeyspaceRestore(id, JSON.stringify(restore))!)
-    const expected =
-      'job' in (restore ?? {}) ? { ...restore, job: { ...job, isWritten: phase === 'written' } } : restore
+    const flags = { isWritten: phase === 'written', ...(phase === 'preparing' && { isPreparing: true }) }
+    const expected = 'job' in (restore ?? {}) ? { ...restore, job: { ...job, ...flags } } : restore
     t.strictSame(written && JSON.parse(written.value), expected)
   }
   t.end()
@@ -76,7 +77,13 @@ t.test('the phases that allow each step', t => {
   )
   t.equal(
     where(registry => machine.resume(registry, { ...sent, run: 8 }).ok),
-    'writing written',
+    'preparing writing written',
+  )
+  const resumed = machine.resume(registryIn('preparing'), { ...sent, run: 8 })
+  t.match(resumed, { value: [{ value: /"run":8.*"isPreparing":true/ }] }, 'another command waits for the stores too')
+  t.same(
+    [sent, { ...sent, run: 8 }].map(one => where(registry => machine.confirm(registry, one).length > 0)),
+    ['preparing', ''],
   )
   t.equal(
     where(registry => machine.advance(registry, sent).ok),
@@ -94,7 +101,7 @@ t.test('the phases that allow each step', t => {
     where(registry => machine.toHandOver(registry, sealing, 'finish').ok),
     'written restored',
   )
-  t.equal(where(removal('beginRemoval')), 'idle writing written abandoning restored removing')
+  t.equal(where(removal('beginRemoval')), 'idle preparing writing written abandoning restored removing')
   t.equal(where(removal('finishRemoval')), 'abandoning removing removed')
   for (const other of [
     { ...sealing, run: 8 },

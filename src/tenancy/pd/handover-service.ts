@@ -11,7 +11,7 @@ import { finishedOf, isReplacedName, originOf, parseKeyspaceRestore, pointOf } f
 import { restoreChange, restoreLengthMax, unfinishedOf } from '../../meta/keyspace-restores.js'
 import { unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
 import type { UnfinishedRestore } from '../../meta/keyspace-restores.js'
-import { keyspaceChange, keyspaceIdMax, keyspacesOf, noKeyspaceText } from '../../meta/keyspaces.js'
+import { keyspaceChange, keyspaceIdMax, keyspaceRanges, keyspacesOf, noKeyspaceText } from '../../meta/keyspaces.js'
 import type { Keyspace } from '../../meta/keyspaces.js'
 import type { Registry, RegistryChange } from '../../meta/registry.js'
 import * as machine from '../../meta/restore-machine.js'
@@ -74,7 +74,8 @@ export class HandoverService {
     if (action === 'close' || action === 'finish') return await this.#finish(sent, action)
     if (action !== 'resume' && action !== 'release')
       return invalid('the action must be probe, check, begin, resume, advance, close, release or finish')
-    const done = await this.#registry.change(registry => machine[action](registry, sent))
+    const changed = await this.#registry.change(registry => machine[action](registry, sent))
+    const done = action === 'resume' ? await this.#confirm(sent, changed) : changed
     return done.ok ? ok({ id, ts: tsZero }) : done
   }
 
@@ -109,7 +110,20 @@ export class HandoverService {
       begun = { id: id.value, ts: issued.value }
       return machine.begin(registry, { ...sent, id: id.value }, checked.value, issued.value)
     })
-    return delivered.ok ? ok(begun) : delivered
+    const confirmed = await this.#confirm({ ...sent, id: begun.id }, delivered)
+    return confirmed.ok ? ok(begun) : confirmed
+  }
+
+  /** A store that lacks the tombstone takes the number for an unnamed one, and would serve a part of the restored rows. */
+  async #confirm(sent: UnfinishedRestore, delivered: Delivered): Promise<Delivered> {
+    if (machine.phaseOf(this.#node.state.registry, sent.id) !== 'preparing') return delivered
+    const tree = this.#node.leadership?.tree
+    const regions = keyspaceRanges(sent.id).flatMap(({ start, end }) => tree?.scan(start, end, Infinity) ?? [])
+    const settled = this.#settled(
+      delivered,
+      regions.map(({ leaderStore }) => leaderStore),
+    )
+    return settled.ok ? await this.#registry.change(registry => ok(machine.confirm(registry, sent))) : settled
   }
 
   #mayBegin(registry: Registry, sent: UnfinishedRestore): Planned {
@@ -251,12 +265,14 @@ export class HandoverService {
     return this.#settled(moved)
   }
 
-  /** Makes the caller repeat its request until the stores have the new history. */
-  #settled(delivered: Delivered): Delivered {
+  /** Makes the caller repeat its request until the connected stores, and the `required` ones, have the change. */
+  #settled(delivered: Delivered, required: readonly (StoreId | undefined)[] = []): Delivered {
     if (!delivered.ok) return delivered
     const { leadership } = this.#node
     if (leadership === undefined) return err(this.#node.notLeader())
-    const awaited = this.#registry.awaitedStores(leadership, delivered.value.unconfirmed)
+    const { unconfirmed } = delivered.value
+    const connected = this.#registry.awaitedStores(leadership, unconfirmed)
+    const awaited = unconfirmed.filter(id => connected.includes(id) || required.includes(id))
     const reason = `store ${awaited.join(', ')} has not confirmed the keyspace's new number`
     return awaited.length === 0 ? delivered : err({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
   }

@@ -7,6 +7,7 @@ import { markOf } from '../../meta/files/restore-record.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { firstHistory, historyChange } from '../../meta/histories.js'
+import type { Registry } from '../../meta/registry.js'
 import { lateRemoval, operate } from '../../meta/restore-machine.js'
 import { changedKeyspace, createdKeyspace } from '../../pd/core/keyspace-rules.js'
 import type { MemberNode } from '../../pd/member-node.js'
@@ -22,9 +23,14 @@ type Change = Requests['ChangeKeyspace']
 const pageMax = 1_000
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 
-function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
-  if (name !== undefined) return { keyspaces: [keyspaces.byName(name) ?? []].flat(), nextId: undefined }
-  const rest = keyspaces.all.filter(({ id }) => id >= startId)
+/** A number that a restore has just claimed is listed only once the stores refuse it. */
+function pageOf(registry: Registry, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
+  const keyspaces = keyspacesOf(registry)
+  const hidden = unfinishedRestores(registry).flatMap(({ id, phase }) => (phase === 'preparing' ? id : []))
+  const isListed = ({ id }: Keyspace): boolean => !hidden.includes(id)
+  if (name !== undefined)
+    return { keyspaces: [keyspaces.byName(name) ?? []].flat().filter(isListed), nextId: undefined }
+  const rest = keyspaces.all.filter(one => one.id >= startId && isListed(one))
   const count = Math.min(limit || pageMax, pageMax)
   return { keyspaces: rest.slice(0, count), nextId: rest[count]?.id }
 }
@@ -45,7 +51,7 @@ export class KeyspaceService {
   readonly handlers: HandlersOf<'ListKeyspaces' | 'ChangeKeyspace'> = {
     ListKeyspaces: (request, respond, context) => {
       this.#node.confirmLeadership(result => {
-        respond(result.ok ? ok(pageOf(keyspacesOf(this.#node.state.registry), request)) : result)
+        respond(result.ok ? ok(pageOf(this.#node.state.registry, request)) : result)
       }, context)
     },
     ChangeKeyspace: (request, respond, context) => {

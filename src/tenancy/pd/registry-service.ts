@@ -33,6 +33,7 @@ export interface Delivery {
 
 const waitingMax = 256
 const confirmMs = 2_000
+const awaitedTables = ['histories', 'closure', 'keyspaces'] as const
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 
 export class RegistryService {
@@ -42,7 +43,7 @@ export class RegistryService {
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
   #calling = 0
-  /** The newest revision of the tables `histories` and `closure` that this member has delivered, and a time after its commit. */
+  /** The newest revision of `awaitedTables` that this member has delivered, and a time after its commit. */
   #delivery = { revision: 0, sinceMs: 0 }
 
   /** @param loggedTs  up to where a continuous backup has stored the journal; undefined if none logs the registry */
@@ -95,7 +96,7 @@ export class RegistryService {
   awaitedStores({ liveness, config }: Leadership, unconfirmed: readonly StoreId[]): readonly StoreId[] {
     const { env, state } = this.#node
     const nowMs = env.clock.monotonicMs()
-    const revision = Math.max(state.registry.revisionOf('histories'), state.registry.revisionOf('closure'))
+    const revision = Math.max(...awaitedTables.map(table => state.registry.revisionOf(table)))
     if (revision !== this.#delivery.revision) this.#delivery = { revision, sinceMs: nowMs }
     const waitedMs = nowMs - this.#delivery.sinceMs
     const lacking = unconfirmed.filter(
