@@ -132,7 +132,7 @@ export function openTxns(ports: TxnPorts): Txns {
     ...leaders,
     hasPdResponded: () => historySinceMs() !== undefined,
     hasBounds: ports.hasIngestBounds ?? (() => true),
-    feedRanges: regionId => subscriptions.feedRanges(regionId),
+    subscriptions,
     watchedRanges: regionId => hub.watchedRanges(regionId),
   })
   const replicaReads = new ReplicaReads(store, reads, fresh, safe, new LeaderQueries(env, store, channelTo))

@@ -44,7 +44,7 @@ await t.test('inexact points', async t => {
   t.equal(await onCluster(target, link => new RestoreState(link).read()), undefined, 'the target has no mark')
   await t.rejects(copy('shop', 'copy', at(25)), refusal)
   t.notMatch((await copy('blog', 'copy', at(25))).warnings.join(), /behind/)
-  const warning = new RegExp(`the log was behind.*--to ${ts(59)} `)
+  const warning = new RegExp(`the log cannot date.*--to ${ts(59)} `)
   t.match((await copy('shop', 'newest', 'latest')).warnings.join(), warning)
   t.match((await whole('latest')).warnings.join(), warning)
 })

@@ -1,9 +1,12 @@
 /** A point has the rows of the ingests before it, and none of a later one, also if the log learns of them late. */
+import t from 'tap'
 import type { Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
+import { tsMax } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
-import { isDestruction, isOpen } from '../../src/meta/files/ingest-history.js'
+import { InexactSpans } from '../../src/logbackup/store/inexact-spans.js'
+import { isDestruction, isOpen, recoveryTs } from '../../src/meta/files/ingest-history.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { engineKey } from '../pd/cluster-kit.js'
@@ -49,7 +52,7 @@ const keysAt = async (log: SimLog, ts?: Ts): Promise<string> =>
 /** The two points that the refusal of a point names, which must be exact themselves. */
 async function nearest(t: Test, log: SimLog, ts: Ts): Promise<Ts[]> {
   const refusal = await log.checkExact(ts).then(String, String)
-  t.match(refusal, /the log was behind.*nearest exact points are/)
+  t.match(refusal, /the log cannot date.*nearest exact points are/)
   const points = [...refusal.matchAll(/--to (\d+)/g)].map(([, digits]) => BigInt(digits!) as Ts)
   for (const point of points) t.same(await log.checkExact(point), [])
   return points
@@ -93,21 +96,53 @@ behind("an ingest that keeps a transaction's timestamps", async (t, one, log) =>
   t.equal(await keysAt(log, after), 'a,row')
 })
 
-const healthy = new SimLog()
-scenario(
-  'a log that keeps up refuses no point',
-  async (t, one) => {
-    await healthy.start(one.c)
+/** Ingests with one commit timestamp, while the log keeps up. @returns the points after them that are refused, and those with later rows */
+function keepingUp(
+  name: string,
+  keysOf: (at: number) => string[],
+  check: (t: Test, refused: Ts[], wrong: Ts[]) => void,
+): void {
+  const log = new SimLog()
+  const run = async (t: Test, one: Importer): Promise<void> => {
+    await log.start(one.c)
     await one.c.sleep(15_000)
-    const [commitTs, points] = [await one.now(), [] as Ts[]]
+    const commitTs = await one.now()
+    const points: Ts[] = []
     for (let at = 0; at < 70; at++) {
-      await one.ingest([`a${at}`, `z${at}`], commitTs, 'KvIngest')
+      await one.ingest(keysOf(at), commitTs, 'KvIngest')
       points.push(await one.now())
     }
-    await healthy.catchUp(one.c)
-    t.same((await Promise.all(points.map(ts => healthy.checkExact(ts)))).flat(), [])
+    await log.catchUp(one.c)
+    const isWrong = await Promise.all(
+      points.map(async (ts, at) => Object.keys(await log.rows(ts)).length !== 2 * at + 2),
+    )
+    const isRefused = await Promise.all(points.map(ts => log.checkExact(ts).then(() => false, Boolean)))
+    t.notOk(isRefused.at(-1))
+    check(
+      t,
+      points.filter((_ts, at) => isRefused[at]),
+      points.filter((_ts, at) => isWrong[at]),
+    )
+  }
+  scenario(`a log that keeps up ${name}`, run, { stores: 1, pd: { maxReplicas: 1 }, logBackup: log.host })
+}
+
+keepingUp(
+  'has every point between ingests that do not overlap, in any order',
+  at => ['a', 'z'].map(end => `${100 + ((at * 37) % 70)}${end}`),
+  (t, refused, wrong) => t.same([refused, wrong], [[], []]),
+)
+
+keepingUp(
+  'refuses each point that has rows of a later, overlapping ingest',
+  at => [`a${at}`, `z${at}`],
+  (t, refused, wrong) => {
+    t.not(wrong.length, 0)
+    t.same(
+      wrong.filter(ts => !refused.includes(ts)),
+      [],
+    )
   },
-  { stores: 1, pd: { maxReplicas: 1 }, logBackup: healthy.host },
 )
 
 for (const way of ['file', 'KvIngest'] as const)
@@ -208,3 +243,17 @@ scenario(
   },
   { stores: 1, pd: { maxReplicas: 1 } },
 )
+
+t.test('an ingest without bounds may have begun at any time before its end', t => {
+  const [start, key, end] = ['a', 'b', 'c'].map(name => engineKey(name, 'x')) as [Uint8Array, Uint8Array, Uint8Array]
+  const version = { key, startTs: 10n as Ts, commitTs: 10n as Ts, isDelete: false, value: utf8('v') }
+  const spansOf = (oldestTs: bigint, ingestedTs: bigint): bigint[][] =>
+    new InexactSpans()
+      .of([{ start, end, oldestTs: oldestTs as Ts, ingestedTs: ingestedTs as Ts }], version, 20n as Ts, 20n as Ts)
+      .map(({ fromTs, untilTs }) => [fromTs, untilTs])
+  t.same(spansOf(10n, 30n), [[20n, 30n]])
+  t.same(spansOf(0n, 30n), [[20n, 30n]], 'joined with a destruction')
+  t.same([spansOf(10n, 20n), spansOf(11n, 30n), spansOf(tsMax, 30n), spansOf(recoveryTs, 30n)], [[], [], [], []])
+  t.same(spansOf(10n, tsMax), [], 'a span needs an end')
+  t.end()
+})

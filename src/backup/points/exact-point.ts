@@ -44,7 +44,7 @@ export async function checkExact(point: Point, isSettled: boolean, range?: KeyRa
   if (before === toTs) return []
   const option = (ts: Ts): string => `--to ${ts} (${timeText(ts)})`
   const cause =
-    'the log was behind during an import, a restore or an ADD INDEX, and may have rows at this point that were ingested later'
+    'the log cannot date some rows of an import, a restore or an ADD INDEX, and may have rows at this point that were ingested later'
   const { checkpointTs } = log.checkpoint
   if (isSettled || toTs === checkpointTs) return [`${cause}. The last exact point before it is ${option(before)}`]
   const after = await nearest('after', toTs)

@@ -3,8 +3,8 @@ import type { Ts } from '../../common/ids.js'
 import { intersection } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax } from '../../common/keys/ts-codec.js'
-import { isOpen, lastBeganTsOf, laterIngestsOf } from '../../meta/files/ingest-history.js'
-import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
+import { isOpen, lastBeginningOf, laterIngestsOf } from '../../meta/files/ingest-history.js'
+import type { IngestedRange } from '../../meta/files/ingest-history.js'
 import { keyspaceIdOf, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { LoggedChange } from '../format/entries.js'
 
@@ -23,15 +23,15 @@ export class InexactSpans {
    * The new spans for a version that is logged at `ts`.
    * @param sinceTs  the earliest timestamp at which the other versions of the same read are logged
    */
-  of(history: IngestHistory, version: LoggedChange, ts: Ts, sinceTs: Ts): InexactSpan[] {
-    return laterIngestsOf(history, version, ts).flatMap(ingest => {
+  of(ingests: readonly IngestedRange[], version: LoggedChange, ts: Ts, sinceTs: Ts): InexactSpan[] {
+    return laterIngestsOf(ingests, version, ts).flatMap(ingest => {
       const [id, fromTs] = [keyspaceIdOf(version.key), laterTs(sinceTs, ingest.oldestTs)]
       const reported = this.#reported.get(ingest) ?? new Map<number | undefined, Ts>()
       if ((reported.get(id) ?? tsMax) <= fromTs) return []
       this.#reported.set(ingest, reported.set(id, fromTs))
       // A coalesced range may span the keyspaces of other tenants.
       const { start, end } = (id === undefined ? undefined : intersection(ingest, keyspaceRanges(id)[1])) ?? ingest
-      return { start, end, fromTs, untilTs: isOpen(ingest) ? lastBeganTsOf(ingest.bounds) : ingest.ingestedTs }
+      return { start, end, fromTs, untilTs: isOpen(ingest) ? lastBeginningOf(ingest) : ingest.ingestedTs }
     })
   }
 }

@@ -9,8 +9,12 @@ import {
   destructionsAfter,
   exactDestructions,
   ingestedRanges,
+  isDestruction,
   isIngestedAfter,
+  lastBeginningOf,
+  mayHaveDestruction,
 } from '../../meta/files/ingest-history.js'
+import type { IngestedRange } from '../../meta/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
@@ -18,7 +22,7 @@ import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { RegionStore } from '../../store/api.js'
 import { without } from '../../txn/ingest/followed-keys.js'
-import type { BulkWrite, ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
+import type { ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
 import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
 import type { LoggedChange } from '../format/entries.js'
 import { coalesced, coveredTs, reachAbove, spansOutside } from '../spans.js'
@@ -71,7 +75,7 @@ interface Feed extends RegionFeed {
   /** The pauses before its last resolved timestamp. Until the next, it sees each ingest under the leader that performs it. */
   pausesSeen: number | undefined
   /** The bulk writes whose rows the sink still lacks. They hold the position back. */
-  readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean; readonly heardMs: number })[]
+  readonly bulkWrites: (IngestedRange & { readonly isPrompt: boolean })[]
   readonly inexact: InexactSpans
 }
 
@@ -88,11 +92,15 @@ const feedKnobs = {
 const bulkWritesMax = ingestedRanges.usual + exactDestructions.countMax
 /** An ingest responds before the timestamp of its end only after this long, or after a leader change (txn/ingest/ingest-recorder.ts). */
 const promptMs = 2_000
-/** A log that keeps up has read the rows of an ingest this long after it has heard of it (ingest-budget.ts). */
-const copyMsMax = 10_000
 const retryMs = 500
 
 const spanOf = ({ region }: Feed, ts: Ts): CheckpointSpan => ({ start: region.startKey, end: region.endKey, ts })
+
+/** The history may have coalesced the ingests that the feed has received, so it serves only for the later ones. */
+function unloggedIngests({ bulkWrites }: Feed, history: readonly IngestedRange[]): IngestedRange[] {
+  const { ingestedTs } = bulkWrites.at(-1)!
+  return [...bulkWrites, ...history.filter(one => one.ingestedTs > ingestedTs)]
+}
 
 function advance({ position, limitTs }: Feed, ts: Ts): void {
   position.advance(ts < limitTs ? ts : limitTs)
@@ -134,7 +142,8 @@ export class RegionFeeds {
           // A scan also finds ingested versions. Their bulk write logs them, at the time of the ingest.
           if (startTs === commitTs && isIngestedAfter(history, engineKey, commitTs, commitTs)) continue
           const change = { key: engineKey, startTs, commitTs, isDelete, value }
-          if (feed.pausesSeen !== this.#pauses) this.#markInexact(feed, change, commitTs, feed.position.loggedTs)
+          if (feed.pausesSeen !== this.#pauses)
+            this.#markInexact(feed, history.ranges, change, commitTs, feed.position.loggedTs)
           this.#add(feed, change)
         }
         if (!sink.isFull()) return
@@ -209,7 +218,7 @@ export class RegionFeeds {
   async #readImages(): Promise<void> {
     this.#imageReaders++
     for (const feed of this.#awaitingImage)
-      if (feed.resolvedTs >= feed.bulkWrites[0]!.doneTs) await this.#logBulkWrites(feed)
+      if (feed.resolvedTs >= feed.bulkWrites[0]!.ingestedTs) await this.#logBulkWrites(feed)
     this.#imageReaders--
   }
 
@@ -249,10 +258,10 @@ export class RegionFeeds {
   }
 
   /** Call it before the version is added, so that no flush has the version without its spans. */
-  #markInexact(feed: Feed, version: LoggedChange, ts: Ts, sinceTs: Ts): void {
-    const { store, sink } = this.#ports
+  #markInexact(feed: Feed, ingests: readonly IngestedRange[], version: LoggedChange, ts: Ts, sinceTs: Ts): void {
+    const { sink } = this.#ports
     if (sink.markInexact === undefined) return
-    for (const span of feed.inexact.of(store.ingestHistory(feed.region.regionId), version, ts, sinceTs)) {
+    for (const span of feed.inexact.of(ingests, version, ts, sinceTs)) {
       feed.position.addRow(span.fromTs)
       sink.markInexact(span)
     }
@@ -285,12 +294,14 @@ export class RegionFeeds {
     if (error.kind === 'gap') this.#ports.onGap(feed.position.loggedTs, error)
   }
 
-  #onBulkWrite(feed: Feed, write: BulkWrite): void {
-    if (write.kind === 'destruction' && this.#ports.sink.destroy === undefined && write.oldestTs > write.doneTs) return
+  #onBulkWrite(feed: Feed, write: IngestedRange): void {
+    if (isDestruction(write) && this.#ports.sink.destroy === undefined) return
+    const isCoalesced = write.bounds?.lastBeganTs !== undefined
     const isPrompt =
-      feed.pausesSeen === this.#pauses && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
-    const heardMs = this.#ports.env.clock.monotonicMs()
-    if (feed.bulkWrites.push({ ...write, isPrompt, heardMs }) > bulkWritesMax) this.#end(feed)
+      !isCoalesced &&
+      feed.pausesSeen === this.#pauses &&
+      physicalOf(write.ingestedTs) - physicalOf(feed.resolvedTs) < promptMs
+    if (feed.bulkWrites.push({ ...write, isPrompt }) > bulkWritesMax) this.#end(feed)
     else if (feed.bulkWrites.length === 1) this.#awaitingImage.add(feed)
   }
 
@@ -299,18 +310,18 @@ export class RegionFeeds {
     const { bulkWrites } = feed
     const { regionId } = feed.region
     try {
-      while (this.#isLive(feed) && bulkWrites.length > 0 && feed.resolvedTs >= bulkWrites[0]!.doneTs) {
+      while (this.#isLive(feed) && bulkWrites.length > 0 && feed.resolvedTs >= bulkWrites[0]!.ingestedTs) {
         await this.#logBulkWrite(feed, bulkWrites[0]!)
-        const { doneTs } = bulkWrites.shift()!
+        const { ingestedTs: doneTs } = bulkWrites.shift()!
         if (bulkWrites.length === 0) advance(feed, feed.resolvedTs)
-        else if (bulkWrites.every(next => next.doneTs > doneTs && next.isPrompt)) advance(feed, doneTs)
+        else if (bulkWrites.every(next => next.ingestedTs > doneTs && next.isPrompt)) advance(feed, doneTs)
       }
       if (this.#failure?.regionId === regionId) this.#failure = undefined
     } catch (error) {
       if (error instanceof AssertionError) reportException(this.#ports.env, error)
       await sleep(this.#ports.env, retryMs)
       const reason = `cannot read the rows of an ingest in region ${regionId}: ${(error as Error).message}`
-      if (this.#isLive(feed)) this.#failure = { regionId, doneTs: bulkWrites[0]?.doneTs ?? feed.resolvedTs, reason }
+      if (this.#isLive(feed)) this.#failure = { regionId, doneTs: bulkWrites[0]?.ingestedTs ?? feed.resolvedTs, reason }
       this.#end(feed)
     }
     if (this.#isLive(feed) && bulkWrites.length > 0) this.#awaitingImage.add(feed)
@@ -323,15 +334,15 @@ export class RegionFeeds {
    */
   async #logBulkWrite(feed: Feed, write: Feed['bulkWrites'][number]): Promise<void> {
     const { store, sink } = this.#ports
-    const { doneTs, oldestTs, isStamped, isPrompt } = write
-    const firstTs = laterTs(feed.position.loggedTs, write.beganTs ?? tsZero)
+    const { ingestedTs: doneTs, oldestTs, isStamped = false, isPrompt } = write
+    const firstTs = laterTs(feed.position.loggedTs, write.bounds?.beganTs ?? tsZero)
     const ownAfterTs = isPrompt ? tsMax : firstTs
     const range = intersection(write, feed.range)
     if (range === undefined) return
     if (!isPrompt && oldestTs <= firstTs) await this.#logImage(feed, { range, ts: firstTs, oldestTs, isStamped }, tsMax)
     // GC may have removed an ingested delete. Then only the range's whole contents show what has changed.
     const needsAll = (): boolean =>
-      sink.destroy !== undefined && (write.kind === 'destruction' || oldestTs <= store.safePoint)
+      sink.destroy !== undefined && (mayHaveDestruction(write) || oldestTs <= store.safePoint)
     if (!needsAll()) await this.#logImage(feed, { range, ts: doneTs, oldestTs, isStamped }, ownAfterTs)
     if (!needsAll()) return
     await this.#logImage(feed, { range, ts: doneTs, oldestTs: tsZero }, ownAfterTs)
@@ -366,15 +377,17 @@ export class RegionFeeds {
   async #logImage(feed: Feed, request: Omit<ImageRequest, 'store' | 'region'>, ownAfterTs: Ts): Promise<void> {
     const { env, store, sink } = this.#ports
     const { region } = feed
-    const { isPrompt, heardMs } = feed.bulkWrites[0]!
     for await (const page of rangeImage({ store, region, ...request }, this.#limits)) {
       while (this.#isLive(feed) && sink.isFull()) await sleep(env, 100)
       if (!this.#isLive(feed)) throw new Error('the subscription has ended')
-      const isBehind = !isPrompt || env.clock.monotonicMs() - heardMs > copyMsMax
+      const { ranges } = store.ingestHistory(region.regionId)
+      const later = (feed.bulkWrites[0]!.isPrompt ? unloggedIngests(feed, ranges) : ranges).filter(
+        one => lastBeginningOf(one) > request.ts && overlaps(one, request.range),
+      )
       for (const change of page) {
         const isAtOwnTs = change.commitTs > ownAfterTs
-        if (isAtOwnTs) this.#markInexact(feed, change, change.commitTs, ownAfterTs)
-        else if (isBehind) this.#markInexact(feed, change, request.ts, request.ts)
+        if (isAtOwnTs) this.#markInexact(feed, ranges, change, change.commitTs, ownAfterTs)
+        else if (later.length > 0) this.#markInexact(feed, later, change, request.ts, request.ts)
         this.#add(feed, { ...change, commitTs: request.ts })
         if (isAtOwnTs) this.#add(feed, change)
       }

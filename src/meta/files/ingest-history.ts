@@ -133,19 +133,23 @@ export function isIngestedAfter(history: IngestHistory, key: Uint8Array, commitT
   return ranges.some(one => isLater(one) && mayHaveIt(one)) && ranges.every(one => isLater(one) || !mayHaveIt(one))
 }
 
-export const lastBeganTsOf = (bounds: IngestBounds | undefined): Ts => bounds?.lastBeganTs ?? bounds?.beganTs ?? tsZero
+const lastBeganTsOf = ({ beganTs, lastBeganTs }: IngestBounds): Ts => lastBeganTs ?? beganTs
 
-/** The ranges with an ingest that began after `afterTs`, and that may have added the version. */
+/** When the range's last ingest began. Without bounds, that may be as late as its end; 0 if it has no end yet. */
+export const lastBeginningOf = (range: IngestedRange): Ts =>
+  range.bounds ? lastBeganTsOf(range.bounds) : isOpen(range) || isRecovery(range) ? tsZero : range.ingestedTs
+
+/** The ranges with an ingest that may have begun after `afterTs`, and added the version. */
 export const laterIngestsOf = (
-  { ranges }: IngestHistory,
+  ranges: readonly IngestedRange[],
   { key, startTs, commitTs }: { readonly key: Uint8Array; readonly startTs: Ts; readonly commitTs: Ts },
   afterTs: Ts,
 ): IngestedRange[] =>
   ranges.filter(
     one =>
-      lastBeganTsOf(one.bounds) > afterTs &&
+      lastBeginningOf(one) > afterTs &&
       one.oldestTs <= commitTs &&
-      commitTs <= one.bounds!.newestTs &&
+      commitTs <= (one.bounds?.newestTs ?? one.ingestedTs) &&
       (startTs === commitTs || !one.isStamped) &&
       containsKey(one, key),
   )

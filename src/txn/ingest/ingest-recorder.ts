@@ -67,8 +67,12 @@ interface RecorderPorts {
   readonly hasPdResponded: () => boolean
   /** Whether PD has enabled the feature `ingestBounds`. */
   readonly hasBounds: () => boolean
-  /** The ranges of a region's change feeds, and of its watches. */
-  readonly feedRanges: (regionId: RegionId) => readonly KeyRange[]
+  readonly subscriptions: {
+    /** The ranges of a region's change feeds. */
+    feedRanges(regionId: RegionId): readonly KeyRange[]
+    /** Ranges of the region have been closed. The next ingest may coalesce them. */
+    onBulkWrites(regionId: RegionId): void
+  }
   readonly watchedRanges: (regionId: RegionId) => readonly KeyRange[]
 }
 
@@ -193,7 +197,7 @@ export class IngestRecorder implements RegionObserver {
         .filter(one => overlaps(span, one) && !known.has(nameOf(one)))
         .map(one => ({ start: one.start, end: one.end, by }))
     const followed = [
-      ...within(this.#ports.feedRanges(regionId), 'feed'),
+      ...within(this.#ports.subscriptions.feedRanges(regionId), 'feed'),
       ...within(this.#ports.watchedRanges(regionId), 'watch'),
     ]
     if (followed.length === 0) return done(ok([]))
@@ -295,8 +299,8 @@ export class IngestRecorder implements RegionObserver {
   }
 
   #watchedIn(region: Region): KeyRange[] {
-    const { feedRanges, watchedRanges } = this.#ports
-    const all = [...feedRanges(region.regionId), ...watchedRanges(region.regionId)]
+    const { subscriptions, watchedRanges } = this.#ports
+    const all = [...subscriptions.feedRanges(region.regionId), ...watchedRanges(region.regionId)]
     return fewOf(all.filter(({ start }) => regionContains(region, start)))
   }
 
@@ -332,6 +336,7 @@ export class IngestRecorder implements RegionObserver {
         round.beginClosing()
         write(recordsOf({ kind: 'close', ingestedTs, safePoint: store.safePoint }), () => {
           round.closedInVersion = region.epoch.version
+          this.#ports.subscriptions.onBulkWrites(regionId)
           // A merge may have added open ranges since.
           this.#end(round, !this.#hasOpenRange(regionId))
         })

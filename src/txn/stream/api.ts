@@ -3,6 +3,7 @@
  * unbounded.
  */
 import type { ServerError } from '../../common/errors.js'
+import type { IngestedRange } from '../../meta/files/ingest-history.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 
 /**
@@ -41,25 +42,6 @@ export interface SubscribeRequest {
   readonly wantsOldValues: boolean
   /** The consumer discards the range's changes, so an ingest there is neither refused nor a gap. */
   readonly isProgressOnly?: boolean
-}
-
-/**
- * An ingest or a range destruction. Neighbouring ones may have been coalesced: the result is a destruction if any of
- * them is.
- */
-export interface BulkWrite {
-  readonly kind: 'ingest' | 'destruction'
-  /** The affected keys. The range overlaps the subscription's, and is not clipped to it. */
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-  /** No ingested version has an earlier commit timestamp. `tsMax` if nothing was ingested. */
-  readonly oldestTs: Ts
-  /** Each ingested version has equal start and commit timestamps, unlike the range's other versions. */
-  readonly isStamped: boolean
-  /** A timestamp that PD issued after the request had arrived, and before it took effect. Absent if the history has none. */
-  readonly beganTs?: Ts | undefined
-  /** A timestamp that PD issued after the write had taken effect. */
-  readonly doneTs: Ts
 }
 
 /** Why a subscription has ended. */
@@ -105,11 +87,11 @@ export interface ChangeConsumer<Tag> {
   /** @param ts  above the checkpoint and the previous resolved timestamp of each subscription */
   onResolved(ts: Ts, subscriptions: readonly Subscription<Tag>[]): void
   /**
-   * Kind `backup` only: reports each bulk write whose `doneTs` is above the checkpoint, before a resolved timestamp
-   * reaches `doneTs`. It may be reported again. Some of an ingest's versions may also arrive as changes, and the
-   * changes that a destruction removed may be missing.
+   * Kind `backup` only: reports each ingest and range destruction that ended after the checkpoint, oldest first, before a resolved
+   * timestamp reaches its `ingestedTs`. The range is not clipped to the subscription's, and may be coalesced with earlier ones. Some of an
+   * ingest's versions may also arrive as changes, and the changes that a destruction removed may be missing.
    */
-  onBulkWrite?(subscription: Subscription<Tag>, write: BulkWrite): void
+  onBulkWrite?(subscription: Subscription<Tag>, write: IngestedRange): void
   /** The only callback that also runs while the session is paused. */
   onError(subscription: Subscription<Tag>, error: StreamError): void
 }

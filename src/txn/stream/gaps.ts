@@ -1,10 +1,10 @@
 /** Checks a subscription's position against GC, the last upgrade and the region's ingest history. All functions are pure. */
 import type { KeyRange } from '../../common/keys/key-range.js'
-import { ingestsIn, isOpen, mayHaveDestruction } from '../../meta/files/ingest-history.js'
+import { ingestsIn, isOpen } from '../../meta/files/ingest-history.js'
 import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import type { Change } from '../../mvcc/changes.js'
-import type { BulkWrite, StreamError } from './api.js'
+import type { StreamError } from './api.js'
 
 /** A read at the safe point is valid, so the changes above it and the versions before them all exist. */
 export function safePointGap(position: Ts, safePoint: Ts): StreamError | undefined {
@@ -43,13 +43,3 @@ export function ingestGap(ingest: IngestedRange, position: Ts): StreamError {
     'txn.late-commit, first correct that client'
   return { kind: 'gap', cause: 'ingest', reason }
 }
-
-export const bulkWriteOf = (range: IngestedRange): BulkWrite => ({
-  kind: mayHaveDestruction(range) ? 'destruction' : 'ingest',
-  start: range.start,
-  end: range.end,
-  oldestTs: range.oldestTs,
-  isStamped: range.isStamped === true,
-  beganTs: range.bounds?.beganTs,
-  doneTs: range.ingestedTs,
-})

@@ -4,7 +4,6 @@ import type { Ts } from '../../common/ids.js'
 import { knob } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { ChangeConsumer, ChangeSession, ConsumerKind, StreamError, SubscribeRequest, Subscription } from './api.js'
-import { bulkWriteOf } from './gaps.js'
 import type { Owner, RegionSubscription } from './subscription.js'
 
 export const sessionKnobs = {
@@ -255,11 +254,8 @@ export class Session implements ChangeSession<unknown>, Owner {
   /** Reports the end of the first scan, and bulk writes. Adds the subscription's next resolved timestamp to `due`. */
   #deliverProgress(subscription: RegionSubscription, due: Due): void {
     const mayDeliver = (): boolean => !this.isPaused && !subscription.isEnded
-    while (mayDeliver()) {
-      const write = subscription.takeBulkWrite()
-      if (write === undefined) break
-      this.#consumer.onBulkWrite?.(subscription, bulkWriteOf(write))
-    }
+    for (const write of mayDeliver() ? subscription.takeBulkWrites() : [])
+      if (!subscription.isEnded) this.#consumer.onBulkWrite?.(subscription, write)
     if (!subscription.isCaughtUp && subscription.queue.hasScanned && mayDeliver()) {
       subscription.isCaughtUp = true
       this.#host.onCaughtUp(subscription)

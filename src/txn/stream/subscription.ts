@@ -6,7 +6,7 @@ import { wholeRegion } from '../../common/keys/request-range.js'
 import { isDestruction, isOpen, lastIngestTs } from '../../meta/files/ingest-history.js'
 import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import { laterTs } from '../../common/keys/ts-codec.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { err } from '../../common/result.js'
@@ -99,7 +99,8 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   /** The ingest history that was last checked, and what it has for a log backup that has not been reported. */
   #history: IngestHistory | undefined
   #bulkWrites: IngestedRange[] = []
-  #reported: WeakSet<IngestedRange> | undefined
+  /** The bulk writes up to here have been reported. The history may coalesce them later, and that is no new write. */
+  #reportedTs = tsZero
   /** A feed scans nothing until it is known to have missed no ingest. */
   #isCleared = false
   #search: IngestSearch | undefined
@@ -205,7 +206,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
       this.#history = history
       gap ??= recoveryGap(history, this, position)
       if (this.owner.kind === 'backup')
-        this.#bulkWrites = bulkWritesAfter(history, this, position).filter(one => this.#reported?.has(one) !== true)
+        this.#bulkWrites = bulkWritesAfter(history, this, laterTs(position, this.#reportedTs))
     }
     if (gap !== undefined) this.stop(gap)
     return gap === undefined
@@ -242,14 +243,13 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     })
   }
 
-  /** The next finished bulk write that a log backup has to be told about. */
-  takeBulkWrite(): IngestedRange | undefined {
-    const at = this.#bulkWrites.findIndex(one => !isOpen(one))
-    if (at < 0) return undefined
-    const write = this.#bulkWrites.splice(at, 1)[0]!
-    this.#reported ??= new WeakSet()
-    this.#reported.add(write)
-    return write
+  /** The finished bulk writes that a log backup has to be told about, oldest first. One entry ends all that are open. */
+  takeBulkWrites(): IngestedRange[] {
+    if (this.#bulkWrites.length === 0) return []
+    const finished = this.#bulkWrites.filter(one => !isOpen(one))
+    this.#bulkWrites = this.#bulkWrites.filter(isOpen)
+    this.#reportedTs = laterTs(this.#reportedTs, lastIngestTs(finished))
+    return finished.sort((one, other) => Number(one.ingestedTs - other.ingestedTs))
   }
 
   /**

@@ -165,6 +165,12 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     return subscriptions.filter(({ owner, isProgressOnly }) => owner.kind === 'feed' && !isProgressOnly)
   }
 
+  /** A log backup gets them at once, while the history still has each one's own range and time. */
+  onBulkWrites(regionId: RegionId): void {
+    for (const one of this.#regions.get(regionId)?.subscribers ?? [])
+      if (one.owner.kind === 'backup') one.owner.onReady(one, true)
+  }
+
   // --- admission -------------------------------------------------------------------------------------------------------
 
   #admit(owner: Session, request: SubscribeRequest, tag: unknown): RegionSubscription | StreamError {

@@ -3,8 +3,8 @@ import { emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { userKey } from '../../../src/mvcc/keys.js'
+import type { IngestedRange } from '../../../src/meta/files/ingest-history.js'
 import type {
-  BulkWrite,
   ChangeSession,
   ChangeStream,
   CommittedChange,
@@ -17,7 +17,7 @@ import type {
 export interface Received {
   readonly region: Region
   readonly changes: CommittedChange[]
-  readonly bulkWrites: BulkWrite[]
+  readonly bulkWrites: IngestedRange[]
   resolvedTs: Ts
   isCaughtUp: boolean
   error: StreamError | undefined
@@ -49,7 +49,7 @@ export class Consumer {
         ),
       onCaughtUp: ({ tag }) => handle(tag, 'caught up', !tag.isCaughtUp, () => (tag.isCaughtUp = true)),
       onBulkWrite: ({ tag }, write) =>
-        handle(tag, 'bulk write', write.doneTs > tag.resolvedTs, () => tag.bulkWrites.push(write)),
+        handle(tag, 'bulk write', write.ingestedTs > tag.resolvedTs, () => tag.bulkWrites.push(write)),
       onError: ({ tag }, error) => handle(tag, 'error', true, () => (tag.error = { ...error })),
       onResolved: (ts, subscriptions) => {
         this.batchSizes.push(subscriptions.length)

@@ -1,6 +1,7 @@
 /** What a subscription receives from its store, in virtual time. */
 import t from 'tap'
 import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
+import { isDestruction } from '../../../src/meta/files/ingest-history.js'
 import { isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
 import type { Test } from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
@@ -671,7 +672,10 @@ scenario('a log backup refuses nothing, and is told about ingests and destructio
   for (const received of [backup, feed]) world.reach(received)
   t.same([feed.changes.map(textOf), feed.error], [['t2: none -> 2'], undefined])
   t.same(
-    backup.bulkWrites.map(({ kind, start }) => [kind, fromUtf8(start).replaceAll(/[^a-z]/g, '')]),
+    backup.bulkWrites.map(one => [
+      isDestruction(one) ? 'destruction' : 'ingest',
+      fromUtf8(one.start).replaceAll(/[^a-z]/g, ''),
+    ]),
     [
       ['ingest', 'xindex'],
       ['destruction', 'xt'],
