@@ -36,56 +36,67 @@ export function containOptions(env: Env, options: WriteOptions): WriteOptions {
   } satisfies Record<keyof WriteOptions, unknown> as WriteOptions
 }
 
-/** The engine as requests read it: their callbacks cannot throw into the engine's completion loop. */
+export type StartRead<T> = (reader: EngineReader, done: ReadDone<T>) => PendingRead | undefined
+
+/** Passes reads on to another reader. The callbacks of asynchronous reads cannot throw into the engine's completion loop. */
 // Hot path: measure changes with bench get.
 export class ContainedReader implements EngineReader {
-  readonly #env: Env
-  readonly #engine: EngineReader
-  readonly records: RecordReader | undefined
+  protected readonly env: Env
+  readonly #reader: EngineReader
+  #records: RecordReader | undefined
 
-  constructor(env: Env, engine: EngineReader) {
-    this.#env = env
-    this.#engine = engine
-    this.records = engine.records && {
-      read: request => engine.records!.read(request),
-      tryRead: request => engine.records!.tryRead(request),
-      readLater: (request, done) => engine.records!.readLater(request, containRead(env, done)),
-    }
+  constructor(env: Env, reader: EngineReader) {
+    this.env = env
+    this.#reader = reader
+  }
+
+  protected get reader(): EngineReader {
+    return this.#reader
+  }
+
+  protected later<T>(start: StartRead<T>, done: ReadDone<T>): PendingRead | undefined {
+    return start(this.#reader, containRead(this.env, done))
+  }
+
+  get records(): RecordReader | undefined {
+    if (this.reader.records === undefined) return undefined
+    return (this.#records ??= {
+      read: request => this.reader.records!.read(request),
+      tryRead: request => this.reader.records!.tryRead(request),
+      readLater: (request, done) => this.later((reader, respond) => reader.records!.readLater(request, respond), done),
+    })
   }
 
   get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
-    return this.#engine.get(cf, key)
+    return this.reader.get(cf, key)
   }
   multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
-    return this.#engine.multiGet(cf, keys, bytesMax)
+    return this.reader.multiGet(cf, keys, bytesMax)
   }
   scan(options: ScanOptions): ScanPage {
-    return this.#engine.scan(options)
+    return this.reader.scan(options)
   }
   tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
-    return this.#engine.tryGet(cf, key, tailBytes)
+    return this.reader.tryGet(cf, key, tailBytes)
   }
   tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
-    return this.#engine.tryMultiGet(cf, keys, bytesMax)
+    return this.reader.tryMultiGet(cf, keys, bytesMax)
   }
   tryScan(options: ScanOptions): Hot<ScanPage> {
-    return this.#engine.tryScan(options)
+    return this.reader.tryScan(options)
   }
-
   getLater(
     cf: Cf,
     key: Uint8Array,
     tailBytes: number,
     done: ReadDone<Uint8Array | undefined>,
   ): PendingRead | undefined {
-    return this.#engine.getLater(cf, key, tailBytes, containRead(this.#env, done))
+    return this.later((reader, respond) => reader.getLater(cf, key, tailBytes, respond), done)
   }
-
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
-    return this.#engine.multiGetLater(cf, keys, bytesMax, containRead(this.#env, done))
+    return this.later((reader, respond) => reader.multiGetLater(cf, keys, bytesMax, respond), done)
   }
-
   scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
-    return this.#engine.scanLater(options, containRead(this.#env, done))
+    return this.later((reader, respond) => reader.scanLater(options, respond), done)
   }
 }

@@ -3,7 +3,6 @@ import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, Ts } from '../../common/ids.js'
-import type { PackedKeys } from '../../common/encoding/packed-keys.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { overlaps } from '../../common/keys/key-range.js'
@@ -11,23 +10,12 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
-import type {
-  Cf,
-  Engine,
-  EngineSnapshot,
-  Hot,
-  PendingRead,
-  ReadDone,
-  RecordReader,
-  ScanOptions,
-  ScanPage,
-  SharedSnapshot,
-  ValuesPage,
-} from '../../engine/api.js'
+import type { Engine, EngineSnapshot, PendingRead, ReadDone, SharedSnapshot } from '../../engine/api.js'
 import { PinEndedError } from '../api.js'
 import type { Pin, PinRequest } from '../api.js'
 import { storeLimits } from '../config.js'
-import { containRead } from './contained-callbacks.js'
+import { ContainedReader, containRead } from './contained-callbacks.js'
+import type { StartRead } from './contained-callbacks.js'
 
 const knobs = {
   /** The number of recent removals that are kept, to validate the reads that were in progress. */
@@ -127,7 +115,7 @@ export class Pins {
     if (this.#deletions.length > this.#limits.deletionsMax)
       this.#deletions = this.#deletions.slice(this.#limits.deletionsMax / 2)
     for (const pin of this.#pins) {
-      if (!concerns(deletion, pin.range, pin.readTs)) continue
+      if (!concerns(deletion, pin.facts.range, pin.facts.readTs)) continue
       this.#ended++
       pin.end(refusal)
     }
@@ -142,7 +130,7 @@ export class Pins {
 
   /** Whether any pin overlaps the range. For removals that can wait. */
   isHeld(range: KeyRange): boolean {
-    for (const pin of this.#pins) if (overlaps(range, pin.range)) return true
+    for (const pin of this.#pins) if (overlaps(range, pin.facts.range)) return true
     return false
   }
 
@@ -152,8 +140,8 @@ export class Pins {
    */
   get oldestReadTs(): Ts | undefined {
     let oldest: Ts | undefined
-    for (const { heldTs } of this.#pins)
-      if (heldTs !== undefined && (oldest === undefined || heldTs < oldest)) oldest = heldTs
+    for (const { facts } of this.#pins)
+      if (facts.heldTs !== undefined && (oldest === undefined || facts.heldTs < oldest)) oldest = facts.heldTs
     return oldest
   }
 
@@ -188,9 +176,8 @@ interface PinFacts {
   readonly onReleased: () => void
 }
 
-class PinnedState implements Pin {
-  readonly #env: Env
-  readonly #facts: PinFacts
+class PinnedState extends ContainedReader implements Pin {
+  readonly facts: PinFacts
   /** undefined once the pin is released. */
   #snapshot: EngineSnapshot | undefined
   #refusal: ServerError | undefined
@@ -198,33 +185,24 @@ class PinnedState implements Pin {
   untilMs = 0
 
   constructor(env: Env, snapshot: EngineSnapshot, facts: PinFacts) {
-    this.#env = env
+    super(env, snapshot)
     this.#snapshot = snapshot
-    this.#facts = facts
+    this.facts = facts
     this.sinceMs = env.clock.monotonicMs()
   }
 
   get region(): Region {
-    return this.#facts.region
+    return this.facts.region
   }
   get visibleIndex(): LogIndex {
-    return this.#facts.visibleIndex
+    return this.facts.visibleIndex
   }
   get shared(): SharedSnapshot | undefined {
-    return this.#state.shared
-  }
-  get range(): KeyRange {
-    return this.#facts.range
-  }
-  get readTs(): Ts | undefined {
-    return this.#facts.readTs
-  }
-  get heldTs(): Ts | undefined {
-    return this.#facts.heldTs
+    return this.reader.shared
   }
 
   renew(forMs: number = storeLimits.requestTimeoutMs): void {
-    this.untilMs = this.#env.clock.monotonicMs() + Math.min(forMs, storeLimits.pinMsMax)
+    this.untilMs = this.env.clock.monotonicMs() + Math.min(forMs, storeLimits.pinMsMax)
   }
 
   end(refusal: ServerError): void {
@@ -236,11 +214,11 @@ class PinnedState implements Pin {
     if (this.#snapshot === undefined) return
     this.#snapshot.release()
     this.#snapshot = undefined
-    this.#facts.onReleased()
+    this.facts.onReleased()
   }
 
   /** @throws PinEndedError */
-  get #state(): EngineSnapshot {
+  protected override get reader(): EngineSnapshot {
     if (this.#snapshot !== undefined) return this.#snapshot
     throw this.#failure
   }
@@ -253,66 +231,21 @@ class PinnedState implements Pin {
    * Runs an asynchronous read, whose result is valid only if the pin has not ended by then. On a released pin it fails through
    * the callback and does not throw, because the caller may itself be a read callback, with nothing above it to catch.
    */
-  #later<T>(
-    start: (state: EngineSnapshot, done: ReadDone<T>) => PendingRead | undefined,
-    callback: ReadDone<T>,
-  ): PendingRead | undefined {
-    const done = containRead(this.#env, callback)
+  protected override later<T>(start: StartRead<T>, callback: ReadDone<T>): PendingRead | undefined {
+    const done = containRead(this.env, callback)
     if (this.#snapshot !== undefined) {
       return start(this.#snapshot, (result, blocks) => {
         done(this.#refusal === undefined ? result : err(this.#failure), blocks)
       })
     }
     let isWanted = true
-    this.#env.defer(() => {
+    this.env.defer(() => {
       if (isWanted) done(err(this.#failure))
     })
     return {
       cancel: () => {
         isWanted = false
       },
-    }
-  }
-
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
-    return this.#state.get(cf, key)
-  }
-  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
-    return this.#state.multiGet(cf, keys, bytesMax)
-  }
-  scan(options: ScanOptions): ScanPage {
-    return this.#state.scan(options)
-  }
-  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
-    return this.#state.tryGet(cf, key, tailBytes)
-  }
-  tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
-    return this.#state.tryMultiGet(cf, keys, bytesMax)
-  }
-  tryScan(options: ScanOptions): Hot<ScanPage> {
-    return this.#state.tryScan(options)
-  }
-  getLater(
-    cf: Cf,
-    key: Uint8Array,
-    tailBytes: number,
-    done: ReadDone<Uint8Array | undefined>,
-  ): PendingRead | undefined {
-    return this.#later((state, respond) => state.getLater(cf, key, tailBytes, respond), done)
-  }
-  multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
-    return this.#later((state, respond) => state.multiGetLater(cf, keys, bytesMax, respond), done)
-  }
-  scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
-    return this.#later((state, respond) => state.scanLater(options, respond), done)
-  }
-
-  get records(): RecordReader | undefined {
-    if (this.#state.records === undefined) return undefined
-    return {
-      read: request => this.#state.records!.read(request),
-      tryRead: request => this.#state.records!.tryRead(request),
-      readLater: (request, done) => this.#later((state, respond) => state.records!.readLater(request, respond), done),
     }
   }
 }

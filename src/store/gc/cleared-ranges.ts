@@ -1,15 +1,8 @@
-import type { Env } from '../../common/env.js'
-import type { RegionId } from '../../common/ids.js'
 import { regionsOverlap } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
-import type { Engine } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { Applier } from '../replica/apply/applier.js'
-import type { Flushes } from '../context/flushes.js'
-import type { Peer } from '../replica/peer.js'
-import type { Pins } from '../context/pins.js'
-import type { RegionTable } from '../context/region-table.js'
 import { dataFamilies, estimateSize } from '../context/region-size.js'
+import type { StoreShared } from '../context/shared.js'
 
 /** A range below this fraction of the split size is left to the engine's own compactions. */
 const splitShare = 32
@@ -22,17 +15,10 @@ interface Cleared extends Range {
   readonly bytes: number
 }
 
-interface Holder {
-  readonly env: Env
-  readonly config: { readonly regionSplitBytes: number; readonly regionHeartbeatMs: number }
-  readonly engine: Engine
-  readonly applier: Applier
-  readonly flushes: Flushes
-  readonly table: RegionTable
-  readonly pins: Pins
-  readonly peers: ReadonlyMap<RegionId, Peer>
-  guarded(run: () => void): void
-}
+type Shared = Pick<
+  StoreShared,
+  'applier' | 'config' | 'engine' | 'env' | 'flushes' | 'guarded' | 'peers' | 'pins' | 'table'
+>
 
 /**
  * Reclaims the space of ranges that a replica has left or a snapshot replaces. Without new writes, the engine would never compact them.
@@ -44,7 +30,7 @@ interface Holder {
  * them in the files, along with those of deleted rows that the Reclaimer had counted.
  */
 export class ClearedRanges {
-  readonly #holder: Holder
+  readonly #shared: Shared
   readonly #cleared: Cleared[] = []
   /** Cleared ranges that wait for a flush. One that is cleared again is removed, because the flush may not cover the second delete. */
   readonly #flushing = new Set<Range>()
@@ -52,8 +38,8 @@ export class ClearedRanges {
   #compactions: { readonly range: Range; readonly dueRun: number }[] = []
   #runs = 0
 
-  constructor(holder: Holder) {
-    this.#holder = holder
+  constructor(shared: Shared) {
+    this.#shared = shared
   }
 
   /** Call it before the range's tombstone is submitted. */
@@ -62,8 +48,8 @@ export class ClearedRanges {
     for (const one of this.#flushing) if (regionsOverlap(one, range)) this.#flushing.delete(one)
     const { startKey, endKey } = range
     // The estimate may run after the tombstone is written, but it counts deleted rows until a compaction has removed them.
-    estimateSize(this.#holder, range, ({ bytes }) => {
-      if (bytes >= this.#holder.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey, endKey, bytes })
+    estimateSize(this.#shared, range, ({ bytes }) => {
+      if (bytes >= this.#shared.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey, endKey, bytes })
     })
   }
 
@@ -73,7 +59,7 @@ export class ClearedRanges {
   }
 
   run(): void {
-    const { engine, flushes, config } = this.#holder
+    const { engine, flushes, config } = this.#shared
     // Tombstones that recovery has replayed are in no file yet.
     if (this.#runs++ === 0 && engine.stats().rangeTombstones > 0) flushes.soon(() => {})
     engine.reclaim?.(restRuns * config.regionHeartbeatMs)
@@ -91,7 +77,7 @@ export class ClearedRanges {
   }
 
   #isFree({ startKey: start, endKey: end }: Range): boolean {
-    const { table, pins, peers } = this.#holder
+    const { table, pins, peers } = this.#shared
     if (table.overlapping(start, end).length > 0 || pins.isHeld({ start, end })) return false
     // A snapshot may extend an existing replica, and the table has its new range only after the installation.
     return ![...peers.values()].some(
@@ -100,12 +86,12 @@ export class ClearedRanges {
   }
 
   #drop(range: Cleared): void {
-    const { engine, applier, env, flushes } = this.#holder
+    const { engine, applier, env, flushes } = this.#shared
     if (!this.#flushing.delete(range) || !this.#isFree(range))
       return void this.#compactions.push({ range, dueRun: this.#runs })
     this.#dropping.add(range)
     engine.dropFilesLater(range.startKey, range.endKey, error => {
-      this.#holder.guarded(() => {
+      this.#shared.guarded(() => {
         if (error !== undefined) env.log('warn', 'store.files-not-dropped', { reason: error.message })
         // The tombstone may have been in a dropped file, and the files at the range's edges still hold rows.
         const writer = new BatchWriter()
@@ -114,7 +100,7 @@ export class ClearedRanges {
           flushes.soon(() => {})
         })
         this.#dropping.delete(range)
-        estimateSize(this.#holder, range, ({ bytes }) => {
+        estimateSize(this.#shared, range, ({ bytes }) => {
           this.#compactions.push({ range, dueRun: this.#runs + (bytes > range.bytes / 2 ? 0 : restRuns) })
         })
       })

@@ -72,7 +72,7 @@ export class AppendGate {
     // The entry will have no effect, and its files may be gone everywhere.
     if (ingest === undefined || epochIsStale(ingest.epoch, region.epoch)) return true
     const target = { regionId, version: ingest.epoch.version }
-    const held = ingest.names.flatMap(name => files.get(name) ?? [])
+    const held = files.present(ingest.names)
     for (const one of held) files.promise(one, target, entry.index - 1)
     if (held.length === ingest.names.length) return true
     if (!this.#fetching.has(peer)) this.#fetch(peer, from.storeId, entry.index, ingest)

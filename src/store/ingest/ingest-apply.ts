@@ -120,7 +120,7 @@ export class IngestApply {
       this.#unflushed.delete(peer)
       markDirty(peer)
     })
-    for (const held of names.map(name => files.get(name))) if (held !== undefined) files.spend(held, index, isPartial)
+    for (const held of files.present(names)) files.spend(held, index, isPartial)
     env.log('debug', 'ingest.applied', { region: peer.regionId, index })
     observers.ingested(peer.regionId, index)
     onIngested(peer)
@@ -184,7 +184,7 @@ export class IngestApply {
     const { history, state } = job
     const { versions: rules } = shared.deps
     if (history === undefined || rules === undefined) return this.#flush(job)
-    const held = isCurrent(job) ? this.#held(job) : undefined
+    const held = this.#held(job)
     if (held === undefined) return this.#obtain(job)
     shared.learnSafePoint(history.safePoint)
     applier.flush()
@@ -234,12 +234,13 @@ export class IngestApply {
     return last
   }
 
-  /** The entry's files, which are kept from expiring. @returns undefined if one is missing */
-  #held({ names }: Job): HeldFile[] | undefined {
+  /** The entry's files, which are kept from expiring. @returns undefined if one is missing, or the job is over */
+  #held(job: Job): HeldFile[] | undefined {
+    if (!isCurrent(job)) return undefined
     const { files } = this.#ports
-    const found = names.flatMap(name => files.get(name) ?? [])
+    const found = files.present(job.names)
     for (const held of found) files.touch(held)
-    return found.length === names.length ? found : undefined
+    return found.length === job.names.length ? found : undefined
   }
 
   /**
@@ -270,7 +271,7 @@ export class IngestApply {
     const { shared, markDirty } = this.#ports
     while (this.#afterRunning === undefined && this.#queue.length > 0) {
       const job = this.#queue.shift()!
-      const held = isCurrent(job) ? this.#held(job) : undefined
+      const held = this.#held(job)
       if (held === undefined) {
         this.#obtain(job)
         continue

@@ -162,8 +162,7 @@ export class Ingests implements StoreIngests {
     }
     const [names, target] = [files.map(copyBytes), { regionId, version }]
     const promise = (): void => {
-      for (const held of names.flatMap(name => this.#files.get(name) ?? []))
-        this.#files.promise(held, target, afterIndex)
+      for (const held of this.#files.present(names)) this.#files.promise(held, target, afterIndex)
     }
     promise()
     this.#fetches.run({ names, target, sources: [storeId(nodeId)], isCommitted: false }, hasAll => {

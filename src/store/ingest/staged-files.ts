@@ -116,6 +116,10 @@ export class StagedFiles {
   get(name: Uint8Array): HeldFile | undefined {
     return this.#byName.get(toHex(name))
   }
+  /** Those of the named files that are here. */
+  present(names: readonly Uint8Array[]): HeldFile[] {
+    return names.flatMap(name => this.get(name) ?? [])
+  }
   withId(id: Uint8Array): HeldFile | undefined {
     return this.#byId.get(toHex(id))?.at(-1)
   }

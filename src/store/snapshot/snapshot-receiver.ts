@@ -80,7 +80,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     if (envelope.to.storeId !== deps.storeId) {
       return done({ kind: 'StoreNotMatch', requestStoreId: envelope.to.storeId, actualStoreId: deps.storeId })
     }
-    this.#drop(snapshotId)
+    this.discard(snapshotId)
     this.#dropAbandoned(envelope)
     const claimed = this.arrivingIn(data.region)
     if (claimed !== undefined) return done({ kind: 'EpochNotMatch', currentRegions: [claimed] })
@@ -218,7 +218,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
 
   #refuse(snapshotId: string, refusal: ServerError, done: Done): void {
     if (refusal.kind === 'DiskFull') this.#shared.counters.snapshotsRefused++
-    this.#drop(snapshotId)
+    this.discard(snapshotId)
     done(refusal)
   }
 
@@ -230,30 +230,26 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     return incoming
   }
 
-  /** Deletes a snapshot that Raft did not accept. */
-  discard(snapshotId: string): void {
-    this.#drop(snapshotId)
-  }
-
   poll(nowMs: number): void {
     for (const [id, incoming] of this.#incoming) {
-      if (nowMs - incoming.touchedAtMs > storeLimits.snapshotStallMs) this.#drop(id)
+      if (nowMs - incoming.touchedAtMs > storeLimits.snapshotStallMs) this.discard(id)
     }
   }
 
   stop(): void {
-    for (const id of [...this.#incoming.keys()]) this.#drop(id)
+    for (const id of [...this.#incoming.keys()]) this.discard(id)
   }
 
   /** A leader sends a peer one snapshot at a time, so an incomplete one from this or an earlier term will never finish. */
   #dropAbandoned({ regionId, message }: RaftEnvelope): void {
     for (const [id, { envelope, phase }] of this.#incoming) {
       if (envelope.regionId === regionId && phase !== 'complete' && envelope.message.term <= message.term)
-        this.#drop(id)
+        this.discard(id)
     }
   }
 
-  #drop(snapshotId: string): void {
+  /** Deletes a snapshot, such as one that Raft did not accept. */
+  discard(snapshotId: string): void {
     const incoming = this.#incoming.get(snapshotId)
     incoming?.staged.discard()
     incoming?.claim.set(0, 0)

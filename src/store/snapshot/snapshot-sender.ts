@@ -263,7 +263,7 @@ export class SnapshotSender {
       const { delegation, peer } = job
       const lapse =
         delegation !== undefined ? delegation.lapse() : !peer.isLiveLeader ? 'leadership was lost' : undefined
-      if (lapse !== undefined) job.abort(lapse)
+      if (lapse !== undefined) job.end(lapse)
       else job.keepAlive()
     }
     this.delegate.expire(nowMs)
@@ -273,15 +273,11 @@ export class SnapshotSender {
   stop(): void {
     for (const prepared of this.#prepared.values()) prepared.view.release()
     this.#prepared.clear()
-    for (const job of this.#jobs) job.abort('the store is shutting down')
+    for (const job of this.#jobs) job.end('the store is shutting down')
   }
 }
 
-interface JobParts {
-  readonly view: Pin
-  readonly region: Region
-  readonly peer: Peer
-  readonly to: PeerId
+interface JobParts extends Prepared {
   readonly snapshotId: string
   readonly envelope: RaftEnvelope
   readonly channel: RpcChannel
@@ -357,7 +353,7 @@ class SendJob implements StandbyJob {
   onDelegateEnded(refusal: ServerError | undefined): void {
     this.isDelegated = true
     this.refusal = refusal
-    this.#end(refusal && describe(refusal))
+    this.end(refusal && describe(refusal))
   }
 
   start(): void {
@@ -388,11 +384,10 @@ class SendJob implements StandbyJob {
     if (!this.#isOver) this.#shared.guarded(run)
   }
 
-  #isGood(result: CallResult<'SnapshotBegin'> | CallResult<'SnapshotChunk'> | CallResult<'SnapshotEnd'>): boolean {
-    if (result.answered && result.result.ok) return true
-    const error = result.answered ? (result.result as { error: ServerError }).error : undefined
-    this.refusal = error
-    this.abort(error === undefined ? (result as { failure: { kind: string } }).failure.kind : describe(error))
+  #isGood(call: CallResult<'SnapshotBegin'> | CallResult<'SnapshotChunk'> | CallResult<'SnapshotEnd'>): boolean {
+    if (!call.answered) this.end(call.failure.kind)
+    else if (call.result.ok) return true
+    else this.end(describe((this.refusal = call.result.error)))
     return false
   }
 
@@ -498,12 +493,12 @@ class SendJob implements StandbyJob {
         else this.#fail(result.error)
       })
     })
-    if (pending === undefined) this.abort('too many reads are waiting for the disk')
+    if (pending === undefined) this.end('too many reads are waiting for the disk')
   }
 
   #fail(error: StorageError): void {
     if (isUnreadable(error)) this.#shared.onUnreadable(this.peer.regionId, error.message)
-    this.abort(error.message)
+    this.end(error.message)
   }
 
   #packed(page: ScanPage): Uint8Array {
@@ -524,16 +519,13 @@ class SendJob implements StandbyJob {
     const request = { snapshotId, chunks: this.#sequence, crc32c: this.#crc }
     channel.send('SnapshotEnd', request, attemptOf(storeLimits.snapshotStallMs), result => {
       this.#guarded(() => {
-        if (this.#isGood(result)) this.#end(undefined)
+        if (this.#isGood(result)) this.end(undefined)
       })
     })
   }
 
-  abort(reason: string): void {
-    this.#end(reason)
-  }
-
-  #end(failure: string | undefined): void {
+  /** @param failure  undefined: the snapshot has arrived */
+  end(failure: string | undefined): void {
     if (this.#isOver) return
     this.#isOver = true
     this.#parts.view.release()
