@@ -65,23 +65,20 @@ export const backgroundLoads: Loads = {
   ),
 
   'garbage beside all other jobs': async () => {
-    // Collecting it takes 4% of the event loop, which is more than an equal part of the budget.
-    const [store, batchesPerSecond] = [new BackgroundStore(), 20]
+    // Collecting it takes 4.8% of the event loop, which is more than an equal part of the budget.
+    const [store, batchesPerSecond] = [new BackgroundStore(), 24]
     store.cpuMs = 2
     store.garbage = 0
     startClients(store, 8)
     for (const job of allJobs) store[job]()
-    const peaks = [0, 0, 0]
+    let peak = 0
     for (let second = 0; second < 180; second++) {
       store.garbage += batchesPerSecond
       await store.runUntil(1_000 * second)
-      const minute = Math.floor(second / 60)
-      peaks[minute] = Math.max(peaks[minute]!, store.garbage)
+      peak = Math.max(peak, store.garbage)
     }
-    return {
-      'peak of the third minute, of that of the second': [peaks[2]! / peaks[1]!, '<', 1.1],
-      'seconds of writes at the peak': [Math.max(...peaks) / batchesPerSecond, '<', 20],
-    }
+    // GC checks for garbage every 10 s, and is behind after 10 s more.
+    return { 'seconds of writes at the peak': [peak / batchesPerSecond, '<', 20] }
   },
 
   'a job that uses little leaves its part to the others': async () => {

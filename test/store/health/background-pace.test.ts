@@ -1,9 +1,11 @@
 import t from 'tap'
 import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
 import type { Load } from '../../../src/common/flow/background-budget.js'
+import { RateBorrower } from '../../../src/common/flow/shared-rate.js'
 import { TokenBucket } from '../../../src/common/flow/token-bucket.js'
 import { ExportPacer } from '../../../src/backup/export/export-pacer.js'
 import { ForegroundLoad } from '../../../src/store/context/foreground-load.js'
+import { VersionCollector } from '../../../src/store/gc/version-collector.js'
 import { IngestPace } from '../../../src/store/ingest/ingest-pace.js'
 import { Priority } from '../../../src/store/ingest/limits.js'
 
@@ -33,6 +35,61 @@ await t.test('a store is serving from 200 requests a second', async t => {
     return load.load === 'serving'
   })
   t.same(isServing, [false, false, true, false])
+})
+
+await t.test('a job repays its time at a quarter, and may take a step a second whatever it owes', async t => {
+  let nowMs = 0
+  const budget = new BackgroundBudget({ monotonicMs: () => nowMs }, { load: 'serving', isOverloaded: false })
+  budget.run('gc', () => budget.run('gc', () => (nowMs += 14)))
+  t.equal(budget.waitMs('gc'), 40, 'a step within a step is charged once')
+  budget.chargeBytes('scan', 14 << 20)
+  t.equal(budget.waitMs('gc'), 80)
+  budget.chargeBytes('urgent', 1 << 30)
+  t.same([budget.waitMs('urgent'), budget.waitMs('gc')], [0, 1_000])
+  nowMs += 1_000
+  t.equal(budget.waitMs('gc'), 0)
+})
+
+await t.test('at a light load, a job yields to heavy requests, and not to its own work', async t => {
+  const waitMs = (requestsMs: number): number => {
+    let [nowMs, activeMs] = [0, 0]
+    const clock = { monotonicMs: () => nowMs, activeMs: () => activeMs }
+    const budget = new BackgroundBudget(clock, { load: 'light', isOverloaded: false })
+    nowMs += 40
+    activeMs += requestsMs + 60
+    budget.run('scan', () => (nowMs += 60))
+    return budget.waitMs('scan')
+  }
+  t.same([waitMs(10), waitMs(30)], [0, 224])
+})
+
+await t.test('GC starts no compactions on an overloaded store', async t => {
+  const started = [false, true].map(isOverloaded => {
+    let count = 0
+    const engine = { setHorizon: () => {}, takeGarbage: () => [], tidy: () => count++ }
+    const budget = new BackgroundBudget({ monotonicMs: () => 0 }, { load: 'serving', isOverloaded })
+    const horizon = { safePoint: { ts: 1n, durable: 1n }, pins: { end: () => {} } }
+    new VersionCollector({ engine, budget, config: { gcCheckMs: 0 }, ...horizon } as never, {} as never).run()
+    return count
+  })
+  t.same(started, [1, 0])
+})
+
+await t.test("catch-up keeps a store's grant after a repair, but not its urgency", async t => {
+  let nowMs = 0
+  const demands: (boolean | undefined)[] = []
+  const borrower = new RateBorrower(
+    () => nowMs,
+    demand => demands.push(demand?.isUrgent),
+  )
+  for (const need of ['urgent', 'none', 'none'] as const) {
+    borrower.onUsed(1)
+    nowMs += 1_000
+    borrower.renew(need)
+  }
+  nowMs += 1_000
+  borrower.renew('none')
+  t.same(demands, [false, true, true, false, undefined])
 })
 
 await t.test('a waiting upload keeps the cost of its arrival, and late timers do not lower the rate', async t => {
