@@ -1,6 +1,5 @@
 import { burstMsDefault, TokenBucket } from '../../common/flow/token-bucket.js'
 import type { StoreShared } from '../context/shared.js'
-import { ingestLimits } from './limits.js'
 import { Priority } from './limits.js'
 
 type Shared = Pick<StoreShared, 'backlog' | 'budget' | 'config' | 'env' | 'later'>
