@@ -528,6 +528,15 @@ const largeData: readonly Scenario[] = [
     check: options => [atLeast('shape miniature', 'regions', options.regions, sizesMin.regions)],
     load: async () => (await import('./shape/miniature.js')).runMiniature,
   },
+  {
+    ...shape,
+    name: 'shape overwrites',
+    about: 'the disk space and the rate of a scaled-down engine under overwrites, on a half-full and on an ample disk',
+    takes: 'mib seed',
+    defaults: { mib: 100 },
+    check: ({ mib }) => [atLeast('shape overwrites', 'mib', mib, sizesMin.mib)],
+    load: async () => (await import('./shape/overwrites.js')).runOverwrites,
+  },
 ]
 
 const copies: readonly Scenario[] = [

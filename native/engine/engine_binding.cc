@@ -338,7 +338,7 @@ napi_value Damages(napi_env env, napi_callback_info info) {
 
 /** engineStats(handle): [diskBytes, memtableBytes, pendingCompactionBytes, stalled, references, snapshots, rangeTombstones,
  *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files, then the five TableCounters, isCompacting, fileListings,
- *  scanSteps, then the three EmptyRanges::Figures, liveTableBytes] */
+ *  scanSteps, then the three EmptyRanges::Figures, liveTableBytes, then the two FileTrees::LowerBytes] */
 napi_value Stats(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
   EngineSession* session = nullptr;
@@ -346,11 +346,14 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   const OnLoop timer(session);
   Engine* engine = session->engine();
   const char* const properties[] = {"rocksdb.cur-size-all-mem-tables", "rocksdb.estimate-pending-compaction-bytes"};
-  double values[23] = {static_cast<double>(engine->files().DiskBytes())};
+  double values[25] = {static_cast<double>(engine->files().DiskBytes())};
   // Before the pending bytes: the store would not attribute their rise to a deletion that it has seen in an earlier call.
   uint64_t liveTableBytes = 0;
   engine->db()->GetAggregatedIntProperty("rocksdb.live-sst-files-size", &liveTableBytes);
   values[22] = static_cast<double>(liveTableBytes);
+  const FileTrees::LowerBytes lower = engine->files().lowerBytes();
+  values[23] = static_cast<double>(lower.bottom);
+  values[24] = static_cast<double>(lower.belowBase);
   for (size_t i = 0; i < 2; i++) {
     for (auto* family : engine->families()) {
       uint64_t value = 0;
@@ -384,8 +387,8 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   at = 18;
   for (const uint64_t count : {engine->scans().steps(), empty.ranges, empty.bytes, empty.jumps}) values[at++] = static_cast<double>(count);
   napi_value result = nullptr;
-  napi_create_array_with_length(env, 23, &result);
-  for (uint32_t i = 0; i < 23; i++) napi_set_element(env, result, i, Number(env, values[i]));
+  napi_create_array_with_length(env, std::size(values), &result);
+  for (uint32_t i = 0; i < std::size(values); i++) napi_set_element(env, result, i, Number(env, values[i]));
   return result;
 }
 

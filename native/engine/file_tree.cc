@@ -30,6 +30,15 @@ std::shared_ptr<FileTree> ListFiles(rocksdb::DB* db, rocksdb::ColumnFamilyHandle
   return tree;
 }
 
+/** Takes the first level below level 0 that has files for the base level. */
+uint64_t BytesBelowBase(const FileTree& tree) {
+  size_t base = 1;
+  while (base < tree.bottom() && tree.levels[base].empty()) base++;
+  uint64_t bytes = 0;
+  for (size_t level = base + 1; level <= tree.bottom(); level++) bytes += tree.Level(level).Bytes();
+  return bytes;
+}
+
 }  // namespace
 
 const std::string* TableFile::Property(const char* name) const {
@@ -85,8 +94,10 @@ void FileTrees::Refresh(Family& family) {
   family.listedAt = std::chrono::steady_clock::now();
   family.files = family.filesAddedSince = family.lookupsSince = 0;
   for (const auto& level : tree->levels) family.files += level.size();
+  const LowerBytes lower{NumberOf(family, rocksdb::DB::Properties::kEstimateLiveDataSize), BytesBelowBase(*tree)};
   const std::lock_guard<std::mutex> lock(mutex_);
   family.tree.swap(tree);
+  family.lowerBytes = lower;
   listings_++;
 }
 
@@ -136,6 +147,16 @@ uint64_t FileTrees::DiskBytes() {
     bytes += family.diskBytes;
   }
   return bytes;
+}
+
+FileTrees::LowerBytes FileTrees::lowerBytes() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  LowerBytes sum;
+  for (const Family& family : families_) {
+    sum.bottom += family.lowerBytes.bottom;
+    sum.belowBase += family.lowerBytes.belowBase;
+  }
+  return sum;
 }
 
 void FileTrees::DeleteObsoleteFiles() {

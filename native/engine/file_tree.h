@@ -86,6 +86,14 @@ class FileTrees : public rocksdb::EventListener {
   std::shared_ptr<const FileTree> Recent(size_t family);
   /** The size of all table files, including replaced ones that readers still hold. */
   uint64_t DiskBytes();
+  struct LowerBytes {
+    /** The files that overlap no older file. Only the others can hold overwrites. */
+    uint64_t bottom = 0;
+    /** The levels that a compaction of level 0 does not rewrite. */
+    uint64_t belowBase = 0;
+  };
+  /** As of the last listings. A flush changes neither size by itself. */
+  LowerBytes lowerBytes();
   /**
    * RocksDB deletes a compaction's inputs when a background job ends. Those that a read still used then wait for the next
    * job, which an idle store never runs. This deletes them once the files are unchanged since the last call. Only the
@@ -108,6 +116,7 @@ class FileTrees : public rocksdb::EventListener {
     size_t files = 0;
     size_t filesAddedSince = 0;
     size_t lookupsSince = 0;
+    LowerBytes lowerBytes;
     uint64_t diskBytes = 0;
     /** The super version and the number of live versions at which `diskBytes` was measured. */
     std::pair<uint64_t, uint64_t> measuredAt;

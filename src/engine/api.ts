@@ -146,6 +146,13 @@ export interface EngineStats {
   readonly diskBytes: number
   /** Like `diskBytes`, without the replaced files that readers still hold. Absent for the in-memory engine. */
   readonly liveTableBytes?: number
+  /**
+   * The part of `liveTableBytes` in files that overlap older ones. If they hold overwrites, compaction frees about as much. A new file
+   * counts until the engine next lists its files. Absent for the in-memory engine.
+   */
+  readonly overlappingTableBytes?: number
+  /** The part in level 0 and the base level. One compaction rewrites it, and needs as much free space. Absent for the in-memory engine. */
+  readonly topTableBytes?: number
   readonly memtableBytes: number
   readonly pendingCompactionBytes: number
   /** The most level-0 files of any column family. 0 after disk damage, when writes no longer wait for compactions. */

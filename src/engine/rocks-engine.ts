@@ -415,10 +415,14 @@ export class RocksEngine implements Engine {
         emptyRangeBytes,
         emptyRangeJumps,
         liveTableBytes,
+        bottomTableBytes,
+        belowBaseBytes,
       ] = addon.engineStats(this.#handle)
       return {
         diskBytes: diskBytes!,
         liveTableBytes: liveTableBytes!,
+        overlappingTableBytes: Math.max(0, liveTableBytes! - bottomTableBytes!),
+        topTableBytes: Math.max(0, liveTableBytes! - belowBaseBytes!),
         memtableBytes: memtableBytes!,
         pendingCompactionBytes: pendingCompactionBytes!,
         level0Files: level0Files!,

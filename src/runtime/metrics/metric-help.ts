@@ -343,7 +343,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_apply_bytes_pending: 'Size of committed writes submitted to the engine but not yet visible.',
   store_write_debt_bytes: 'The pending compaction bytes that writes have caused. Only these slow or refuse writes.',
   store_compaction_backlog_ratio:
-    'How far compaction is behind: 0 while it keeps up, 1 when writes stall or are rejected.',
+    'How far compaction is behind: 0 while it keeps up, 1 when writes are slowest, stall or are rejected.',
   store_writes_paused_seconds_total: 'Time for which the store has delayed writes because compaction was behind.',
   store_write_groups_total:
     'Groups of writes that waited to be replicated together, because the store competes for cores.',

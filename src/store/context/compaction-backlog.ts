@@ -20,6 +20,12 @@ export const backlogLimits = {
   debt: { bytesMin: 32 * 2 ** 30, bytesMax: 128 * 2 ** 30, perTableByte: 4, perFreeByte: 12 },
   /** The debt of writes counts from this share of the limit at which writes are rejected. */
   pendingShareMin: 0.5,
+  /**
+   * Tables that overlap older ones count as garbage. It slows writes once the tables fill `usedShare` of the space that they could have,
+   * and reaches the lowest rate after another `rampShare`. Compaction itself leaves a ninth of the rows' size, and level 0 and the
+   * base level, so `perRowByteMin` and `bytesMin` are always allowed. Applying slows between two higher levels, which leaders seldom reach.
+   */
+  garbage: { usedShare: 0.6, rampShare: 0.1, perRowByteMin: 0.15, bytesMin: 512 << 20, applyFrom: 0.75, applyTo: 1.25 },
   /** The proposal rate limit falls geometrically from the maximum to the minimum as the compaction backlog approaches a write stall. */
   bytesPerSecondMax: 64 << 20,
   bytesPerSecondMin: 256 << 10,
@@ -50,8 +56,10 @@ export const backlogLimits = {
 const rateAt = (level: number, bytesPerSecondMax: number): number =>
   bytesPerSecondMax * (backlogLimits.bytesPerSecondMin / bytesPerSecondMax) ** level
 
+type Sample = DebtSample & Pick<EngineStats, 'level0Files' | 'overlappingTableBytes' | 'topTableBytes'>
+
 interface Ports<Peer> {
-  readonly clock: Clock
+  readonly clock: Pick<Clock, 'monotonicMs'>
   readonly config: Pick<StoreConfig, 'compactionBytesMax'>
   later(delayMs: number, run: () => void): void
   /** A pause has ended, and this peer has writes to propose. */
@@ -113,16 +121,30 @@ export class CompactionBacklog<Peer> {
     return this.slowsApplying && this.#applyTime.waitMs(this.#ports.clock.monotonicMs()) > 0
   }
 
-  update(stats: DebtSample & Pick<EngineStats, 'level0Files' | 'liveTableBytes'>): void {
-    const { level0FilesMin, level0FilesMax, pendingShareMin, apply } = backlogLimits
+  update(stats: Sample): void {
+    const { level0FilesMin, level0FilesMax, pendingShareMin, garbage, apply } = backlogLimits
     this.#tableBytes = stats.liveTableBytes ?? 0
     const { debtBytesMax } = this
     this.#debt.update(stats)
     const byFiles = ((stats.level0Files ?? 0) - level0FilesMin) / (level0FilesMax - level0FilesMin)
     const byBytes = (this.debtBytes / debtBytesMax - pendingShareMin) / (1 - pendingShareMin)
-    this.#level = Math.min(1, Math.max(0, byFiles, byBytes))
+    const byGarbage = this.#garbageLevel(stats)
+    this.#level = Math.min(1, Math.max(0, byFiles, byBytes, byGarbage))
     const factor = this.debtBytes / Math.max(apply.debtBytesMin, 2 * debtBytesMax)
-    this.#applyLevel = Math.min(1, Math.max(0, (factor - 1) / (apply.debtFactorMax - 1)))
+    const applyByGarbage = (byGarbage - garbage.applyFrom) / (garbage.applyTo - garbage.applyFrom)
+    this.#applyLevel = Math.min(1, Math.max(0, (factor - 1) / (apply.debtFactorMax - 1), applyByGarbage))
+  }
+
+  /** The debt cannot bound garbage: RocksDB's estimate for each byte falls as a level outgrows its target. */
+  #garbageLevel({ overlappingTableBytes = 0, topTableBytes = 0 }: Sample): number {
+    const { usedShare, rampShare, perRowByteMin, bytesMin } = backlogLimits.garbage
+    if (this.freeBytes === Infinity) return 0
+    // The next compaction of level 0 writes its output before it deletes its input.
+    const garbageBytes = overlappingTableBytes + Math.min(overlappingTableBytes, topTableBytes)
+    const [rowBytes, spaceBytes] = [this.#tableBytes - overlappingTableBytes, this.#tableBytes + this.freeBytes]
+    const allowedBytes = Math.max(bytesMin, perRowByteMin * rowBytes, usedShare * spaceBytes - rowBytes)
+    // Waiting helps only as far as compaction has work left, and writes do not wait for the work that a deletion has caused.
+    return Math.min(garbageBytes - allowedBytes, this.debtBytes) / Math.max(bytesMin, rampShare * spaceBytes)
   }
 
   onApplied(bytes: number): void {

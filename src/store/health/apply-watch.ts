@@ -130,7 +130,7 @@ export class ApplyWatch {
     const isHung = this.#batch !== undefined && env.clock.monotonicMs() - this.#batchSinceMs >= hungAfterMs
     // The throttle also delays the source of a merge, and the replicas that get no entries while the store's queue is full.
     if (backlog.slowsApplying && !isHung)
-      return [throttled, 'Write less until karst_store_write_debt_bytes falls, or give the store a faster disk', 'disk']
+      return [throttled, 'Write less until karst_store_write_debt_bytes falls, or use a faster or larger disk', 'disk']
     const work = peer.applying[0]
     const entry = work?.entries[work.at]
     if (!isHung && entry !== undefined && isCommitMerge(entry))

@@ -272,7 +272,7 @@ export class DiskWatch {
   }
 }
 
-function isAllDeletes(records: Uint8Array): boolean {
+export function isAllDeletes(records: Uint8Array): boolean {
   for (const { op, cf } of readBatch(records)) {
     if (cf !== Cf.Default || (op !== BatchOp.Delete && op !== BatchOp.DeleteRange)) return false
   }

@@ -213,7 +213,9 @@ export class Turn {
       this.#store(peer, request, mustSync, request.commit, work)
     }
     if (this.pump.isFull) {
-      peer.node.holdApply(true)
+      // The queue of a slowed store drains slowly, so a leader whose clients wait may exceed it by one batch.
+      const isAwaited = this.#shared.backlog.slowsApplying && !peer.pending.isEmpty && peer.applying.length === 0
+      peer.node.holdApply(!isAwaited)
       this.#held.add(peer)
     }
     const steady = peer.isInstalling ? undefined : peer.node.steadyReady()

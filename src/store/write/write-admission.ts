@@ -5,6 +5,7 @@ import { Stage } from '../../common/metrics/request-trace.js'
 import { err } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { containOptions } from '../context/contained-callbacks.js'
+import { isAllDeletes } from '../health/disk-watch.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import type { Peer } from '../replica/peer.js'
 import { leaderFor, stoppedError, stuckError } from '../context/requests.js'
@@ -15,7 +16,8 @@ import { noOptions } from '../replica/propose/write-ledger.js'
 import type { QueuedWrite, WriteDone } from '../replica/propose/write-ledger.js'
 import type { WritePressure } from './write-pressure.js'
 
-type Shared = PeerLookup & Pick<StoreShared, 'config' | 'counters' | 'env' | 'group' | 'isStopped' | 'ledger'>
+type Shared = PeerLookup &
+  Pick<StoreShared, 'backlog' | 'config' | 'counters' | 'env' | 'group' | 'isStopped' | 'ledger'>
 
 /** Admits a client's write to its leader's queue, or rejects it because of its route, an overload or a full disk. */
 export class WriteAdmission {
@@ -79,10 +81,10 @@ export class WriteAdmission {
     if (peer.isStuck) return stuckError
     const reason = this.#tooMuchUnderWay(records.length, share)
     if (reason !== undefined) return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
-    return (
-      (this.#disk.isAmple ? undefined : this.#disk.refusal(peer.region!, records, mayUseReserve)) ??
-      this.#pressure.refusal
-    )
+    const lack = this.#disk.isAmple ? undefined : this.#disk.refusal(peer.region!, records, mayUseReserve)
+    // Other leaders can keep the queue of a slowed store full for ever, and its disk may be short.
+    const isExempt = this.#shared.backlog.slowsApplying && (mayUseReserve || isAllDeletes(records))
+    return lack ?? (isExempt ? undefined : this.#pressure.refusal)
   }
 
   /** @param share  the fraction of the limits that this write may use */

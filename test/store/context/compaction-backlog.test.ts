@@ -1,5 +1,8 @@
 import t from 'tap'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
+import { Cf } from '../../../src/engine/api.js'
 import type { EngineStats } from '../../../src/engine/api.js'
+import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { Machine } from '../kit.js'
 import { names, Stores } from '../situation-kit.js'
 
@@ -58,6 +61,105 @@ t.test('writes slow down step by step as compaction falls behind, and none is re
   t.ok(byBytes! >= 4 && byBytes! <= 5.1, `${byBytes} MiB/s at three quarters of the pending bytes`)
   t.ok(rateWith({}) > 8, 'the limit ends with the backlog')
   stores.mustAgree(t)
+  t.end()
+})
+
+const gib = 2 ** 30
+
+/** The store has 25 GiB of rows on a disk of `diskGib`, and compaction is behind by far less than the limit on debt. */
+function overwrite(stores: Stores, id: number, diskGib: number, garbageGib: number, pendingGib = 20): void {
+  const machine = stores.on(id)
+  machine.diskSpace = { capacityBytes: diskGib * gib, availableBytes: (diskGib - 25 - garbageGib) * gib }
+  report(stores, machine, {
+    liveTableBytes: (25 + garbageGib) * gib,
+    overlappingTableBytes: garbageGib * gib,
+    pendingCompactionBytes: pendingGib * gib,
+  })
+  // The store samples its disk less often than its engine.
+  stores.world.runFor(11_000)
+}
+
+const backlogOf = (stores: Stores): number => stores.on(1).store!.metrics()['store_compaction_backlog_ratio']!
+
+t.test('overwritten rows slow writes only if the disk is short, and compaction can free them', t => {
+  const stores = new Stores(3)
+  const levelAt = (diskGib: number, garbageGib: number, pendingGib?: number): number => {
+    overwrite(stores, 1, diskGib, garbageGib, pendingGib)
+    return Math.round(100 * backlogOf(stores)) / 100
+  }
+  t.strictSame([levelAt(50, 5), levelAt(50, 7.5), levelAt(50, 10)], [0, 0.5, 1], 'the rows fill half of the disk')
+  t.equal(levelAt(100, 27), 0, 'a quarter of it')
+  t.equal(levelAt(30, 3.5), 0, 'nearly all of it, and the levels have their usual sizes')
+  t.equal(levelAt(50, 10, 0), 0, 'compaction has nothing to do')
+  t.end()
+})
+
+t.test('the space that the next compaction of level 0 needs counts too', t => {
+  const stores = new Stores(3)
+  overwrite(stores, 1, 50, 5)
+  const { liveTableBytes, overlappingTableBytes, pendingCompactionBytes } = stores.on(1).engine!.stats()
+  const load = {
+    liveTableBytes: liveTableBytes!,
+    overlappingTableBytes: overlappingTableBytes!,
+    pendingCompactionBytes,
+  }
+  report(stores, stores.on(1), { ...load, topTableBytes: 2.5 * gib })
+  t.equal(backlogOf(stores), 0.5)
+  t.end()
+})
+
+t.test('a drop on a short disk does not slow writes, although it leaves large upper levels', t => {
+  const stores = new Stores(3)
+  report(stores, stores.on(1), { liveTableBytes: 49 * gib })
+  overwrite(stores, 1, 50, 10)
+  t.equal(backlogOf(stores), 0)
+  t.end()
+})
+
+t.test('however much is overwritten, the leader rejects no write for it', t => {
+  const stores = new Stores(3)
+  stores.lead(1, 1)
+  overwrite(stores, 1, 50, 20)
+  const { writers, errors } = write(stores, { key: value }, 3_000)
+  t.same(errors, [])
+  t.ok(writers[0]!.count >= 3 && writers[0]!.count <= 16, `${writers[0]!.count} puts of 64 KiB in 3 s`)
+  t.notOk(stores.on(1).store!.isBusy)
+  t.end()
+})
+
+t.test('a follower on a short disk applies slowly until compaction has freed overwritten rows', t => {
+  const stores = new Stores(3)
+  stores.lead(1, 1)
+  overwrite(stores, 3, 50, 12)
+  for (const key of names('k', 64)) stores.mustPut(key, value)
+  stores.world.runFor(2_000)
+  const applied = (): boolean[] => ['k000', 'k063'].map(key => stores.row(stores.on(3), key) !== undefined)
+  t.strictSame(applied(), [true, false])
+  report(stores, stores.on(3), {})
+  stores.world.runFor(1_000)
+  t.strictSame(applied(), [true, true])
+  t.end()
+})
+
+t.test('it still serves deletes while the entries of other leaders fill its queue', t => {
+  const stores = new Stores(3, { applyPendingBytesMax: 256 << 10 })
+  const own = stores.splitOff('b')
+  stores.lead(own, 3)
+  stores.lead(1, 1)
+  stores.mustPut('a', 'v')
+  overwrite(stores, 3, 50, 12)
+  for (const key of names('k', 64)) stores.mustPut(key, value)
+  stores.world.runFor(1_100)
+  t.ok(stores.on(3).store!.isBusy)
+  const deleted = stores.write(
+    stores.on(3),
+    'a',
+    new BatchWriter().del(Cf.Default, utf8('a')).finish(),
+    stores.region(own),
+  )
+  stores.must('a response', () => deleted.result !== undefined)
+  t.equal(deleted.result!.ok || deleted.result!.error, true)
+  t.equal(stores.row(stores.on(3), 'k063'), undefined, 'before the queue has drained')
   t.end()
 })
 

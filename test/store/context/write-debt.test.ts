@@ -230,3 +230,27 @@ t.test('RocksDB reports that its tables have shrunk, and has no limit of its own
   const limits = readFileSync(join(folder.path, options), 'utf8').match(/(?<=pending_compaction_bytes_limit=)\d+/g)
   t.strictSame(limits, new Array(8).fill('0'))
 })
+
+t.test('RocksDB reports the tables that overlap older ones', async t => {
+  const folder = temporaryFolder()
+  const engine = openRocksEngine({ path: folder.path })
+  t.teardown(() => engine.close().then(folder.remove))
+  const put = async (key: string): Promise<void> => {
+    const batch = new BatchWriter()
+    for (const row of names(key, 2)) batch.put(Cf.Default, utf8(row), randomBytes(50_000))
+    await submitted(engine, batch.finish())
+    await flushed(engine)
+  }
+  const compact = async (start: string, end: string): Promise<void> => {
+    engine.compact(Cf.Default, utf8(start), utf8(end))
+    await waitFor('the compaction', patienceMs, async () => !engine.stats().isCompacting! || undefined, 5)
+  }
+  const overlappingFiles = (): number => Math.round(engine.stats().overlappingTableBytes! / 100_000)
+  await put('a')
+  await compact('a', 'b')
+  for (const key of ['a', 'm', 'z']) await put(key)
+  // It has nothing to compact, but lists the files.
+  await compact('b', 'c')
+  t.equal(overlappingFiles(), 1, 'new rows beside the old ones do not count')
+  t.equal(engine.stats().topTableBytes, engine.stats().liveTableBytes, 'the last level is the base level')
+})
