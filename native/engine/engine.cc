@@ -21,6 +21,7 @@
 #include "discard.h"
 #include "expiry.h"
 #include "large_values.h"
+#include "level0_age.h"
 #include "memtable.h"
 #include "range_tombstones.h"
 #include "stager.h"
@@ -167,7 +168,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   }
   // The same for all families: each flush adds a file to the small ones too, and their compactions wait behind those of the large ones.
   cf.level0_slowdown_writes_trigger = 28;
-  // RocksDB's estimate also rises when rows are deleted. The store limits the part that writes have caused (store/write/write-debt.ts).
+  // RocksDB's estimate also rises when rows are deleted. The store limits the part that writes have caused (store/context/write-debt.ts).
   cf.soft_pending_compaction_bytes_limit = 0;
   cf.hard_pending_compaction_bytes_limit = 0;
   cf.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
@@ -289,6 +290,11 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
     dbOptions.info_log = std::make_shared<NoInfoLog>();
   }
   dbOptions.listeners = {engine->damage_, engine->counters_, engine->files_, std::make_shared<CompactionsGiveWay>()};
+  for (const size_t family : {kFamilyDefault, kFamilyWrite}) {
+    const auto age = std::make_shared<Level0Age>(kFamilyNames[family], options.memtableBytes, options.scale);
+    families[family].options.table_properties_collector_factories.push_back(age);
+    dbOptions.listeners.push_back(age->listener());
+  }
   engine->healer_ = std::make_unique<Healer>(options);
   engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
   rocksdb::Status status = OpenDb(dbOptions, options.path, families, &engine->families_, &engine->db_);
