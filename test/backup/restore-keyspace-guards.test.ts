@@ -8,6 +8,7 @@ import { unfinishedRestores } from '../../src/meta/keyspace-restores.js'
 import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
 import { work } from '../../src/sim/disaster/site.js'
 import type { Site } from '../../src/sim/disaster/site.js'
+import { RegistryService } from '../../src/tenancy/pd/registry-service.js'
 import { gatedChanges } from '../../src/tenancy/store/keyspace-feeds.js'
 import {
   abandon,
@@ -307,10 +308,31 @@ for (const { what, storeDisconnectMs, isCut } of unreachable)
     t.same([await names(), downloads()], ['DEFAULT,shop,mail', before])
     await world.pass(30_000)
     if (what === 'any store') {
-      t.match(outcome, /store [\d, ]+ has not confirmed/)
+      t.match(outcome, /store [\d, ]+ has not confirmed.*\n.*"copy" is unfinished.*karst backup abandon/)
+      t.match(await problemsOf(site), /"copy" is unfinished/)
       world.links.healPartitions()
       await world.pass(5_000)
       await restore(site, { as: 'copy' })
     }
     t.equal(await names(), 'DEFAULT,shop,mail,copy')
   })
+
+await t.test('a restore that was left preparing can be abandoned, and begun again', async t => {
+  const { site } = await openShop()
+  const { callStores } = RegistryService.prototype
+  const stores = t.capture(RegistryService.prototype, 'callStores', function (this: RegistryService, name, request) {
+    return name === 'SyncRegistry' ? Promise.resolve(new Map()) : callStores.call(this, name, request)
+  })
+  for (const run of ['first', 'resumed']) {
+    const outcome = await site.operate('restore', link =>
+      restoreKeyspace(link, site.storage, { ...shop, as: 'copy' }).catch(String),
+    )
+    t.match(outcome, /has not confirmed.*\n.*karst backup abandon/, run)
+  }
+  stores.restore()
+  t.match(unfinishedRestores(stateOf(site).registry), [{ phase: 'preparing' }])
+  await abandon(site)
+  t.same(unfinishedRestores(stateOf(site).registry), [])
+  await restore(site, { as: 'copy' })
+  t.equal(await site.use('copy', rowsOf), 'a=mistake old/2=1 raw:r=base')
+})

@@ -174,7 +174,7 @@ class KeyspaceRestore {
         `${ageMinutes} min ago, in ${this.#isOwnCluster ? 'this cluster' : `cluster ${this.#job.clusterId}`}`,
     )
     for (const text of this.#warnings) options.onNote?.(text)
-    await (earlier === undefined ? this.#begin() : claim.resume(earlier))
+    await this.#acquire(earlier)
     const written = await withAdvice(
       error => this.#adviceAfter(error),
       async () => {
@@ -191,6 +191,18 @@ class KeyspaceRestore {
       },
     )
     return { ...(await this.#describe(written)), isResumed: earlier !== undefined }
+  }
+
+  /** PD records the restore before it waits for the stores. So a failure here may leave one, and its keyspace closed. */
+  async #acquire(earlier: UnfinishedRestore | undefined): Promise<void> {
+    try {
+      await (earlier === undefined ? this.#begin() : this.#claim.resume(earlier))
+    } catch (error) {
+      const registry = await fetchRegistry(this.link).catch(() => undefined)
+      const left = registry && unfinishedRestores(registry).find(({ run }) => run === this.#claim.record.run)
+      if (left !== undefined && error instanceof Error) error.message += `\n${unfinishedKeyspaceText(left)}`
+      throw error
+    }
   }
 
   /** @returns the number of present raw rows that the keyspace has kept */
