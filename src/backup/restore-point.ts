@@ -11,6 +11,7 @@ import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord } from '../meta/files/restore-record.js'
+import { keyspacesOf } from '../meta/keyspaces.js'
 import { clusterPhaseOf, pointAfter, resumes } from '../meta/restore-machine.js'
 import type { Ts } from '../common/ids.js'
 import { chainOf } from './catalog.js'
@@ -82,7 +83,8 @@ export async function restorePoint(
 
   const startedMs = link.router.nowMs
   const { interval, destructions } = await checkLog({ log, base, toTs }, options)
-  const inexact = await checkExact({ log, base, toTs }, isResumed || options.to === 'latest')
+  const keyspaces = keyspacesOf(restore.registryAt.registry)
+  const inexact = await checkExact({ log, base, toTs }, isResumed || options.to === 'latest', { keyspaces })
   await restore.registry.check(() => keyspacesOfLog(interval, destructions))
   const checkMs = link.router.nowMs - startedMs
   await restore.passSource(toTs)

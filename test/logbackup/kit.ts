@@ -70,7 +70,9 @@ export class SimLog {
     const base = { name: 'base', ts: checkpoint.fromTs }
     const folder = new LogFolder(storageOf(this.files), '', plainCodec)
     const log = { folder, checkpoint, bases: [base], damaged: [], problems: [] }
-    return checkExact({ log, base, toTs }, false, keyspace === undefined ? undefined : keyspaceRanges(keyspace)[1])
+    return checkExact({ log, base, toTs }, false, {
+      range: keyspace === undefined ? undefined : keyspaceRanges(keyspace)[1],
+    })
   }
 
   /** The rows of keyspace 0 that the log has up to a timestamp, by default its checkpoint. */

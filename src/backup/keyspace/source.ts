@@ -106,6 +106,6 @@ export async function openSource(
   const pointTs = point?.toTs ?? (BigInt(backup.manifest.ts) as Ts)
   const log = point && (await checkLog(point, options))
   if (point !== undefined)
-    warnings.push(...(await checkExact(point, isResumed || to === 'latest', keyspaceRanges(keyspace.id)[1])))
+    warnings.push(...(await checkExact(point, isResumed || to === 'latest', { range: keyspaceRanges(keyspace.id)[1] })))
   return { backup, pointTs, keyspace, registryAt: found, contents, log, warnings }
 }

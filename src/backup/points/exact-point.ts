@@ -1,8 +1,11 @@
 /** Refuses a point at which the log may have rows of a later ingest (docs/design/log-backup.md#ingests). */
+import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { overlaps } from '../../common/keys/key-range.js'
+import { containsKey, overlaps } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsPrevious } from '../../common/keys/ts-codec.js'
+import { keyspaceIdOf, keyspaceRanges } from '../../meta/keyspaces.js'
+import type { Keyspaces } from '../../meta/keyspaces.js'
 import { BackupError } from '../errors.js'
 import { inLanes } from '../log/log-folder.js'
 import { readLanes } from '../log/replay.js'
@@ -13,14 +16,14 @@ import type { Point } from './intervals.js'
 async function around(
   { log, base }: Point,
   ts: Ts,
-  range: KeyRange | undefined,
+  counts: (span: KeyRange) => boolean,
 ): Promise<Record<'before' | 'after', Ts>> {
   const found = { before: ts, after: ts }
   if (ts <= base.ts || ts > log.checkpoint.checkpointTs) return found
   const { files } = await log.folder.select(log.checkpoint, tsPrevious(ts), ts)
   await inLanes(files[Symbol.iterator](), readLanes, async file => {
     for (const { startKey: start, endKey: end, fromTs, untilTs } of (await log.folder.readMeta(file)).inexactSpans) {
-      if (ts < fromTs || ts >= untilTs || (range !== undefined && !overlaps({ start, end }, range))) continue
+      if (ts < fromTs || ts >= untilTs || !counts({ start, end })) continue
       if (fromTs <= found.before) found.before = laterTs(tsPrevious(fromTs as Ts), base.ts)
       found.after = laterTs(found.after, untilTs as Ts)
     }
@@ -28,16 +31,37 @@ async function around(
   return found
 }
 
+interface RestoredKeys {
+  /** The restored engine keys. Default: all. */
+  readonly range?: KeyRange | undefined
+  /** The keyspaces of the point. No client can read the rows of a tombstone, such as a number that a restore was filling. */
+  readonly keyspaces?: Keyspaces
+}
+
+function isInTombstone({ start, end }: KeyRange, keyspaces: Keyspaces | undefined): boolean {
+  const id = keyspaceIdOf(start)
+  if (id === undefined || keyspaces?.byId(id)?.state !== 'tombstone') return false
+  return end.length > 0 && keyspaceRanges(id).some(one => containsKey(one, start) && compareBytes(end, one.end) <= 0)
+}
+
 /**
  * @param isSettled  the point is the newest, or that of an unfinished restore. It then gets only a warning, as does the log's end.
- * @param range  the restored engine keys. Default: all.
  * @returns warnings
  * @throws BackupError
  */
-export async function checkExact(point: Point, isSettled: boolean, range?: KeyRange): Promise<string[]> {
+export async function checkExact(
+  point: Point,
+  isSettled: boolean,
+  { range, keyspaces }: RestoredKeys,
+): Promise<string[]> {
   const { toTs, log } = point
+  // At another point a tombstone may be an open keyspace.
+  const countsAt =
+    (ts: Ts) =>
+    (span: KeyRange): boolean =>
+      (range === undefined || overlaps(span, range)) && !(ts === toTs && isInTombstone(span, keyspaces))
   const nearest = async (side: 'before' | 'after', ts: Ts): Promise<Ts> => {
-    const next = (await around(point, ts, range))[side]
+    const next = (await around(point, ts, countsAt(ts)))[side]
     return next === ts ? ts : await nearest(side, next)
   }
   const before = await nearest('before', toTs)
