@@ -277,13 +277,25 @@ const failures: readonly Scenario[] = [
     name: 'reboot',
     about: 'a store catches up after it has missed --mib of writes',
     help: judged,
-    load: async () => (await import('./scenarios/reboot.js')).runReboot(0),
+    load: async () => (await import('./scenarios/reboot.js')).runReboot({ hotShare: 0, isCold: false }),
   },
   {
     ...reboot,
     name: 'reboot-hot',
     about: 'like reboot, with 90% of the writes in one region',
-    load: async () => (await import('./scenarios/reboot.js')).runReboot(0.9),
+    load: async () => (await import('./scenarios/reboot.js')).runReboot({ hotShare: 0.9, isCold: false }),
+  },
+  {
+    ...reboot,
+    name: 'reboot-cold',
+    about: 'like reboot, after the Raft logs have left the page cache',
+    load: async () => (await import('./scenarios/reboot.js')).runReboot({ hotShare: 0, isCold: true }),
+  },
+  {
+    ...reboot,
+    name: 'reboot-hot-cold',
+    about: 'like reboot-hot, after the Raft logs have left the page cache',
+    load: async () => (await import('./scenarios/reboot.js')).runReboot({ hotShare: 0.9, isCold: true }),
   },
   {
     ...moving,

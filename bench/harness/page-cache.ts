@@ -3,10 +3,10 @@ import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { BenchError } from './figures.js'
 
-/** Evicts the tables in a folder from the page cache, which needs no privileges. @returns their number */
-export function dropPageCache(folder: string): number {
+/** Evicts the tables in a folder, or the files with another suffix, from the page cache, which needs no privileges. @returns their number */
+export function dropPageCache(folder: string, suffix = '.sst'): number {
   const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter(
-    entry => entry.isFile() && entry.name.endsWith('.sst'),
+    entry => entry.isFile() && entry.name.endsWith(suffix),
   )
   for (const file of files) {
     const path = join(file.parentPath, file.name)

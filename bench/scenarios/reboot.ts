@@ -6,22 +6,26 @@ import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
 import { scoped, type Bench } from '../harness/bench.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
+import { dropPageCache } from '../harness/page-cache.js'
 import { inParallel, loadWhile, pause } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
 import { printSection } from '../harness/section.js'
 import { sectionOf, type Measure } from '../harness/verdicts.js'
-import { figureOf, KarstCluster } from '../systems/karst-cluster.js'
+import { figureOf, KarstCluster, metricsOf } from '../systems/karst-cluster.js'
 import { keyOf } from '../workloads/workloads.js'
 
 const mebibyte = 1 << 20
 /** Each write is a Raft entry of this many rows. */
 const entryRows = 4
 const [lanes, loadInFlight, loadValueBytes] = [32, 16, 100]
-/** The logs are measured after a periodic flush, and at the latest after five minutes. */
+/** The logs are measured after the flush that follows a pause in the writes, and at the latest after five minutes. */
 const settleMs = { least: 35_000, most: 300_000 }
 const logsRatioMax = 1.2
-/** A healthy sample is at least as long as the interval between periodic flushes. */
 const healthySecondsMin = 30
+/** The store also misses this many bytes of overwrites of one row. A snapshot of that region is much cheaper than its log. */
+const overwritten = { bytes: 48 * mebibyte, valueBytes: 64 << 10 }
+/** A log of up to 32 MiB is always sent, so a smaller region counts with a quarter of that. */
+const regionBytesMin = 8 * mebibyte
 const catchUpMsMax = 1_200_000
 const patient = { timeoutMs: 120_000, retryUndetermined: true }
 const noise = randomBytes(2 * mebibyte)
@@ -81,20 +85,47 @@ function underLoad(
   return loadWhile(loadInFlight, request, work, leadIn)
 }
 
-/** Waits until the store has applied all that was committed in `before`. */
-async function catchUp(cluster: KarstCluster, node: NodeProcess, before: readonly PeerInfo[]): Promise<void> {
+async function loopDelayMs({ processes }: KarstCluster): Promise<number> {
+  const senders = processes.stores.slice(0, 2)
+  return (
+    1_000 *
+    Math.max(
+      ...(await Promise.all(
+        senders.map(node => metricsOf(node).then(page => page('event_loop_delay_seconds', 'quantile="1"'))),
+      )),
+    )
+  )
+}
+
+/** Waits until the delays that the writes have caused have left the metric's two windows. A scrape starts a new window. */
+async function forgetLoopDelays(cluster: KarstCluster): Promise<void> {
+  for (let window = 0; window < 2; window++) {
+    await loopDelayMs(cluster)
+    await pause(10_100)
+  }
+  await loopDelayMs(cluster)
+}
+
+const lastOf = (replicas: readonly PeerInfo[]): PeerInfo => replicas.find(({ region }) => region.endKey.length === 0)!
+
+/**
+ * Waits until the store has applied all that was committed in `before`.
+ * @returns the longest event-loop delay of the other stores meanwhile, in ms. Their metric covers the last 10 to 20 s.
+ */
+async function catchUp(cluster: KarstCluster, node: NodeProcess, before: readonly PeerInfo[]): Promise<number> {
+  let delayMs = 0
   for (const untilMs = performance.now() + catchUpMsMax; performance.now() < untilMs; await pause(1_000)) {
     const applied = new Map((await cluster.replicasOn(node)).map(peer => [peer.region.regionId, peer.applied]))
-    if (before.every(({ region, committed }) => (applied.get(region.regionId) ?? 0) >= committed)) return
+    delayMs = Math.max(delayMs, await loopDelayMs(cluster))
+    if (before.every(({ region, committed }) => (applied.get(region.regionId) ?? 0) >= committed)) return delayMs
   }
   throw new BenchError(`the store has not caught up within ${catchUpMsMax / 1_000} s`)
 }
 
-/** The size of all stores' log files, under ten writes a second. It stops waiting once that is `enoughBytes` or less. */
+/** The size of all stores' log files, without writes. It stops waiting once that is `enoughBytes` or less. */
 async function settledLogs(cluster: KarstCluster, enoughBytes = Infinity): Promise<{ bytes: number; ms: number }> {
   for (const startMs = performance.now(); ;) {
-    for (let count = 0; count < 50; count++, await pause(100))
-      await cluster.client.raw.put(keyOf(0), 'trickle', patient)
+    await pause(5_000)
     const [bytes, ms] = [await cluster.sumOf('raft_log_disk_bytes'), performance.now() - startMs]
     if (ms >= settleMs.most || (ms >= settleMs.least && bytes <= enoughBytes)) return { bytes, ms }
   }
@@ -124,7 +155,7 @@ async function audit({ connection }: KarstCluster, data: Data): Promise<void> {
 const mibText = (bytes: number): string => `${Math.round(bytes / mebibyte)} MiB`
 
 export const runReboot =
-  (hotShare: number) =>
+  ({ hotShare, isCold }: { readonly hotShare: number; readonly isCold: boolean }) =>
   async (bench: Bench): Promise<void> => {
     const { options } = bench
     const { regions, valueBytes, vs } = options
@@ -143,25 +174,42 @@ export const runReboot =
     const before = await steady()
     say(`${before.perSecond.toFixed(0)} calls a second with three stores`)
 
+    const { lastIndex } = lastOf(await cluster.replicasOn(away))
     await processes.stop(away, 30_000)
+    await inParallel(overwritten.bytes / overwritten.valueBytes, lanes, async () => {
+      await cluster.client.raw.put(
+        `${keyOf(regions - 1)}/overwritten`,
+        noise.subarray(0, overwritten.valueBytes),
+        patient,
+      )
+    })
     const movedAt = regions + Math.floor(0.75 * missedWrites)
     await write(cluster, data, regions, movedAt)
     await moveLeaders(cluster, now => (now === one ? other : one))
     await write(cluster, data, movedAt, data.writes)
     const missed = await cluster.replicasOn(processes.stores[0]!)
     say(`${options.mib} MiB are written, and the leaders have moved`)
+    await forgetLoopDelays(cluster)
+    const logsOfLast = await Promise.all(
+      processes.stores.slice(0, 2).map(async node => lastOf(await cluster.replicasOn(node))),
+    )
+    const isReplayed = logsOfLast.some(({ firstIndex }) => firstIndex <= lastIndex + 1)
+    if (isCold) for (const { dataDir } of processes.stores.slice(0, 2)) dropPageCache(dataDir, '.seg')
 
+    let delayMs = 0
     const during = await underLoad(
       cluster,
       data,
-      () => catchUp(cluster, away, missed),
+      async () => {
+        delayMs = await catchUp(cluster, away, missed)
+      },
       () => cluster.relaunch(away),
     )
     const snapshots = await figureOf(away, 'snapshots_received_total')
     const receivedBytes = await figureOf(away, 'transport_received_bytes_total')
     if (receivedBytes === 0) throw new BenchError('the store does not report the bytes that it has received')
-    const stalls = await Promise.all(processes.stores.map(node => figureOf(node, 'event_loop_delay_ever_max_seconds')))
-    say(`the stores' longest event-loop delays so far: ${stalls.map(seconds => seconds.toFixed(2)).join(', ')} s`)
+    const sentBytes = await cluster.sumOf('raft_catch_up_bytes_total')
+    const turns = await Promise.all(processes.stores.map(node => figureOf(node, 'event_loop_turn_cpu_max_seconds')))
     const after = await steady()
     say(`caught up in ${during.seconds.toFixed(0)} s, with ${snapshots} snapshots and ${mibText(receivedBytes)}`)
     say(`${during.perSecond.toFixed(0)} calls a second meanwhile, and ${after.perSecond.toFixed(0)} afterwards`)
@@ -182,9 +230,21 @@ export const runReboot =
     })
     const healthyRate = (before.perSecond + after.perSecond) / 2
     const rates = `${during.perSecond.toFixed(0)} a second for ${during.seconds.toFixed(0)} s, against ${healthyRate.toFixed(0)}`
-    const measures = [
-      ratio('snapshots ÷ regions', snapshots / missed.length, 0.01, `${snapshots} of ${missed.length}`),
-      ratio('bytes received ÷ missed', receivedBytes / (options.mib * mebibyte), 1.5, 'with the load on that store'),
+    const sentNote = `${mibText(receivedBytes)} with the load on that store: ${mibText(sentBytes)} of old entries, and ${snapshots} snapshots`
+    // Only the last region has overwrites. The log of any other is no larger than its rows.
+    const lastBytes = ((1 - hotShare) * options.mib * mebibyte) / regions
+    const lastSentBytes = lastBytes + (isReplayed ? overwritten.bytes : overwritten.valueBytes)
+    const turnsMs = turns.map(seconds => Math.round(1_000 * seconds)).join(', ')
+    const turnsNote = `on the senders, with waits for a core; the most CPU time of each store's iterations: ${turnsMs} ms`
+    const measures: Measure[] = [
+      ratio('bytes received ÷ missed', receivedBytes / (options.mib * mebibyte), 1.2, sentNote),
+      ratio(
+        'bytes for the overwritten region ÷ its size',
+        lastSentBytes / Math.max(regionBytesMin, lastBytes),
+        4,
+        `${isReplayed ? 'its log was kept' : 'a snapshot'}; a region counts with ${mibText(regionBytesMin)} or more`,
+      ),
+      { name: 'longest event-loop delay', unit: 'ms', rounds: [delayMs], required: 100, note: turnsNote },
       { ...ratio('calls while it catches up ÷ healthy', during.perSecond / healthyRate, 0.5, rates), isRate: true },
       ratio('failed calls', during.failed, 0, during.firstError ?? 'none'),
       ...(healthyBytes === undefined

@@ -3,11 +3,16 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <functional>
+#include <utility>
 
 namespace karst {
 
-RaftLog::RaftLog(LogOptions options, std::function<void()> onDurable)
-    : options_(options), writer_(options, std::move(onDurable)) {}
+RaftLog::RaftLog(const LogOptions& options, const std::function<void()>& onProgress)
+    : options_(options),
+      writer_(options, onProgress),
+      reader_(std::bind_front(&RaftLog::ReadEntries, this), onProgress),
+      rewriteReader_(std::bind_front(&RaftLog::ReadEntries, this), onProgress) {}
 
 RaftLog::~RaftLog() { Close(); }
 
@@ -23,6 +28,9 @@ Failure RaftLog::Open() {
 
 void RaftLog::Close() {
   open_ = false;
+  // A reader may be waiting for the writer.
+  reader_.Stop();
+  rewriteReader_.Stop();
   writer_.Stop();
   if (lockFd_ >= 0) close(lockFd_);  // gives the lock back
   lockFd_ = -1;
@@ -58,14 +66,14 @@ Failure RaftLog::Append(const uint8_t* records, uint64_t bytes, bool sync, uint6
   return {};
 }
 
-Failure RaftLog::ReadEntries(const RegionState& region, size_t from, size_t to, std::string* records) {
-  for (size_t at = from; at < to;) {
+Failure RaftLog::ReadEntries(std::span<const EntryAt> entries, std::string* records) {
+  for (size_t at = 0; at < entries.size();) {
     // Neighbours in the file are read in one go.
-    const Position start = region.entries[at].position;
-    uint64_t bytes = region.entries[at].bytes;
+    const Position start = entries[at].position;
+    uint64_t bytes = entries[at].bytes;
     size_t end = at + 1;
-    for (; end < to; end++) {
-      const EntryAt& next = region.entries[end];
+    for (; end < entries.size(); end++) {
+      const EntryAt& next = entries[end];
       if (next.position.segment != start.segment || next.position.offset != start.offset + bytes) break;
       bytes += next.bytes;
     }
@@ -91,7 +99,7 @@ Failure RaftLog::ReadEntries(const RegionState& region, size_t from, size_t to, 
   return {};
 }
 
-Failure RaftLog::Read(uint64_t id, uint64_t low, uint64_t high, uint64_t bytesMax, std::string* records) {
+Failure RaftLog::PlanRead(uint64_t id, uint64_t low, uint64_t high, uint64_t bytesMax, ReadJob::Part* part) const {
   if (!open_) return Failure::Of(Code::closed, "raft log is closed");
   const RegionState* region = index_.Find(id);
   if (region == nullptr || low < region->first || low >= high || high > region->last() + 1) {
@@ -105,9 +113,34 @@ Failure RaftLog::Read(uint64_t id, uint64_t low, uint64_t high, uint64_t bytesMa
     if (to > from && bytes > bytesMax) break;
     to++;
   }
-  Failure failure = ReadEntries(*region, from, to, records);
+  const auto begin = region->entries.begin();
+  *part = {id, low, {begin + static_cast<std::ptrdiff_t>(from), begin + static_cast<std::ptrdiff_t>(to)}, {}};
+  return {};
+}
+
+Failure RaftLog::Read(uint64_t id, uint64_t low, uint64_t high, uint64_t bytesMax, std::string* records) {
+  ReadJob::Part part;
+  if (Failure failure = PlanRead(id, low, high, bytesMax, &part); !failure.ok()) return failure;
+  Failure failure = ReadEntries(part.entries, records);
   if (failure.code == Code::corruption) failure.regions.push_back(id);
   return failure;
+}
+
+Failure RaftLog::ReadLater(uint64_t ticket, uint64_t id, uint64_t low, uint64_t high, uint64_t bytesMax) {
+  ReadJob job;
+  ReadJob::Part& part = job.parts.emplace_back();
+  if (Failure failure = PlanRead(id, low, high, bytesMax, &part); !failure.ok()) return failure;
+  job.ticket = ticket;
+  job.oldest = part.entries.front().position.segment;
+  reader_.Submit(std::move(job));
+  return {};
+}
+
+std::optional<ReadJob> RaftLog::TakeFinished() {
+  if (finishedRewrites_.empty()) return reader_.Take();
+  ReadJob job = std::move(finishedRewrites_.front());
+  finishedRewrites_.pop_front();
+  return job;
 }
 
 namespace {

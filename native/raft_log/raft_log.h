@@ -1,15 +1,18 @@
-// The raft log of one store: index, writer, recovery and garbage collection. Used by one JS thread.
+// The raft log of one store: index, writer, readers, recovery and garbage collection. Used by one JS thread.
 #pragma once
 #include <node_api.h>
 
 #include <memory>
+#include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "../common/completion.h"
 #include "../common/errors.h"
 #include "raft_log_index.h"
+#include "raft_log_reader.h"
 #include "raft_log_writer.h"
 
 namespace karst {
@@ -27,7 +30,8 @@ struct LogStats {
 
 class RaftLog {
  public:
-  RaftLog(LogOptions options, std::function<void()> onDurable);
+  /** @param onProgress  runs on any thread, after a sync or a background read */
+  RaftLog(const LogOptions& options, const std::function<void()>& onProgress);
   ~RaftLog();
 
   /** Locks the folder, reads all segments, starts the threads. Blocks for about a second per GiB of log. */
@@ -37,6 +41,13 @@ class RaftLog {
   Failure Append(const uint8_t* records, uint64_t bytes, bool sync, uint64_t* sequence, const Gap& gap = {});
   /** [low, high), at least one, then while the payloads fit into bytesMax: the records as they are on disk, checked and decrypted. */
   Failure Read(uint64_t region, uint64_t low, uint64_t high, uint64_t bytesMax, std::string* records);
+  /** Like `Read`, on a reader's thread. `TakeFinished` returns the job. */
+  Failure ReadLater(uint64_t ticket, uint64_t region, uint64_t low, uint64_t high, uint64_t bytesMax);
+  /** Writes the copies of the rewrites whose entries have been read. */
+  void FinishRewrites();
+  /** A job of `ReadLater` or `RewriteLater` that has ended. */
+  std::optional<ReadJob> TakeFinished();
+  bool IsReading() const { return !reader_.IsIdle() || !rewriteReader_.IsIdle(); }
   /** Everything about all regions, packed (LAYOUT.md "Log dump"). */
   std::string Dump() const;
   /** Regions with entries in the oldest segments, oldest first. */
@@ -45,8 +56,8 @@ class RaftLog {
   void Collect();
   /** From now on, Collect rewrites a region's entries only once between two truncations. */
   void RewriteOnlyOnce() { rewritesOnce_ = true; }
-  /** Writes a region's whole log again at the end. @param isPostponed  nothing was done, because its last entry is not written yet */
-  Failure Rewrite(uint64_t id, bool* isPostponed);
+  /** Reads a region's whole log in the background, and writes it again at the end. `TakeFinished` returns the job. */
+  Failure RewriteLater(uint64_t ticket, uint64_t id);
   uint64_t EntryBytes(uint64_t id) const;
 
   struct RewriteProgress {
@@ -76,15 +87,22 @@ class RaftLog {
   Failure BeginRun(const uint8_t* body, Position at);
   Failure RecordEncryption(uint32_t nextSegment);
   Failure ApplyScanned(const Record& record, Position position, const Keystream& stream);
-  bool RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOnce);
-  Failure RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records);
+  Failure PlanRead(uint64_t id, uint64_t low, uint64_t high, uint64_t bytesMax, ReadJob::Part* part) const;
+  uint64_t RewriteRegions(uint32_t oldest, uint64_t regionBytesMax, bool isOnce);
+  void FinishRewrite(ReadJob* job);
+  Failure RewriteRegion(const ReadJob::Part& part, ReadJob* job, std::string* records);
   bool WaitsForWriter(const RegionState& region, uint32_t oldest);
-  Failure ReadEntries(const RegionState& region, size_t from, size_t to, std::string* records);
+  /** For any thread. */
+  Failure ReadEntries(std::span<const EntryAt> entries, std::string* records);
 
   const LogOptions options_;
   LogSecret secret_;
   LogIndex index_;
   LogWriter writer_;
+  /** Rewrites have their own thread, so that a long one does not delay a follower that is catching up. */
+  LogReader reader_;
+  LogReader rewriteReader_;
+  std::deque<ReadJob> finishedRewrites_;
   int lockFd_ = -1;
   bool open_ = false;
   /** A rewrite is under way until this group is durable. */
@@ -99,11 +117,15 @@ class RaftLog {
 /** One environment's open log. The last reference closes it. */
 class LogSession {
  public:
-  static Failure Open(napi_env env, LogOptions options, napi_value onDurable, std::shared_ptr<LogSession>* session);
+  static Failure Open(napi_env env, const LogOptions& options, napi_value onDurable, std::shared_ptr<LogSession>* session);
   ~LogSession();
   RaftLog* log() { return log_.get(); }
   /** Keep the loop alive until everything that is to be synced is. */
   void Appended(uint64_t sequence, bool sync);
+  /** Keeps the loop alive until the background reads have ended. */
+  void ReadStarted() { completion_.Hold(true); }
+  /** Lets the loop end if nothing is awaited. */
+  void Settle();
   void Close();
 
  private:
@@ -112,6 +134,8 @@ class LogSession {
   Completion completion_;
   std::unique_ptr<RaftLog> log_;
   uint64_t waitsFor_ = 0;
+  /** The durable sequence that JS has received. */
+  uint64_t reported_ = 0;
 };
 
 }  // namespace karst

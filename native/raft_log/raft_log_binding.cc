@@ -1,4 +1,4 @@
-// Raft log functions for JS, on the environment's thread. Only logOpen and logRead touch the disk.
+// Raft log functions for JS, on the environment's thread. Only logOpen and logRead wait for the disk to read.
 #include <algorithm>
 
 #include "../common/args.h"
@@ -10,14 +10,14 @@
 
 namespace karst {
 
-Failure LogSession::Open(napi_env env, LogOptions options, napi_value onDurable, std::shared_ptr<LogSession>* result) {
+Failure LogSession::Open(napi_env env, const LogOptions& options, napi_value onDurable, std::shared_ptr<LogSession>* result) {
   std::shared_ptr<LogSession> session(new LogSession());
   LogSession* self = session.get();
   const bool opened = self->completion_.Open(
       env, onDurable, "karst.raft-log", [self](napi_env turnEnv, napi_value callback) { self->Tell(turnEnv, callback); },
       [self] { self->Close(); });
   if (!opened) return Failure::Of(Code::invalid, "no completion function");
-  session->log_ = std::make_unique<RaftLog>(std::move(options), [self] { self->completion_.Signal(); });
+  session->log_ = std::make_unique<RaftLog>(options, [self] { self->completion_.Signal(); });
   if (Failure failure = session->log_->Open(); !failure.ok()) return failure;
   *result = std::move(session);
   return {};
@@ -34,7 +34,7 @@ void LogSession::Appended(uint64_t sequence, bool sync) {
   completion_.Hold(true);
 }
 
-/** JS thread: onDurable(sequence, error?). */
+/** JS thread: onDurable(sequence, error?). It also runs after a background read, and then calls logTakeFinished. */
 void LogSession::Tell(napi_env env, napi_value callback) {
   if (const Failure failure = log_->FatalFailure(); !failure.ok()) {
     napi_value arguments[] = {Number(env, 0), MakeError(env, failure)};
@@ -42,10 +42,16 @@ void LogSession::Tell(napi_env env, napi_value callback) {
     return;
   }
   const uint64_t durable = log_->DurableSequence();
-  if (durable >= waitsFor_) completion_.Hold(false);
+  log_->FinishRewrites();
+  reported_ = durable;
+  Settle();
   log_->Collect();
   napi_value argument = Number(env, static_cast<double>(durable));
   Completion::CallBack(env, callback, 1, &argument);
+}
+
+void LogSession::Settle() {
+  if (reported_ >= waitsFor_ && !log_->IsReading()) completion_.Hold(false);
 }
 
 void LogSession::Close() {
@@ -122,6 +128,35 @@ napi_value LogRead(napi_env env, napi_callback_info info) {
   return Bytes(env, records.data(), records.size());
 }
 
+/** logReadLater(handle, ticket, region, low, high, bytesMax): like logRead, in the background. */
+napi_value LogReadLater(napi_env env, napi_callback_info info) {
+  const Args<6> args(env, info);
+  LogSession* session = nullptr;
+  if (Failure failure = LogOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
+  const Failure failure = session->log()->ReadLater(args.U64(1), args.U64(2), args.U64(3), args.U64(4), args.U64(5));
+  if (!failure.ok()) return Throw(env, failure);
+  session->ReadStarted();
+  return nullptr;
+}
+
+/** logTakeFinished(handle): [ticket, outcome], or undefined. The outcome is an error, a read's records, or 1 if a rewrite was done. */
+napi_value LogTakeFinished(napi_env env, napi_callback_info info) {
+  LogSession* session = nullptr;
+  if (Failure failure = LogOf(env, Args<1>(env, info).Int(0), &session); !failure.ok()) return Throw(env, failure);
+  const std::optional<ReadJob> job = session->log()->TakeFinished();
+  session->Settle();
+  if (!job.has_value()) return nullptr;
+  napi_value outcome = nullptr;
+  if (!job->failure.ok()) outcome = MakeError(env, job->failure);
+  else if (job->isRewrite) outcome = Number(env, job->isPostponed ? 0 : 1);
+  else outcome = Bytes(env, job->parts[0].records.data(), job->parts[0].records.size());
+  napi_value result = nullptr;
+  napi_create_array_with_length(env, 2, &result);
+  napi_set_element(env, result, 0, Number(env, static_cast<double>(job->ticket)));
+  napi_set_element(env, result, 1, outcome);
+  return result;
+}
+
 /** logDump(handle): Uint8Array with everything about all regions. */
 napi_value LogDump(napi_env env, napi_callback_info info) {
   const Args<1> args(env, info);
@@ -153,14 +188,14 @@ napi_value LogEntryBytes(napi_env env, napi_callback_info info) {
   return Number(env, static_cast<double>(session->log()->EntryBytes(args.U64(1))));
 }
 
-/** logRewriteRegion(handle, region): moves its records to the end of the log. 1, or 0 for "try later". Page cache or disk. */
-napi_value LogRewriteRegion(napi_env env, napi_callback_info info) {
-  const Args<2> args(env, info);
+/** logRewriteLater(handle, ticket, region): moves its records to the end of the log, after reading them in the background. */
+napi_value LogRewriteLater(napi_env env, napi_callback_info info) {
+  const Args<3> args(env, info);
   LogSession* session = nullptr;
   if (Failure failure = LogOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
-  bool isPostponed = false;
-  if (Failure failure = session->log()->Rewrite(args.U64(1), &isPostponed); !failure.ok()) return Throw(env, failure);
-  return Number(env, isPostponed ? 0 : 1);
+  if (Failure failure = session->log()->RewriteLater(args.U64(1), args.U64(2)); !failure.ok()) return Throw(env, failure);
+  session->ReadStarted();
+  return nullptr;
 }
 
 /** logRewriteOnlyOnce(handle) */
@@ -200,7 +235,7 @@ napi_value LogBytesByKey(napi_env env, napi_callback_info info) {
   return Bytes(env, pairs.data(), pairs.size() * sizeof(uint64_t));
 }
 
-/** logRewrite(handle, isFirstStep): the bytes that one step has moved, or -1 if no segment is outdated. Page cache or disk. */
+/** logRewrite(handle, isFirstStep): the bytes that one step has begun to move, or -1 if no segment is outdated. */
 napi_value LogRewrite(napi_env env, napi_callback_info info) {
   LogSession* session = nullptr;
   const Args<2> args(env, info);
@@ -234,10 +269,12 @@ void InitRaftLog(napi_env env, napi_value exports) {
   Export<LogClose>(env, exports, "logClose");
   Export<LogAppend>(env, exports, "logAppend");
   Export<LogRead>(env, exports, "logRead");
+  Export<LogReadLater>(env, exports, "logReadLater");
+  Export<LogTakeFinished>(env, exports, "logTakeFinished");
   Export<LogDump>(env, exports, "logDump");
   Export<LogOldest>(env, exports, "logOldest");
   Export<LogEntryBytes>(env, exports, "logEntryBytes");
-  Export<LogRewriteRegion>(env, exports, "logRewriteRegion");
+  Export<LogRewriteLater>(env, exports, "logRewriteLater");
   Export<LogRewriteOnlyOnce>(env, exports, "logRewriteOnlyOnce");
   Export<LogStatsOf>(env, exports, "logStats");
   Export<LogBytesByKey>(env, exports, "logBytesByKey");

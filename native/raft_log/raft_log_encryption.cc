@@ -11,7 +11,7 @@
 namespace karst {
 namespace {
 
-/** A region's log moves in one group, on the JS thread. A longer one waits until its owner has truncated it. */
+/** A region's log moves in one group, which the JS thread copies. A longer one waits until its owner has truncated it. */
 constexpr uint64_t kMovedRegionBytesMax = uint64_t{32} << 20U;
 
 }  // namespace
@@ -50,10 +50,9 @@ Failure RaftLog::RewriteOutdated(bool isFirstStep, RewriteProgress* progress) {
   if (newest >= writer_.ActiveSegment()) {
     if (Failure failure = writer_.DeleteSpares(); !failure.ok()) return failure;
     writer_.EndSegment();
-  } else if (!index_.segments().empty() && index_.segments().begin()->first <= newest && rewriteSequence_ <= writer_.DurableSequence()) {
-    const uint64_t before = rewrittenBytes_;
-    RewriteRegions(index_.segments().begin()->first, kMovedRegionBytesMax, false);
-    progress->bytes = rewrittenBytes_ - before;
+  } else if (!index_.segments().empty() && index_.segments().begin()->first <= newest) {
+    const bool isReady = rewriteReader_.IsIdle() && rewriteSequence_ <= writer_.DurableSequence();
+    if (isReady) progress->bytes = RewriteRegions(index_.segments().begin()->first, kMovedRegionBytesMax, false);
   }
   // A segment is freed once what made it obsolete is durable.
   uint64_t sequence = 0;

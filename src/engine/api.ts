@@ -546,8 +546,13 @@ export interface RaftLog {
   state(regionId: RegionId, kind: LogStateKind): Uint8Array | undefined
   /** Term of an entry in [truncatedIndex, lastIndex]. */
   term(regionId: RegionId, index: LogIndex): Term | undefined
-  /** [low, high): at least one entry, then while they fit into bytesMax. All must be present. */
+  /** [low, high): at least one entry, then while they fit into bytesMax. All must be present. It may wait for the disk. */
   entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[]
+  /**
+   * Like `entries`, but another thread reads the files. The result is what the log held at this call: the entries may have been
+   * truncated or replaced since. `done` never runs after `close`.
+   */
+  entriesLater(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number, done: ReadDone<Entry[]>): void
   /** The first index from which `entries` needs no file read. The region must have a log. */
   firstCached(regionId: RegionId): LogIndex
   /** Adds consecutive entries to the cache, if they are still in the log and reach up to `firstCached`. */
@@ -559,10 +564,11 @@ export interface RaftLog {
   /** The size of a region's entries on disk. */
   entryBytes(regionId: RegionId): number
   /**
-   * Moves a region's records to the end of the log, so that they no longer pin old segments. It blocks while it reads them.
-   * @returns false if it did nothing, because the region's last entry is not written yet and the disk may hang. Try again later.
+   * Moves a region's records to the end of the log, so that they no longer pin old segments. Another thread reads them first.
+   * The copy becomes durable with the next sync. `done` never runs after `close`.
+   * @param done  gets false if nothing was moved, because the region has grown meanwhile. Try again later.
    */
-  rewrite(regionId: RegionId): boolean
+  rewrite(regionId: RegionId, done: ReadDone<boolean>): void
   /** The log rewrites short logs in old segments by itself. After this call it does so only once between two truncations. */
   rewriteOnlyOnce(): void
   readonly space: LogSpace

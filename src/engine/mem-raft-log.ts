@@ -2,8 +2,9 @@ import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
 import { logIndex } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
+import { ok } from '../common/result.js'
 import type { Entry } from '../raft/types.js'
-import type { LogBatch, LogSpace, LogStateKind, RaftLog, RegionLog } from './api.js'
+import type { LogBatch, LogSpace, LogStateKind, RaftLog, ReadDone, RegionLog } from './api.js'
 import { OpBatch } from './log-batch.js'
 import type { LogOp } from './log-records.js'
 import { MemLogSpace } from './mem-log-space.js'
@@ -15,6 +16,10 @@ export interface MemRaftLogOptions {
    * durable. With an error the disk has failed, and nothing becomes durable any more.
    */
   readonly schedule: (run: (error?: StorageError) => void, bytes: number) => void
+  /** Schedules the end of a background read. By default it takes as long as a sync. */
+  readonly deferRead?: (run: () => void) => void
+  /** How many of each region's last entries count as cached. Default: all. */
+  readonly cachedEntries?: number
   /** Called at most once, when a sync fails. Production would exit here; the simulator kills the node. */
   readonly onError?: (error: StorageError) => void
   /** The segment size for the space statistics; default as in NativeRaftLog. `reopen` does not change it. */
@@ -125,9 +130,26 @@ export class MemRaftLog implements RaftLog {
     return entries
   }
 
-  /** All entries are in memory. */
+  entriesLater(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number, done: ReadDone<Entry[]>): void {
+    const entries = this.entries(regionId, low, high, bytesMax)
+    this.#afterRead(() => {
+      done(ok(entries))
+    })
+  }
+
+  #afterRead(run: () => void): void {
+    const { deferRead, schedule } = this.#options
+    const incarnation = this.#incarnation
+    const end = (): void => {
+      if (this.#incarnation === incarnation && !this.#failed) run()
+    }
+    if (deferRead === undefined) schedule(end, 0)
+    else deferRead(end)
+  }
+
   firstCached(regionId: RegionId): LogIndex {
-    return logIndex((this.region(regionId)?.truncatedIndex ?? 0) + 1)
+    const { truncatedIndex = 0, lastIndex = 0 } = this.region(regionId) ?? {}
+    return logIndex(Math.max(truncatedIndex, lastIndex - (this.#options.cachedEntries ?? Infinity)) + 1)
   }
   cache(): void {}
   uncache(): void {}
@@ -138,12 +160,17 @@ export class MemRaftLog implements RaftLog {
   entryBytes(regionId: RegionId): number {
     return this.#visibleSpace.entryBytes(regionId)
   }
-  /** Pending entries count as unwritten while a sync is in progress, as the native log's writer thread is busy then. */
-  rewrite(regionId: RegionId): boolean {
-    const hasEntries = ({ ops }: Pending): boolean => ops.some(op => op.kind === 'entries' && op.regionId === regionId)
-    if (this.#pending.some(({ sync }) => sync) && this.#pending.some(hasEntries)) return false
-    this.#visibleSpace.rewrite(regionId)
-    return true
+  /** Entries that are appended during the read count as unwritten while a sync is in progress, as the native log's writer is busy then. */
+  rewrite(regionId: RegionId, done: ReadDone<boolean>): void {
+    this.#assertOpen()
+    const readSequence = this.#sequence
+    const hasNewEntries = ({ sequence, ops }: Pending): boolean =>
+      sequence > readSequence && ops.some(op => op.kind === 'entries' && op.regionId === regionId)
+    this.#afterRead(() => {
+      const isPostponed = this.#pending.some(({ sync }) => sync) && this.#pending.some(hasNewEntries)
+      if (!isPostponed) this.#visibleSpace.rewrite(regionId)
+      done(ok(!isPostponed))
+    })
   }
   rewriteOnlyOnce(): void {
     this.#visibleSpace.rewritesOnce = this.#durableSpace.rewritesOnce = true

@@ -2,8 +2,9 @@ import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
 import { logIndex } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
+import { err, ok } from '../common/result.js'
 import type { Entry } from '../raft/types.js'
-import type { LogBatch, LogSpace, LogStateKind, RaftLog, RegionLog } from './api.js'
+import type { LogBatch, LogSpace, LogStateKind, RaftLog, ReadDone, RegionLog } from './api.js'
 import type { KeyRing } from './key-ring.js'
 import { OpBatch } from './log-batch.js'
 import { RecordWriter, decodeDump, decodeEntries } from './log-records.js'
@@ -76,6 +77,9 @@ export class NativeRaftLog implements RaftLog {
   readonly #writer = new RecordWriter()
   /** The appends that are not durable yet, in order. */
   #waiting: { readonly sequence: number; readonly onDurable: () => void }[] = []
+  /** The background reads and rewrites, by their tickets. */
+  readonly #jobs = new Map<number, ReadDone<Uint8Array | number>>()
+  #lastTicket = 0
   #closing: Promise<void> | undefined
   #appendedBytes = 0
   #isRewriting = false
@@ -91,8 +95,9 @@ export class NativeRaftLog implements RaftLog {
         this.segmentBytes,
         options.idleMarkMs ?? 50,
         (sequence, error) => {
-          if (error === undefined) this.#onDurable(sequence)
-          else options.onError?.(storageError(error) as Error)
+          if (error !== undefined) return options.onError?.(storageError(error) as Error)
+          this.#onDurable(sequence)
+          this.#finishJobs()
         },
         Number(options.onError !== undefined),
         options.keys?.handle,
@@ -127,7 +132,7 @@ export class NativeRaftLog implements RaftLog {
    * Takes one step towards freeing the segments that are not wholly under the current key. It moves short logs itself. A region's log
    * of more than 32 MiB must be truncated, which `space.isRewriting` requests.
    * @param isFirstStep  counts all present segments and spares as outdated, because a recycled file may hold data under any earlier key
-   * @returns the bytes that it moved; undefined if no such segment is left
+   * @returns the bytes that it has begun to move; undefined if no such segment is left
    */
   rewriteOutdated(isFirstStep = false): number | undefined {
     this.#assertOpen()
@@ -240,6 +245,38 @@ export class NativeRaftLog implements RaftLog {
     return entries
   }
 
+  entriesLater(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number, done: ReadDone<Entry[]>): void {
+    this.#assertOpen()
+    this.#index.assertHas(regionId, low, high)
+    addon.logReadLater(
+      this.#handle,
+      ++this.#lastTicket,
+      regionId,
+      low,
+      high,
+      Math.min(bytesMax, Number.MAX_SAFE_INTEGER),
+    )
+    this.#jobs.set(this.#lastTicket, result => {
+      done(result.ok ? ok(decodeEntries(result.value as Uint8Array)) : result)
+    })
+  }
+
+  #finishJobs(): void {
+    // The count is fixed, because a callback may start another job. Its end is signalled again.
+    for (let left = this.#jobs.size; left > 0 && this.#closing === undefined; left--) {
+      const finished = addon.logTakeFinished(this.#handle)
+      if (finished === undefined) return
+      const [ticket, outcome] = finished
+      const done = this.#jobs.get(ticket)!
+      this.#jobs.delete(ticket)
+      done(
+        typeof outcome === 'number' || outcome instanceof Uint8Array
+          ? ok(outcome)
+          : err(storageError(outcome) as StorageError),
+      )
+    }
+  }
+
   firstCached(regionId: RegionId): LogIndex {
     return logIndex(this.#index.firstCached(regionId))
   }
@@ -260,13 +297,12 @@ export class NativeRaftLog implements RaftLog {
     return addon.logEntryBytes(this.#handle, regionId)
   }
 
-  rewrite(regionId: RegionId): boolean {
+  rewrite(regionId: RegionId, done: ReadDone<boolean>): void {
     this.#assertOpen()
-    try {
-      return addon.logRewriteRegion(this.#handle, regionId) === 1
-    } catch (error) {
-      throw storageError(error)
-    }
+    addon.logRewriteLater(this.#handle, ++this.#lastTicket, regionId)
+    this.#jobs.set(this.#lastTicket, result => {
+      done(result.ok ? ok(result.value === 1) : result)
+    })
   }
 
   rewriteOnlyOnce(): void {

@@ -187,10 +187,12 @@ export interface Addon {
   logClose(log: number): void
   logAppend(log: number, records: Uint8Array, length: number, sync: number, gap?: Uint8Array, gapAt?: number): number
   logRead(log: number, region: number, low: number, high: number, bytesMax: number): Uint8Array
+  logReadLater(log: number, ticket: number, region: number, low: number, high: number, bytesMax: number): void
+  logTakeFinished(log: number): [ticket: number, outcome: Error | Uint8Array | number] | undefined
   logDump(log: number): Uint8Array
   logOldest(log: number, limit: number): number[]
   logEntryBytes(log: number, region: number): number
-  logRewriteRegion(log: number, region: number): number
+  logRewriteLater(log: number, ticket: number, region: number): void
   logRewriteOnlyOnce(log: number): void
   logStats(log: number): number[]
   logBytesByKey(log: number): Uint8Array

@@ -9,6 +9,7 @@ export const withAppend = (log: RaftLog, append: RaftLog['append']): RaftLog => 
   state: log.state.bind(log),
   term: log.term.bind(log),
   entries: log.entries.bind(log),
+  entriesLater: log.entriesLater.bind(log),
   oldestRegions: log.oldestRegions.bind(log),
   entryBytes: log.entryBytes.bind(log),
   rewrite: log.rewrite.bind(log),

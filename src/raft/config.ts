@@ -11,11 +11,14 @@ import type { VoteGuard } from './vote-guard.js'
 /** `safe`: a quorum confirms the leader for each round of reads (Ongaro §6.4). `leaseBased`: relies on ticks; needs checkQuorum. */
 export type ReadOnlyOption = 'safe' | 'leaseBased'
 
-/** Reads the entries for the next append, within both limits. It reads fewer if `hasTime` returns false meanwhile. */
+/**
+ * Returns the entries for the next append, within both limits.
+ * @param loaded  entries that were read in the background. They replace a read of the storage, if they are still the next ones.
+ */
 export type ReadEntries = (
   bytesMax: number,
   entriesMax: number,
-  hasTime: () => boolean,
+  loaded?: readonly Entry[],
 ) => readonly Entry[] | 'compacted'
 
 /**

@@ -2,9 +2,8 @@
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { withHorizon } from './horizon.js'
-import { draft, entry, noEntries, payloadBytes } from './message.js'
+import { draft, entry, entryBytes, noEntries, payloadBytes } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
-import { readInSteps } from './stepped-read.js'
 import { MessageType } from './types.js'
 import type { Entry, NodeId } from './types.js'
 import type { Raft } from './raft.js'
@@ -45,14 +44,13 @@ function nextEntries({ log, config }: Raft, to: Progress): readonly Entry[] | 'c
   if (to.state === 'probe') to.isCatchingUp = to.next <= log.committed
   if (!to.isCatchingUp || catchUp === undefined || to.next > log.committed)
     return log.entriesFrom(to.next, maxSizePerMessage)
-  return catchUp(to.id, to.state === 'probe', (bytesMax, entriesMax, hasTime) => {
-    const read = (low: number, high: number, bytes: number): readonly Entry[] => {
-      const entries = log.slice(low, high, bytes)
-      return entries === 'compacted' ? noEntries : entries
-    }
-    const end = Math.min(to.next + entriesMax, log.lastIndex() + 1)
-    const entries = readInSteps(read, to.next, end, Math.min(bytesMax, maxSizePerMessage), hasTime)
-    return entries.length === 0 ? 'compacted' : entries
+  return catchUp(to.id, to.state === 'probe', (bytesMax, entriesMax, loaded = noEntries) => {
+    let bytesLeft = Math.min(bytesMax, maxSizePerMessage)
+    // If the last entry is still in the log, so are those before it.
+    const last = loaded.at(-1)
+    if (last === undefined || loaded[0]!.index !== to.next || log.term(last.index) !== last.term)
+      return log.slice(to.next, Math.min(to.next + entriesMax, log.lastIndex() + 1), bytesLeft)
+    return loaded.filter((one, at) => (bytesLeft -= entryBytes(one)) >= 0 || at === 0)
   })
 }
 

@@ -1,7 +1,7 @@
 import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
-import type { Cf, Engine, LogBatch, LogSpace, LogStateKind, RaftLog, RegionLog } from '../engine/api.js'
+import type { Cf, Engine, LogBatch, LogSpace, LogStateKind, RaftLog, ReadDone, RegionLog } from '../engine/api.js'
 import { OpBatch } from '../engine/log-batch.js'
 import type { LogOp } from '../engine/log-records.js'
 import { MemEngine } from '../engine/mem-engine.js'
@@ -35,6 +35,8 @@ interface Pending {
 const coldReadChance = 0.2
 /** A read starts again after each miss. Without a limit, one of a thousand keys would take longer than its client waits. */
 const coldReadsInRowMax = 64
+/** The entries of each region that the log has in memory. A follower that lacks more waits for a background read. */
+const cachedEntries = 8
 const slowReadMsMax = 3_000
 /** The probability that a record is in the files that a compaction processes. */
 const compactedChance = 0.8
@@ -144,6 +146,10 @@ export class SimDisk {
       schedule: (run, bytes) => {
         this.#scheduleSync(env, run, bytes)
       },
+      deferRead: run => {
+        env.post(this.quality.flushMeanMs, run)
+      },
+      cachedEntries,
       onError,
     })
     return new WatchedLog(
@@ -453,6 +459,10 @@ class WatchedLog implements RaftLog {
     this.#mustRead()
     return this.#inner.entries(regionId, low, high, bytesMax)
   }
+  entriesLater(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number, done: ReadDone<Entry[]>): void {
+    this.#mustRead()
+    this.#inner.entriesLater(regionId, low, high, bytesMax, done)
+  }
   firstCached(regionId: RegionId): LogIndex {
     return this.#inner.firstCached(regionId)
   }
@@ -468,8 +478,8 @@ class WatchedLog implements RaftLog {
   entryBytes(regionId: RegionId): number {
     return this.#inner.entryBytes(regionId)
   }
-  rewrite(regionId: RegionId): boolean {
-    return this.#inner.rewrite(regionId)
+  rewrite(regionId: RegionId, done: ReadDone<boolean>): void {
+    this.#inner.rewrite(regionId, done)
   }
   rewriteOnlyOnce(): void {
     this.#inner.rewriteOnlyOnce()

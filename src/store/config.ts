@@ -127,20 +127,8 @@ export const storeLimits = {
   /** Engine snapshots that readers hold across turns, and how long each may be held without renewal. */
   pinsMax: 4_096,
   pinMsMax: 600_000,
-  /** A follower keeps this many entries before its applied index, in case it becomes leader. */
-  followerKeepEntries: 4096,
-  /** An old entry needs a disk read of its own, which takes as long as reading this many more bytes. */
-  entryReadBytes: 4 << 10,
-  /** Old entries may have left the page cache, so a job that reads them on the event loop pauses after this long. */
-  logReadMsMax: 20,
-  /** An oversized log triggers an engine flush when 1/n of its size limit was appended since the last flush. */
-  logGcFlushShare: 8,
-  /** The pause between the slices in which log GC visits regions. */
-  logGcSlicePauseMs: 20,
   /** A region with nothing to truncate is checked again after this time, unless a flush or new entries prompt it sooner. */
   logGcRecheckMs: 5_000,
-  /** Truncating fewer entries is not worth a log record. */
-  compactEntriesMin: 256,
   /** The default time for which a store must respond after an outage before leaders are transferred to it. */
   stableMs: 10_000,
   /** A peer that has sent nothing for this long is reported as down. */

@@ -34,7 +34,7 @@ export interface StoreConfig {
   readonly keptIndexBytesMax: number
   /** `keptLogBytesMax`, if the operator has set it. It then lowers `logGcBytesLimit` too. */
   readonly statedLogBytesMax: number
-  /** An idle engine is flushed after this time, so that the Raft log can be truncated. */
+  /** The engine is flushed at this interval if writes have paused, so that the Raft log can be truncated. */
   readonly idleFlushMs: number
   readonly snapshotChunkBytes: number
   readonly snapshotBytesPerSecond: number

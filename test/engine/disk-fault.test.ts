@@ -152,7 +152,7 @@ void t.test('no rewrite waits for an entry that a slow disk has yet to write', a
     KARST_SHIM_SYNC_DELAY_MS: '200',
   }
   t.strictSame(JSON.parse(execFileSync(process.execPath, [script, life.path], { env, encoding: 'utf8' })), {
-    waiting: { isMoved: false, bytes: 0 },
-    written: { isCollected: true, isMoved: true },
+    waiting: { bytes: 0, syncs: 0 },
+    written: { result: { ok: true, value: true }, isMoved: true },
   })
 })

@@ -14,6 +14,9 @@ import type { Test } from 'tap'
 import { testRing } from './test-keys.js'
 import { seededRandom } from '../raft/random.js'
 
+const rewritten = (log: RaftLog, id: number): Promise<unknown> =>
+  new Promise(resolve => log.rewrite(region(id), resolve))
+
 interface Subject {
   log(): RaftLog
   reopen(): Promise<RaftLog>
@@ -368,12 +371,68 @@ for (const [name, make] of subjects) {
         }
         const { pinnedBytes } = log.space
         t.ok(pinnedBytes > 4 * segmentBytes, `${pinnedBytes / segmentBytes} segments`)
-        t.ok(log.rewrite(region(1)))
+        t.same(await rewritten(log, 1), { ok: true, value: true })
         await durable(log, () => {})
         t.ok(log.space.pinnedBytes <= segmentBytes, `${log.space.pinnedBytes} are pinned`)
         t.same(show((await subject.reopen()).entries(region(1), at(1), at(4), Infinity)), kept)
       },
     )
+
+    check('a background read returns what the log held, although its segments are freed meanwhile', async (t, log) => {
+      const bytes = Math.min(3_000, Math.floor(segmentBytesOf(name) * 0.6))
+      for (let i = 1; i <= 40; i++) await durable(log, batch => batch.entries(region(1), entries(i, i, 1, bytes)))
+      const read = (bytesMax: number): Promise<string> =>
+        new Promise(resolve => {
+          log.entriesLater(region(1), at(2), at(41), bytesMax, result =>
+            resolve(result.ok ? show(result.value) : result.error.message),
+          )
+        })
+      const expected = [0, 2 * bytes, ...Array<number>(200).fill(Infinity)].map(bytesMax => ({
+        bytesMax,
+        text: show(entries(2, Math.min(40, Math.max(2, 1 + bytesMax / bytes)), 1, bytes)),
+      }))
+      const reads = expected.map(({ bytesMax }) => read(bytesMax))
+      await durable(log, batch => batch.compact(region(1), at(40), term(1)))
+      t.same(
+        await Promise.all(reads),
+        expected.map(({ text }) => text),
+      )
+      t.throws(() => log.entriesLater(region(1), at(2), at(3), 1, () => {}))
+    })
+
+    check('a rewrite keeps what happens to its region during the read', async (t, log, subject) => {
+      const changes: readonly ((batch: LogBatch, id: ReturnType<typeof region>) => void)[] = [
+        (batch, id) => batch.entries(id, entries(6, 7, 1, 20)),
+        (batch, id) => batch.entries(id, entries(3, 4, 2, 30)),
+        (batch, id) => batch.entries(id, entries(1, 6, 2, 10)),
+        (batch, id) => batch.compact(id, at(2), term(1)),
+        (batch, id) => batch.compact(id, at(5), term(1)),
+        (batch, id) => batch.reset(id, at(9), term(3)),
+        (batch, id) => batch.hardState(id, hard(4, 2, 3)),
+        (batch, id) => batch.remove(id),
+      ]
+      for (const [id, change] of changes.entries()) {
+        await durable(log, batch => batch.entries(region(id + 1), entries(1, 5, 1, 10)))
+        const moved = rewritten(log, id + 1)
+        const changed = durable(log, batch => change(batch, region(id + 1)))
+        const expected = describeLog(log)
+        await changed
+        t.match(await moved, { ok: true })
+        t.equal(describeLog(log), expected)
+      }
+      const expected = describeLog(log)
+      t.equal(describeLog(await subject.reopen()), expected)
+    })
+
+    check('closing abandons the background reads and rewrites', async (t, log, subject) => {
+      await durable(log, batch => batch.entries(region(1), entries(1, 5, 1, 10)))
+      const expected = describeLog(log)
+      log.entriesLater(region(1), at(1), at(6), Infinity, () => t.fail('a read has ended'))
+      log.rewrite(region(1), () => t.fail('a rewrite has ended'))
+      const reopened = await subject.reopen()
+      await durable(reopened, () => {})
+      t.equal(describeLog(reopened), expected)
+    })
 
     check('the oldest regions are those whose first entry was appended first', async (t, log) => {
       for (const [id, count] of [

@@ -53,6 +53,9 @@ void t.test('nothing that the log holds grows while appends and compactions keep
       batch.hardState(region(1), hard(100, 1, 1))
       log.append(batch, true, resolve)
     })
+    // A rewrite keeps its segment until a reader's thread has finished, and the copy is durable.
+    for (const untilMs = performance.now() + 5_000; log.stats().segments > 2 && performance.now() < untilMs;)
+      await new Promise<void>(resolve => log.append(log.batch(), true, resolve))
     // Files are given back by a thread of their own, at the pace of the disk.
     while (log.stats().files > log.stats().segments + 2) await new Promise(resolve => setTimeout(resolve, 1))
     for (const [name, value] of Object.entries(log.stats())) {

@@ -29,9 +29,9 @@ void t.test("the limits of the Raft log follow the log's volume", async t => {
     return [kept.budget.healthyBytes / mib, kept.usage.bytesMax / mib]
   }
   t.same(limitsOf(0, 1), [16, 16])
-  t.same(limitsOf(0.25, 1), [64, 64])
-  t.same(limitsOf(1, 1), [128, 128])
-  t.same(limitsOf(40, 8), [320, 512])
+  t.same(limitsOf(0.625, 1), [64, 64])
+  t.same(limitsOf(1.25, 1), [128, 128])
+  t.same(limitsOf(40, 8), [512, 512])
   t.same(limitsOf(100, 1), [512, 10_240])
 })
 

@@ -1,11 +1,10 @@
 /**
- * A new leader sends lagging followers old entries, and reads those that are not in memory on its event loop while clients wait. So
- * before a planned transfer the target reads them, in slices, while the old leader still serves.
+ * A new leader has to send lagging followers old entries, and writes may wait for that. So before a planned transfer the target loads
+ * those entries into its cache, while the old leader still serves.
  */
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, RegionId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
-import { readInSteps } from '../../raft/stepped-read.js'
 import type { Entry } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
@@ -17,27 +16,18 @@ type Shared = Pick<StoreShared, 'deps' | 'env' | 'guarded' | 'later' | 'log' | '
 const lagEntriesMin = 64
 /** How long a transfer waits for the warming. */
 const warmMsMax = 1_000
-const sliceBytes = 256 << 10
+const readBytesMax = 256 << 10
 /** The limit over all regions being warmed: a quarter of the log's cache. What was read of a longer log stays in the page cache. */
 const heldBytesMax = 8 << 20
-/** The pause for all regions, once their reads have taken `storeLimits.logReadMsMax`. */
-const pauseMs = 10
 const entryOverheadBytes = 96
 
 export class LogWarming {
   readonly #shared: Shared
   readonly #regions = new Set<RegionId>()
   #heldBytes = 0
-  /** The time that reads have taken since the last pause, and the end of that pause. */
-  #readMs = 0
-  #pausedUntilMs = -Infinity
 
   constructor(shared: Shared) {
     this.#shared = shared
-  }
-
-  get #nowMs(): number {
-    return this.#shared.env.clock.monotonicMs()
   }
 
   /**
@@ -47,7 +37,7 @@ export class LogWarming {
    */
   request(peer: Peer, to: PeerRef, silentMsMax: number, done: () => void): boolean {
     const { node, regionId } = peer
-    const nowMs = this.#nowMs
+    const nowMs = this.#shared.env.clock.monotonicMs()
     const needed = [...node.status().progress].filter(
       ([id, { match }]) => id !== to.peerId && match + 1 >= node.firstIndex && peer.isAlive(id, nowMs, silentMsMax),
     )
@@ -67,17 +57,7 @@ export class LogWarming {
     warmedLogs.add(regionId)
     const entries: Entry[] = []
     let bytes = 0
-    const step = (from: LogIndex): void => {
-      if (this.#nowMs < this.#pausedUntilMs) return this.#shared.later(pauseMs, () => step(from))
-      const slice = this.#slice(regionId, from)
-      const weight = slice.reduce((sum, { data }) => sum + data.length + entryOverheadBytes, 0)
-      for (const entry of slice) entries.push(entry)
-      bytes += weight
-      this.#heldBytes += weight
-      if (slice.length > 0)
-        return this.#shared.later(1, () => {
-          step(logIndex(from + slice.length))
-        })
+    const end = (): void => {
       log.cache(regionId, entries)
       this.#heldBytes -= bytes
       this.#regions.delete(regionId)
@@ -86,23 +66,20 @@ export class LogWarming {
       })
       done()
     }
-    step(logIndex(Math.max(fromIndex, (log.region(regionId)?.truncatedIndex ?? 0) + 1)))
-  }
-
-  #slice(regionId: RegionId, from: LogIndex): readonly Entry[] {
-    const { log } = this.#shared
-    const known = log.region(regionId)
-    if (known === undefined || from <= known.truncatedIndex || this.#heldBytes >= heldBytesMax) return []
-    const sinceMs = this.#nowMs - this.#readMs
-    const hasTime = (): boolean => this.#nowMs - sinceMs < storeLimits.logReadMsMax
-    const read = (low: number, high: number, bytesMax: number): Entry[] =>
-      log.entries(regionId, logIndex(low), logIndex(high), bytesMax)
-    const slice = readInSteps(read, from, log.firstCached(regionId), sliceBytes, hasTime)
-    this.#readMs = this.#nowMs - sinceMs
-    if (this.#readMs >= storeLimits.logReadMsMax) {
-      this.#readMs = 0
-      this.#pausedUntilMs = this.#nowMs + pauseMs
+    const read = (from: LogIndex): void => {
+      const isInLog = from > (log.region(regionId)?.truncatedIndex ?? Infinity)
+      if (!isInLog || from >= log.firstCached(regionId) || this.#heldBytes >= heldBytesMax) return end()
+      log.entriesLater(regionId, from, log.firstCached(regionId), readBytesMax, result => {
+        this.#shared.guarded(() => {
+          if (!result.ok) return end()
+          const weight = result.value.reduce((sum, { data }) => sum + data.length + entryOverheadBytes, 0)
+          for (const entry of result.value) entries.push(entry)
+          bytes += weight
+          this.#heldBytes += weight
+          read(logIndex(from + result.value.length))
+        })
+      })
     }
-    return slice
+    read(logIndex(Math.max(fromIndex, (log.region(regionId)?.truncatedIndex ?? 0) + 1)))
   }
 }

@@ -1,19 +1,21 @@
 import { haveMajority, votes } from '../../common/cluster/region.js'
 import { isUnreadable } from '../../common/errors.js'
+import type { StorageError } from '../../common/errors.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
 import { logIndex } from '../../common/ids.js'
 import type { PeerId, StoreId } from '../../common/ids.js'
 import { knob, knobValue } from '../../common/knobs.js'
+import type { Result } from '../../common/result.js'
 import type { CatchUpPace, ReadEntries } from '../../raft/config.js'
 import { payloadBytes } from '../../raft/message.js'
 import type { Entry } from '../../raft/types.js'
-import { storeLimits } from '../config.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Peer } from '../replica/peer.js'
+import { entriesIn } from './kept-entries.js'
 
 type Shared = Pick<
   StoreShared,
-  'applier' | 'budget' | 'config' | 'deps' | 'env' | 'later' | 'log' | 'neighbours' | 'warnUnreadable'
+  'applier' | 'budget' | 'config' | 'deps' | 'env' | 'guarded' | 'later' | 'log' | 'neighbours' | 'warnUnreadable'
 >
 
 export interface CatchUpEvents {
@@ -31,14 +33,12 @@ const urgentWindows = 4
 const uncommittedTicksMax = 3
 /** An append counts as lost after this long. While the store acknowledges others it is only slow, and must not be sent more. */
 const lostMs = { ifSilent: 1_000, always: 5_000 } as const
-/** An append is read from disk on the event loop. A probe is smaller still, because Raft repeats it with each heartbeat. */
+/** The size of one read. A probe is smaller, because Raft repeats it with each heartbeat. */
 const bytesMax = { append: 256 << 10, probe: 16 << 10 } as const
 /** The work for an entry beyond that for its data, in bytes. */
 const entryCostBytes = 256
 const appendEntriesMax = 256
 const pollMs = 10
-/** Limits what the store reads for all followers in one poll, with `storeLimits.entryReadBytes` added for each entry. */
-const pollReadBytesMax = 8 << 20
 
 interface Append {
   readonly peer: Peer
@@ -64,6 +64,8 @@ function isAwaited({ peer, to, isProbe, firstIndex, lastIndex }: Append): boolea
 type Priority = 'urgent' | 'paced'
 const jobOf = { urgent: 'urgent', paced: 'catchUp' } as const
 
+type Loaded = Result<readonly Entry[], StorageError>
+
 /** A store with followers that are catching up. */
 interface Recipient {
   readonly storeId: StoreId
@@ -71,6 +73,9 @@ interface Recipient {
   readonly waiting: Readonly<Record<Priority, Map<Peer, PeerId>>>
   /** The leaders whose follower on it was catching up at the last `poll`. */
   behind: ReadonlyMap<Peer, PeerId>
+  /** The leaders whose next append is being read from the disk. It counts against the window, by an estimate of its size. */
+  readonly reading: Map<Peer, PeerId>
+  readingCost: number
   inFlight: Append[]
   inFlightCost: number
   acknowledgedAtMs: number
@@ -79,7 +84,7 @@ interface Recipient {
 /**
  * Paces the old entries that a store's leaders send to followers. Otherwise a store that returns would get the backlog of all its
  * regions at once. The regions take turns, within a rate for the sender and a window for each recipient. Urgent appends go first,
- * ignore the rate, and have a larger window.
+ * ignore the rate, and have a larger window. Entries that are not in the log's cache are read in the background.
  */
 export class CatchUp {
   readonly #shared: Shared
@@ -87,11 +92,9 @@ export class CatchUp {
   readonly #windowBytes: number
   readonly #bucket = new TokenBucket(() => this.#bytesPerSecond)
   readonly #recipients = new Map<StoreId, Recipient>()
-  /** The leader whose turn it is, for one append. */
-  #resumed: Peer | undefined
+  /** The leader whose turn it is, for one append, and what has been read for it. */
+  #resumed: { readonly peer: Peer; readonly loaded: Loaded | undefined } | undefined
   #isTimerSet = false
-  #pollReadBytes = 0
-  #pollReadMs = 0
   #written = { atMs: -Infinity, cost: 0, perSecond: 0 }
   sentBytes = 0
 
@@ -122,11 +125,12 @@ export class CatchUp {
     const [last, cost] = [this.#written, log.space.appendedBytes + applier.entriesApplied * entryCostBytes]
     this.#written = { atMs, cost, perSecond: (1_000 * (cost - last.cost)) / Math.max(1, atMs - last.atMs) }
     for (const recipient of this.#recipients.values()) {
-      const { storeId, waiting } = recipient
+      const { storeId, waiting, reading } = recipient
       this.#settle(recipient)
       for (const [peer, to] of waiting.paced) if (this.#isUrgent(peer, to)) this.#enqueue(recipient, 'urgent', peer, to)
       this.#markPending(recipient)
-      if (waiting.urgent.size + waiting.paced.size + recipient.inFlight.length === 0) this.#recipients.delete(storeId)
+      if (waiting.urgent.size + waiting.paced.size + reading.size + recipient.inFlight.length === 0)
+        this.#recipients.delete(storeId)
     }
   }
 
@@ -135,10 +139,10 @@ export class CatchUp {
    * that acknowledges nothing are left out.
    */
   #markPending(recipient: Recipient): void {
-    const { waiting, inFlight, acknowledgedAtMs, behind: before } = recipient
+    const { waiting, reading, inFlight, acknowledgedAtMs, behind: before } = recipient
     const isReceiving = this.#nowMs - acknowledgedAtMs < lostMs.always
     const all = isReceiving
-      ? [...waiting.urgent, ...waiting.paced, ...inFlight.map(({ peer, to }) => [peer, to] as const)]
+      ? [...waiting.urgent, ...waiting.paced, ...reading, ...inFlight.map(({ peer, to }) => [peer, to] as const)]
       : []
     const behind = new Map(all.filter(([peer, to]) => peer.isLiveLeader && !peer.node.isReplicating(to)))
     recipient.behind = behind
@@ -152,21 +156,23 @@ export class CatchUp {
 
   #nextEntries(peer: Peer, to: PeerId, isProbe: boolean, read: ReadEntries): ReturnType<CatchUpPace> {
     const readBytesMax = isProbe ? bytesMax.probe : bytesMax.append
-    const startMs = this.#nowMs
-    const hasTime = (): boolean => this.#pollReadMs + this.#nowMs - startMs < storeLimits.logReadMsMax
     const recipient = this.#recipientOf(peer, to)
-    if (recipient === undefined) return read(readBytesMax, appendEntriesMax, hasTime)
+    if (recipient === undefined) return read(readBytesMax, appendEntriesMax)
+    if (recipient.reading.get(peer) === to) return 'paced'
     const priority = this.#isUrgent(peer, to) ? 'urgent' : 'paced'
     const isFirst = recipient.waiting.urgent.size + recipient.waiting[priority].size === 0
     this.#setTimer()
-    if (peer !== this.#resumed && !(isFirst && this.#admits(recipient, priority))) {
+    const resumed = this.#resumed?.peer === peer ? this.#resumed : undefined
+    if (resumed === undefined && !(isFirst && this.#admits(recipient, priority))) {
       this.#enqueue(recipient, priority, peer, to)
       return 'paced'
     }
     this.#resumed = undefined
     try {
-      const entries = this.#shared.budget.run(jobOf[priority], () => read(readBytesMax, appendEntriesMax, hasTime))
-      this.#pollReadMs += this.#nowMs - startMs
+      if (resumed?.loaded?.ok === false) throw resumed.loaded.error
+      const loaded = resumed?.loaded?.value
+      if (this.#startsRead(recipient, peer, to, readBytesMax, loaded)) return 'paced'
+      const entries = this.#shared.budget.run(jobOf[priority], () => read(readBytesMax, appendEntriesMax, loaded))
       if (entries !== 'compacted') this.#onSent(recipient, priority, { peer, to, isProbe }, entries)
       return entries
     } catch (error) {
@@ -175,6 +181,24 @@ export class CatchUp {
       this.#shared.warnUnreadable(peer.regionId, error)
       return 'compacted'
     }
+  }
+
+  /** Starts to read the follower's next entries, unless they are `loaded` or in the cache. */
+  #startsRead(recipient: Recipient, peer: Peer, to: PeerId, readBytesMax: number, loaded?: readonly Entry[]): boolean {
+    const { log } = this.#shared
+    const [id, { next }] = [peer.regionId, peer.node.progressOf(to)!]
+    const count = Math.min(appendEntriesMax, log.firstCached(id) - next)
+    if (count <= 0 || loaded?.[0]?.index === next) return false
+    const cost =
+      Math.ceil(Math.min(readBytesMax, (count * log.entryBytes(id)) / entriesIn(log, id))) + count * entryCostBytes
+    log.entriesLater(id, logIndex(next), logIndex(next + count), readBytesMax, result => {
+      recipient.reading.delete(peer)
+      recipient.readingCost -= cost
+      this.#shared.guarded(() => this.#resume(peer, to, result))
+    })
+    recipient.reading.set(peer, to)
+    recipient.readingCost += cost
+    return true
   }
 
   #enqueue({ waiting }: Recipient, priority: Priority, peer: Peer, to: PeerId): void {
@@ -191,7 +215,6 @@ export class CatchUp {
     const bytes = payloadBytes(entries)
     const [cost, atMs] = [bytes + entries.length * entryCostBytes, this.#nowMs]
     this.sentBytes += bytes
-    this.#pollReadBytes += bytes + entries.length * storeLimits.entryReadBytes
     this.#shared.budget.chargeBytes(jobOf[priority], cost)
     if (priority === 'paced') {
       this.#bucket.take(cost, atMs)
@@ -222,21 +245,22 @@ export class CatchUp {
     let recipient = this.#recipients.get(storeId)
     if (recipient === undefined) {
       const waiting = { urgent: new Map<Peer, PeerId>(), paced: new Map<Peer, PeerId>() }
-      recipient = { storeId, waiting, behind: new Map(), inFlight: [], inFlightCost: 0, acknowledgedAtMs: -Infinity }
+      const window = { reading: new Map<Peer, PeerId>(), readingCost: 0, inFlight: [], inFlightCost: 0 }
+      recipient = { storeId, waiting, behind: new Map(), acknowledgedAtMs: -Infinity, ...window }
       this.#recipients.set(storeId, recipient)
     }
     return recipient
   }
 
-  #admits({ storeId, inFlight, inFlightCost }: Recipient, priority: Priority): boolean {
-    if (this.#pollReadBytes >= pollReadBytesMax || this.#pollReadMs >= storeLimits.logReadMsMax) return false
+  #admits({ storeId, reading, readingCost, inFlight, inFlightCost }: Recipient, priority: Priority): boolean {
+    const cost = readingCost + inFlightCost
     // The window holds twice what the rate allows until an acknowledgement is noticed.
     const roundTripBytes = (this.#bytesPerSecond * (this.#shared.neighbours.rttMs(storeId) + pollMs)) / 1_000
     const windows = Math.max(1, (2 * roundTripBytes) / nearWindow.bytes) * (priority === 'urgent' ? urgentWindows : 1)
-    if (inFlight.length >= windows * nearWindow.appends) return false
-    if (priority === 'urgent') return inFlightCost < windows * nearWindow.bytes
+    if (reading.size + inFlight.length >= windows * nearWindow.appends) return false
+    if (priority === 'urgent') return cost < windows * nearWindow.bytes
     const waitMs = this.#bucket.waitMs(this.#nowMs) + this.#shared.budget.waitMs('catchUp')
-    return inFlightCost < windows * this.#windowBytes && waitMs === 0
+    return cost < windows * this.#windowBytes && waitMs === 0
   }
 
   #settle(recipient: Recipient): void {
@@ -263,10 +287,6 @@ export class CatchUp {
     this.#isTimerSet = true
     this.#shared.later(pollMs, () => {
       this.#isTimerSet = false
-      const isOverdue = this.#pollReadMs >= storeLimits.logReadMsMax
-      this.#pollReadBytes = this.#pollReadMs = 0
-      // The timer was set before the reads, so they have used up the pause.
-      if (isOverdue) return this.#setTimer()
       for (const recipient of this.#recipients.values()) this.#settle(recipient)
       this.#resumeSome('urgent')
       this.#resumeSome('paced')
@@ -289,9 +309,9 @@ export class CatchUp {
     }
   }
 
-  #resume(peer: Peer, to: PeerId): void {
+  #resume(peer: Peer, to: PeerId, loaded?: Loaded): void {
     if (!peer.runsRaft) return
-    this.#resumed = peer
+    this.#resumed = { peer, loaded }
     peer.node.resumeAppends(to)
     this.#resumed = undefined
     // Also without a message: a quiet leader that has left the queue needs ticks again.

@@ -1,5 +1,6 @@
 import type { Region } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
+import type { RegionId } from '../../common/ids.js'
 import type { LogSpace, RaftLog } from '../../engine/api.js'
 import type { KeptLog } from '../../wire/raft-messages.js'
 import { storeLimits } from '../config.js'
@@ -8,25 +9,20 @@ import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { estimateSizes } from '../context/region-size.js'
 import type { LogNeeds } from './log-needs.js'
-import { entriesIn } from './log-rewriter.js'
-import type { LogRewriter } from './log-rewriter.js'
-import {
-  budgetOf,
-  cheaperSnapshot,
-  indexBytesPerEntry,
-  regionsToGiveUp,
-  rewriteCost,
-  rewriteCostMax,
-} from './retention.js'
+import { budgetOf, cheaperSnapshot, indexBytesPerEntry, regionsToGiveUp } from './retention.js'
 import type { Budget, KeptRegion } from './retention.js'
 
 type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log'>
 
 /** A member is behind if it still lacks an entry after this long. Shorter lags are normal. */
 const behindMs = 1_000
-const regionsPerEstimate = 128
 
 type Range = Pick<Region, 'startKey' | 'endKey'>
+
+export function entriesIn(log: RaftLog, regionId: RegionId): number {
+  const known = log.region(regionId)
+  return known === undefined ? 0 : known.lastIndex - known.truncatedIndex
+}
 
 /** A region in which some member lacked an entry that log GC wanted to truncate. */
 class Lag implements KeptRegion {
@@ -35,8 +31,6 @@ class Lag implements KeptRegion {
   lackedBytes = 0
   /** The number of entries in the log when the region's size was measured. */
   measuredEntries = 0
-  /** The log's `appendedBytes` when the region's entries were last rewritten. */
-  rewrittenAt = -Infinity
 
   /** @param index  that entry, which was checked at `atMs` */
   constructor(
@@ -119,7 +113,7 @@ export class KeptEntries {
     for (const [reason, { length }] of Map.groupBy(givenUp.values(), reason => reason))
       env.log('info', 'raft-log.given-up', { regions: length, reason })
     const peers = [...givenUp.keys()].map(({ peer }) => peer)
-    for (const peer of peers) this.#giveUp(peer)
+    for (const peer of peers) this.giveUp(peer)
     return [...peers, ...this.#lags.keys().filter(peer => !this.isChecked(peer))]
   }
 
@@ -128,6 +122,10 @@ export class KeptEntries {
     const lag = this.#lags.get(peer)
     if (lag === undefined || this.isFarOver) return false
     return this.#shared.env.clock.monotonicMs() - lag.atMs < (lag.isBehind ? storeLimits.logGcRecheckMs : behindMs)
+  }
+
+  isBehind(peer: Peer): boolean {
+    return this.#lags.get(peer)?.isBehind === true
   }
 
   forget(peer: Peer): void {
@@ -140,7 +138,7 @@ export class KeptEntries {
     if (this.#isGivenUp(peer, unneeded)) return Infinity
     if (unneeded >= index) this.#lags.delete(peer)
     else if (this.isFarOver) {
-      this.#giveUp(peer)
+      this.giveUp(peer)
       return Infinity
     } else this.#onLag(peer, index, unneeded)
     return unneeded
@@ -186,43 +184,19 @@ export class KeptEntries {
 
   /** Has the engine estimate the sizes that `review` found outdated. A region that cannot be read keeps its last size. */
   measureRegions(): void {
-    while (this.#unmeasured.length > 0) {
-      const some = this.#unmeasured.splice(0, regionsPerEstimate)
-      const ranges = some.map(({ range }) => range)
-      estimateSizes(this.#shared, ranges, sizes => {
-        if (!sizes.ok) return
-        for (const [at, { lag, lackedBytes }] of some.entries())
-          Object.assign(lag, { snapshotBytes: sizes.value[at]!.countedBytes, lackedBytes })
-      })
-    }
+    const some = this.#unmeasured.splice(0)
+    if (some.length === 0) return
+    const ranges = some.map(({ range }) => range)
+    estimateSizes(this.#shared, ranges, sizes => {
+      if (!sizes.ok) return
+      for (const [at, { lag, lackedBytes }] of some.entries())
+        Object.assign(lag, { snapshotBytes: sizes.value[at]!.countedBytes, lackedBytes })
+    })
   }
 
-  #giveUp(peer: Peer): void {
+  giveUp(peer: Peer): void {
     if (this.#lags.delete(peer)) this.#givenUpCount++
     this.#givenUp.set(peer, peer.node.applied)
-  }
-
-  /**
-   * Takes a region's kept entries out of the oldest segments, if the log is over its budget and mostly dead. No entry is rewritten again
-   * before half the budget has been appended.
-   * @returns the `rewriteCost` of what it rewrote
-   */
-  unpin(
-    peer: Peer,
-    { liveBytes, appendedBytes }: LogSpace,
-    rewriter: Pick<LogRewriter, 'rewrite'>,
-  ): number | 'unfinished' {
-    const lag = this.#lags.get(peer)
-    const half = this.budget.keptBytes / 2
-    if (lag?.isBehind !== true || !this.isOver || liveBytes > half || appendedBytes - lag.rewrittenAt < half) return 0
-    const cost = rewriteCost(lag)
-    if (cost > rewriteCostMax) return 0
-    const outcome = rewriter.rewrite(peer.regionId)
-    if (outcome === 'unfinished') return outcome
-    if (outcome === 'postponed' || outcome === 'noSpace') return 0
-    lag.rewrittenAt = appendedBytes
-    if (outcome === 'unreadable') this.#giveUp(peer)
-    return cost
   }
 
   /** Whether to keep the staged files of the entry at `index` for a member. All staged files together must fit the disk budget. */

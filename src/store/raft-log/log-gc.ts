@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import { isUnreadable } from '../../common/errors.js'
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, RegionId } from '../../common/ids.js'
@@ -9,19 +10,21 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { applyKey, decodeApplyState } from '../replica/apply/state-records.js'
+import { entriesIn } from './kept-entries.js'
 import type { KeptEntries } from './kept-entries.js'
 import type { LogNeeds } from './log-needs.js'
-import { entriesIn } from './log-rewriter.js'
 import type { LogRewriter } from './log-rewriter.js'
-import { rewriteCost, rewriteCostMax } from './retention.js'
+import { cheaperSnapshot, rewriteBytesMax } from './retention.js'
 
 export const logGcKnobs = {
-  /** Log GC visits regions in slices: the regions and the engine reads of one slice. */
-  sliceRegions: knob('store.log-gc.slice-regions', { usual: 4_096, least: 1 }),
-  sliceChecks: knob('store.log-gc.slice-checks', { usual: 128, least: 1 }),
+  /** How many regions one slice visits. */
+  sliceRegions: knob('store.log-gc.slice-regions', { usual: 256, least: 1 }),
   /** How many of the regions that pin the oldest segments a small store truncates per run. */
   oldestMin: knob('store.log-gc.oldest', { usual: 64, least: 1 }),
 }
+const slicePauseMs = 20
+/** Truncating fewer entries is not worth a log record. */
+const entriesMin = 256
 /** A large store truncates 1/n of its regions per run. Under spread writes, a segment is freed only after all of them. */
 const oldestShare = 8
 const truncatedBytesMax = 128 << 20
@@ -31,42 +34,33 @@ const truncatedBytesMax = 128 << 20
  */
 const afterFlush = { truncatedBytesMax: 32 << 20, runs: oldestShare + 2 } as const
 const fullDiskMemtableBytes = 32 << 20
-/** What one slice rewrites, by `rewriteCost`. */
-const sliceRewrittenBytes = 1 << 20
-/** How many kept logs may wait at a time to be read ahead. */
-const unfinishedRewritesMax = 64
 /** Above the disk budget, a log that cannot be truncated is rewritten up to this size. One long step is better than a full disk. */
 const overBudgetBytesMax = 128 << 20
-/** A healthy log is flushed for about once in this multiple of its size limit. */
-const healthyFlushLimits = 2
+/**
+ * What must be appended between two flushes for a log above its size limit, in multiples of that limit. What the last flush did not
+ * free, another would not free either. No flush frees kept entries, so a log with those is flushed for as rarely as a healthy one.
+ */
+const flushAfter = { usual: 1 / 8, keeping: 2 } as const
+/** Writes that never pause are flushed after this many times `idleFlushMs`, because GC and the TTL sweeper find garbage only in files. */
+const busyFlushIntervals = 10
 
 type Shared = Pick<
   StoreShared,
   'applier' | 'config' | 'engine' | 'env' | 'grown' | 'guarded' | 'later' | 'log' | 'onReadFailed' | 'peers'
 >
 
-/** The state at a region's last check, used to decide when another check is worthwhile. */
-interface Check {
-  readonly flushes: number
-  readonly lastIndex: number
-  readonly atMs: number
-}
-
 /**
  * Why a region is visited.
  * - `grown`: its log is long.
- * - `oldest`: it pins the oldest segments of an oversized log.
- * - `lag`: KeptEntries wants it checked again, or has given it up.
+ * - `due`: it pins the oldest segments of an oversized log, or KeptEntries wants it checked again, or has given it up.
  * - `response`: its leader has responded, or failed to.
  */
-type Reason = 'grown' | 'oldest' | 'lag' | 'response'
+type Reason = 'grown' | 'due' | 'response'
 
 /** A truncation that waits for the engine to tell how far it has flushed the region. */
 interface Cut {
   /** The fewest entries that are worth truncating. */
   readonly least: number
-  /** The flushed entries that a follower keeps for a future leadership. */
-  readonly spare: number
   /** The entries after this index are kept for other members. */
   readonly unneeded: number
 }
@@ -85,24 +79,23 @@ export class LogGc {
   readonly #needs: LogNeeds
   readonly #kept: KeptEntries
   readonly #rewriter: LogRewriter
-  readonly #lastChecks = new WeakMap<Peer, Check>()
+  /** The last check of each region since the last flush. */
+  #lastChecks = new WeakMap<Peer, { readonly lastIndex: number; readonly atMs: number }>()
   /** The peers with grown logs that the current round has not visited yet. */
   #round: Iterator<Peer> | undefined
   /** The peers to visit before those, in order. */
   readonly #queue = new Map<Peer, Reason>()
-  /** The regions to rewrite before any visit, oldest last. */
-  #blocking: RegionId[] = []
-  /** The peers whose kept entries may have to be rewritten, in order. */
-  readonly #pinning = new Set<Peer>()
   /** A slice is scheduled, or waits for the engine. */
   #isSliceDue = false
   #appendedAtRun = 0
-  #flushes = 0
   #runsSinceFlush = Infinity
   #entriesAtFlush = 0
   #appendedAtFlush = 0
   #flushedAtMs: number
   #isFlushing = false
+  #entriesAtRun = 0
+  /** Since the last flush, a log was found above `logGcCountLimit`, or given up. */
+  #isFlushAwaited = false
 
   constructor(shared: Shared, needs: LogNeeds, kept: KeptEntries, rewriter: LogRewriter) {
     this.#limits = knobValues(logGcKnobs, shared.env.knobs)
@@ -121,14 +114,12 @@ export class LogGc {
   run(): void {
     this.#runsSinceFlush++
     const { space } = this.#shared.log
-    const isOversized = this.#isOversized(space)
     this.#kept.measure(space)
     const lags = this.#kept.poll()
-    const oldest = isOversized ? this.#oldest() : []
-    this.#blocking = this.#isMostlyDead(space) ? this.#blockingOf(oldest) : []
-    for (const peer of oldest.flatMap(id => this.#shared.peers.get(id) ?? []))
-      if (this.#kept.isOver || !this.#kept.isChecked(peer)) this.#enqueue(peer, 'oldest')
-    for (const peer of lags) this.#enqueue(peer, 'lag')
+    const oldest = this.#isOversized(space) ? this.#oldest() : []
+    for (const peer of [...oldest.flatMap(id => this.#shared.peers.get(id) ?? []), ...lags])
+      if (!this.#queue.has(peer) && !this.#kept.isChecked(peer)) this.#queue.set(peer, 'due')
+    this.#rewrite(oldest)
     this.#flush(space)
     this.#syncIfIdle(space)
     this.#needs.send()
@@ -158,66 +149,37 @@ export class LogGc {
     return pinnedBytes > Math.max(this.#truncatedBytes, 2 * liveBytes)
   }
 
-  /**
-   * The oldest regions, up to the first that can be truncated. The log rewrites an entry only once by itself, so one that is never
-   * applied would pin every later segment: that of a region without a quorum, of a stuck replica, or of one without a Peer.
-   */
-  #blockingOf(oldest: readonly RegionId[]): RegionId[] {
+  /** Rewrites the oldest regions of a mostly dead log, up to the first that has to stay. */
+  #rewrite(oldest: readonly RegionId[]): void {
     const { log, peers } = this.#shared
-    const canTruncate = (peer: Peer | undefined): boolean => {
-      if (peer === undefined || peer.isStuck || peer.isDamaged) return false
-      return peer.node.applied > (this.#logToCut(peer, 1)?.truncatedIndex ?? Infinity)
+    const { space } = log
+    this.#kept.measure(space)
+    if (!this.#isMostlyDead(space)) return
+    const bytesMax = this.#kept.isOver ? overBudgetBytesMax : rewriteBytesMax
+    const end = oldest.findIndex(id => !this.#needsRewrite(id) || log.entryBytes(id) > bytesMax)
+    const onUnreadable = (id: RegionId): void => {
+      const peer = peers.get(id)
+      if (peer !== undefined) this.#kept.giveUp(peer)
     }
-    const isTooLong = (id: RegionId): boolean =>
-      this.#kept.isOver ? log.entryBytes(id) > overBudgetBytesMax : this.#rewriteCost(id) > rewriteCostMax
-    const end = oldest.findIndex(id => canTruncate(peers.get(id)) || isTooLong(id))
-    return oldest.slice(0, end < 0 ? oldest.length : end).reverse()
+    this.#rewriter.rewrite(end < 0 ? oldest : oldest.slice(0, end), onUnreadable, left => this.#rewrite(left))
   }
 
   /**
-   * A region whose rewrite is postponed stays first for the next slice. One that cannot be rewritten pins the segments of the others
-   * too, so all wait for the next run. @returns the cost of what it rewrote
+   * The log rewrites an entry only once by itself, so one that is never applied would pin every later segment: that of a region without
+   * a quorum, of a stuck replica, or of one without a Peer. Kept entries may pin segments up to the budget.
    */
-  #rewriteBlocking(): number {
-    let cost = 0
-    while (this.#blocking.length > 0 && cost < sliceRewrittenBytes) {
-      const id = this.#blocking.at(-1)!
-      const outcome = this.#rewriter.rewrite(id)
-      if (outcome === 'unfinished' || outcome === 'postponed') break
-      if (outcome !== 'noSpace') cost += this.#rewriteCost(id)
-      if (outcome === 'moved') this.#blocking.pop()
-      else this.#blocking = []
-    }
-    return cost
-  }
-
-  /** @param cost  what the slice has rewritten already */
-  #rewriteKept(space: LogSpace, cost: number): void {
-    let unfinished = 0
-    for (const peer of this.#pinning) {
-      if (cost >= sliceRewrittenBytes || unfinished === unfinishedRewritesMax) return
-      const outcome = this.#kept.unpin(peer, space, this.#rewriter)
-      if (outcome === 'unfinished') unfinished++
-      else {
-        this.#pinning.delete(peer)
-        cost += outcome
-      }
-    }
-  }
-
-  #rewriteCost(id: RegionId): number {
-    const { log } = this.#shared
-    return rewriteCost({ logBytes: log.entryBytes(id), entries: entriesIn(log, id) })
-  }
-
-  #enqueue(peer: Peer, reason: Reason): void {
-    if (!this.#queue.has(peer)) this.#queue.set(peer, reason)
+  #needsRewrite(id: RegionId): boolean {
+    const { log, peers } = this.#shared
+    const peer = peers.get(id)
+    if (peer === undefined || peer.isStuck || peer.isDamaged) return true
+    if (peer.node.applied <= (this.#logToCut(peer, 1)?.truncatedIndex ?? Infinity)) return true
+    return this.#kept.isOver && this.#kept.isBehind(peer) && log.entryBytes(id) <= rewriteBytesMax
   }
 
   #planSlice(): void {
     if (this.#isSliceDue) return
     this.#isSliceDue = true
-    this.#shared.later(storeLimits.logGcSlicePauseMs, () => {
+    this.#shared.later(slicePauseMs, () => {
       this.#isSliceDue = false
       this.#slice()
     })
@@ -229,28 +191,18 @@ export class LogGc {
     this.#kept.measure(space)
     const cuts = new Map<Peer, Cut>()
     for (let seen = 0; seen < this.#limits.sliceRegions; seen++) {
-      const next = cuts.size === this.#limits.sliceChecks ? undefined : this.#next()
+      const next = this.#next()
       if (next === undefined) break
       const [peer, reason] = next
-      if (cuts.has(peer) || (reason === 'oldest' && !isOversized)) continue
-      if (reason === 'oldest') this.#pinning.add(peer)
-      if (reason === 'oldest' && this.#kept.isChecked(peer)) continue
-      if (reason === 'grown' && !this.#isLong(peer)) {
-        this.#shared.grown.delete(peer)
-        continue
-      }
-      const cut = this.#cutFor(peer, reason, isOversized && reason !== 'grown')
+      const cut = cuts.has(peer) ? undefined : this.#cutFor(peer, reason, isOversized)
       if (cut !== undefined) cuts.set(peer, cut)
     }
-    this.#rewriter.beginSlice()
-    this.#rewriteKept(space, this.#rewriteBlocking())
     this.#kept.measureRegions()
     this.#isSliceDue = true
     this.#cutAll([...cuts], () => {
       this.#isSliceDue = false
-      if (this.#round !== undefined || this.#queue.size > 0) return this.#planSlice()
-      if (this.#blocking.length + this.#pinning.size > 0) this.#planSlice()
-      this.#needs.send()
+      if (this.#round !== undefined || this.#queue.size > 0) this.#planSlice()
+      else this.#needs.send()
     })
   }
 
@@ -263,21 +215,6 @@ export class LogGc {
     if (next?.done === false) return [next.value, 'grown']
     this.#round = undefined
     return undefined
-  }
-
-  #isLong(peer: Peer): boolean {
-    return !peer.isRemoved && entriesIn(this.#shared.log, peer.regionId) >= this.#leastEntries
-  }
-
-  /** Truncating fewer entries is not worth a log record. */
-  get #leastEntries(): number {
-    return Math.min(storeLimits.compactEntriesMin, this.#shared.config.logGcCountLimit)
-  }
-
-  #append(batch: LogBatch): void {
-    if (batch.isEmpty) return
-    this.#shared.env.failpoint('store.before-log-gc')
-    this.#shared.log.append(batch, false, () => {})
   }
 
   /** A segment is freed only when its truncation is durable. Without writes, no sync would follow, and a large log would stay. */
@@ -298,29 +235,28 @@ export class LogGc {
     return known !== undefined && known.lastIndex - known.truncatedIndex >= least ? known : undefined
   }
 
-  /**
-   * Decides how far the members allow a region's log to be truncated.
-   * @param isThorough  truncate even a single entry, and keep none for a future leadership
-   * @returns undefined if there is nothing to truncate, or the leader must be asked first
-   */
-  #cutFor(peer: Peer, reason: Reason, isThorough: boolean): Cut | undefined {
-    const { logGcCountLimit } = this.#shared.config
+  /** Decides how far the members allow a log to be truncated. @returns undefined if not at all, or the leader must be asked first */
+  #cutFor(peer: Peer, reason: Reason, isOversized: boolean): Cut | undefined {
+    const { config, grown, log } = this.#shared
     const { applied } = peer.node
-    const least = isThorough ? 1 : this.#leastEntries
+    const isLarge = (isOversized && reason !== 'grown') || log.entryBytes(peer.regionId) > cheaperSnapshot.bytesMin
+    const least = isLarge ? 1 : Math.min(entriesMin, config.logGcCountLimit)
+    const entries = peer.isRemoved ? 0 : entriesIn(log, peer.regionId)
+    if (entries > config.logGcCountLimit) this.#isFlushAwaited = true
+    if (reason === 'grown' && entries < least) {
+      grown.delete(peer)
+      return undefined
+    }
     const known = this.#logToCut(peer, least)
-    if (known === undefined) {
+    if (known === undefined || applied <= known.truncatedIndex) {
       this.#kept.forget(peer)
       return undefined
     }
     if (reason === 'grown' && !this.#isCheckDue(peer, known.lastIndex, least)) return undefined
-    const spare = isThorough || peer.isLeader ? 0 : Math.min(storeLimits.followerKeepEntries, logGcCountLimit)
-    const wanted = applied - spare
-    // Whatever the members need, a follower keeps its spare entries, and no more than the limit on their count.
-    const isDecided = wanted <= known.truncatedIndex || spare === logGcCountLimit
-    if (isDecided) this.#kept.forget(peer)
-    else if (reason !== 'response' && !this.#kept.isFarOver && this.#needs.ask(peer, wanted)) return undefined
-    const unneeded = isDecided ? wanted : Math.min(wanted, this.#kept.review(peer, wanted))
-    return Math.max(unneeded, applied - logGcCountLimit) > known.truncatedIndex ? { least, spare, unneeded } : undefined
+    if (reason !== 'response' && !this.#kept.isFarOver && this.#needs.ask(peer, applied)) return undefined
+    const unneeded = this.#kept.review(peer, applied)
+    if (unneeded === Infinity) this.#isFlushAwaited = true
+    return Math.max(unneeded, applied - config.logGcCountLimit) > known.truncatedIndex ? { least, unneeded } : undefined
   }
 
   /** Reads how far the engine has flushed each region, and truncates their logs. */
@@ -335,7 +271,10 @@ export class LogGc {
             const record = result.value[at]
             if (record !== undefined) this.#cut(peer, decodeApplyState(record).index, batch, cut)
           }
-          this.#append(batch)
+          if (!batch.isEmpty) {
+            this.#shared.env.failpoint('store.before-log-gc')
+            this.#shared.log.append(batch, false, () => {})
+          }
         } else if (chosen.length > 1 && isUnreadable(result.error)) {
           // Find the region whose record is unreadable, so that it does not pin the logs of the others.
           const half = chosen.length >>> 1
@@ -347,13 +286,14 @@ export class LogGc {
   }
 
   /** Truncates one region's log if possible. @param flushedIndex  the applied index that would survive a crash */
-  #cut(peer: Peer, flushedIndex: LogIndex, batch: LogBatch, { least, spare, unneeded }: Cut): void {
+  #cut(peer: Peer, flushedIndex: LogIndex, batch: LogBatch, { least, unneeded }: Cut): void {
     const { log, config } = this.#shared
     const known = this.#logToCut(peer, least)
     if (known === undefined) return
     // The engine may be ahead of Raft's applied index, which advances once per batch. Raft still needs the entries after that index.
     const persisted = Math.min(flushedIndex, peer.node.applied, known.lastIndex)
-    const to = logIndex(Math.max(0, Math.min(persisted - spare, unneeded), persisted - config.logGcCountLimit))
+    const to = logIndex(Math.max(0, Math.min(persisted, unneeded), persisted - config.logGcCountLimit))
+    assert(to <= flushedIndex, 'only flushed entries are truncated')
     const term = to - known.truncatedIndex < least ? undefined : log.term(peer.regionId, to)
     if (term !== undefined) batch.compact(peer.regionId, to, term)
   }
@@ -363,28 +303,27 @@ export class LogGc {
     const last = this.#lastChecks.get(peer)
     const now = this.#shared.env.clock.monotonicMs()
     const isWorth =
-      last === undefined ||
-      last.flushes !== this.#flushes ||
-      lastIndex - last.lastIndex >= least ||
-      now - last.atMs >= storeLimits.logGcRecheckMs
-    if (isWorth) this.#lastChecks.set(peer, { flushes: this.#flushes, lastIndex, atMs: now })
+      last === undefined || lastIndex - last.lastIndex >= least || now - last.atMs >= storeLimits.logGcRecheckMs
+    if (isWorth) this.#lastChecks.set(peer, { lastIndex, atMs: now })
     return isWorth
   }
 
   /**
-   * Flushes the engine periodically, so that no idle region pins the log. A log above its limit triggers an earlier flush, but only
-   * if a good part of it was appended since the last one: what that flush did not free, another would not free either.
-   * No flush frees kept entries, so a log that is large because of them is flushed for no more often than a healthy one.
+   * Flushes the engine for a log above its limit, and periodically, so that no idle region pins the log. Small files multiply the work
+   * of compactions and reads, so the periodic flush waits for a pause in the writes, unless a truncation needs it.
    */
-  #flush({ appendedBytes, liveBytes, pinnedBytes, isRewriting }: LogSpace): void {
-    const { env, config } = this.#shared
-    const now = env.clock.monotonicMs()
-    if (!this.#canFlush) return
-    const isLarge = Math.max(liveBytes, pinnedBytes) > this.#kept.budget.healthyBytes || isRewriting === true
-    const limits = this.#kept.isKeeping && !this.#kept.isOver ? healthyFlushLimits : 1 / storeLimits.logGcFlushShare
-    const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= limits * this.#kept.budget.healthyBytes
-    if (!isDue && now - this.#flushedAtMs < config.idleFlushMs) return
-    this.#startFlush(appendedBytes)
+  #flush({ appendedBytes, liveBytes, pinnedBytes, isRewriting = false }: LogSpace): void {
+    const { applier, config, env } = this.#shared
+    const { healthyBytes } = this.#kept.budget
+    const isPaused = applier.entriesApplied === this.#entriesAtRun
+    this.#entriesAtRun = applier.entriesApplied
+    // The size of a region, which decides whether it is given up, counts overwritten rows until they are flushed.
+    const intervals = isPaused || isRewriting || this.#isFlushAwaited || this.#kept.isKeeping ? 1 : busyFlushIntervals
+    const isTime = env.clock.monotonicMs() - this.#flushedAtMs >= intervals * config.idleFlushMs
+    const isLarge = Math.max(liveBytes, pinnedBytes) > healthyBytes || isRewriting
+    const limits = this.#kept.isKeeping && !this.#kept.isOver ? flushAfter.keeping : flushAfter.usual
+    const hasGrown = appendedBytes - this.#appendedAtFlush >= limits * healthyBytes
+    if (this.#canFlush && (isTime || (isLarge && hasGrown))) this.#startFlush(appendedBytes)
   }
 
   /**
@@ -409,8 +348,8 @@ export class LogGc {
     this.#entriesAtFlush = applier.entriesApplied
     this.#appendedAtFlush = appendedBytes
     engine.flush(() => {
-      this.#isFlushing = false
-      this.#flushes++
+      this.#isFlushing = this.#isFlushAwaited = false
+      this.#lastChecks = new WeakMap()
       this.#runsSinceFlush = 0
       this.#flushedAtMs = env.clock.monotonicMs()
     })

@@ -7,25 +7,25 @@
  */
 import { assert } from '../../common/assert.js'
 import type { StoreConfig } from '../api.js'
-import { storeLimits } from '../config.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 
 /** The memory of an entry in the log's index, with the allocator's overhead. */
 export const indexBytesPerEntry = 32
 /** The logs on a disk may take 1/n of the space that would be free without them. */
 const freeSpaceShare = 10
-/** The same for a log without kept entries, whose limit the disk lowers no further than to `bytesMin`. */
-const healthy = { freeSpaceShare: 16, bytesMin: 128 << 20 } as const
-/** On a nearly full volume, that limit and what is spared for live members shrink to these shares of the space, or to `bytesMin`. */
-const scarce = { healthyShare: 1 / 4, patientShare: 1 / 2, bytesMin: 16 << 20 } as const
-/** The multiples of a budget for `sparedBytes` and `hardBytes`. If the disk allows it, both reach `patience` times `healthyBytes`. */
-const over = { spared: 1.25, hard: 1.5, patience: 4 } as const
+/** The least limit on a nearly full volume, unless the operator has set a lower one. */
+const logBytesMin = 16 << 20
+/**
+ * The multiples of a budget for `sparedBytes` and `hardBytes`. Between two flushes even a healthy log exceeds its size limit, so both
+ * are at least `healthy` times that limit.
+ */
+const over = { spared: 1.25, hard: 1.5, healthy: 4 } as const
 /** The shares of the budgets that stay in use after regions were given up. What stays on disk must be rewritten, so that is little. */
 const remaining = { disk: 1 / 4, memory: 3 / 4 } as const
-/** A region's log is rewritten in one step, on the event loop. One with a higher `rewriteCost` is given up instead. */
-export const rewriteCostMax = 16 << 20
-/** A key rotation cannot move a log above `bytesMax` (kMovedRegionBytesMax in native/raft_log), and waits this long for its member. */
-const rotation = { bytesMax: 32 << 20, waitMs: 30 * 60_000 } as const
+/** A region's log is copied in one step, on the event loop. A longer one is given up instead. */
+export const rewriteBytesMax = 16 << 20
+/** A key rotation cannot move a long log either, and waits this long for its member. */
+const rotationWaitMs = 30 * 60_000
 /** A snapshot is much cheaper than a log of this multiple of the region's size. A shorter log than `bytesMin` is sent in seconds. */
 export const cheaperSnapshot = { multiple: 4, bytesMin: 32 << 20 } as const
 
@@ -42,23 +42,14 @@ export interface Budget {
 }
 
 export function budgetOf(config: StoreConfig, { freeBytes, stores }: DiskWatch['logVolume'], logBytes: number): Budget {
-  const space = freeBytes / stores + logBytes
-  // No lower bound may exceed a share of the space, or the operator's limit.
-  const ceiling = (share: number): number =>
-    Math.min(config.statedLogBytesMax / stores, Math.max(scarce.bytesMin, share * space))
-  const ofDisk = Math.max(healthy.bytesMin, space / healthy.freeSpaceShare)
-  const healthyBytes = Math.floor(Math.min(config.logGcBytesLimit, ofDisk, ceiling(scarce.healthyShare)))
-  const keptBytes = Math.max(
-    healthyBytes,
-    Math.floor(Math.min(config.keptLogBytesMax / stores, space / freeSpaceShare)),
-  )
-  const patientBytes = Math.min(over.patience * healthyBytes, ceiling(scarce.patientShare))
-  const sparedBytes = Math.max(over.spared * keptBytes, patientBytes)
-  const hardBytes = Math.max(over.hard * keptBytes, patientBytes)
-  assert(
-    !(healthyBytes > keptBytes || keptBytes > sparedBytes || sparedBytes > hardBytes),
-    'the limits of the log ascend',
-  )
+  const statedBytes = config.statedLogBytesMax / stores
+  const diskBytes = (freeBytes / stores + logBytes) / freeSpaceShare
+  const healthyBytes = Math.floor(Math.min(config.logGcBytesLimit, statedBytes, Math.max(logBytesMin, diskBytes)))
+  const keptBytes = Math.max(healthyBytes, Math.floor(Math.min(config.keptLogBytesMax / stores, diskBytes)))
+  const leastBytes = Math.min(over.healthy * healthyBytes, statedBytes)
+  const sparedBytes = Math.max(over.spared * keptBytes, leastBytes)
+  const hardBytes = Math.max(over.hard * keptBytes, leastBytes)
+  assert(!(keptBytes > sparedBytes || sparedBytes > hardBytes), 'the limits of the log ascend')
   return { healthyBytes, keptBytes, sparedBytes, hardBytes, indexBytes: config.keptIndexBytesMax }
 }
 
@@ -72,10 +63,6 @@ export interface KeptRegion {
   /** A member that is behind responds to this store as its leader, or all have got what they lacked at the last check. */
   readonly isCatchingUp: boolean
 }
-
-/** The work of rewriting a region's log, in bytes. */
-export const rewriteCost = ({ logBytes, entries }: Pick<KeptRegion, 'logBytes' | 'entries'>): number =>
-  logBytes + entries * storeLimits.entryReadBytes
 
 export type GiveUpReason = 'cheaperSnapshot' | 'keyRotation' | 'disk' | 'memory'
 
@@ -96,7 +83,7 @@ export function regionsToGiveUp<Region extends KeptRegion>(
       region.lackedBytes > Math.max(cheaperSnapshot.bytesMin, cheaperSnapshot.multiple * region.snapshotBytes)
     // Writes could outrun one snapshot after another, so a member that responds continues with the log.
     if (isCheaper && !region.isCatchingUp) giveUp(region, 'cheaperSnapshot')
-    else if (log.rotationMs > rotation.waitMs && region.logBytes > rotation.bytesMax) giveUp(region, 'keyRotation')
+    else if (log.rotationMs > rotationWaitMs && region.logBytes > rewriteBytesMax) giveUp(region, 'keyRotation')
     else indexBytes += region.entries * indexBytesPerEntry
   }
   const exceeded = log.bytes > budget.keptBytes ? 'disk' : indexBytes > budget.indexBytes ? 'memory' : undefined
@@ -108,7 +95,7 @@ export function regionsToGiveUp<Region extends KeptRegion>(
     .filter(region => !givenUp.has(region) && region.entries > 0)
     .map(region => {
       const use = isDisk ? region.logBytes : region.entries * indexBytesPerEntry
-      return { region, use, price: isDisk && rewriteCost(region) > rewriteCostMax ? -1 : region.snapshotBytes / use }
+      return { region, use, price: isDisk && use > rewriteBytesMax ? -1 : region.snapshotBytes / use }
     })
     .sort((left, right) => left.price - right.price || right.use - left.use)
   const usedMax = remaining[exceeded] * (isDisk ? budget.keptBytes : budget.indexBytes)

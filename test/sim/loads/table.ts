@@ -2,6 +2,7 @@ import { backgroundLoads } from './background-loads.js'
 import { clusterLoads } from './cluster-loads.js'
 import type { Loads } from './load.js'
 import { requestLoads } from './request-loads.js'
+import { retentionLoads } from './retention-loads.js'
 import { streamLoads } from './stream-loads.js'
 import { transactionLoads } from './transaction-loads.js'
 import { windowLoads } from './window-loads.js'
@@ -14,4 +15,5 @@ export const table: Record<string, Loads> = {
   "karst's client": windowLoads,
   "karst's client, on a cluster": clusterLoads,
   'background jobs': backgroundLoads,
+  'the Raft log': retentionLoads,
 }

@@ -17,14 +17,15 @@ import { Stores, names } from '../situation-kit.js'
 const to = peerId(3)
 const data = new Uint8Array(600 << 10)
 
-/** Leaders on one store, each with a follower on store 3. Each append has two entries, and fills the window of paced appends unless its read is slow. */
-function leaders(count: number, readMs = 0) {
+/** Leaders on one store, each with a follower on store 3. Each append has two entries, and fills the window of paced appends. */
+function leaders(count: number) {
   const env = new TestEnv()
   const shared = {
     env,
     config: { ...defaultStoreConfig, snapshotBytesPerSecond: 40 << 20 },
     budget: new BackgroundBudget(env.clock, { load: 'idle', isOverloaded: false }),
     deps: {},
+    log: { firstCached: () => 1 },
     neighbours: { rttMs: () => 0, farthestMs: 0 },
     later: (ms: number, run: () => void) => env.setTimer(ms, run),
   }
@@ -35,13 +36,11 @@ function leaders(count: number, readMs = 0) {
     const progress = new Progress(to, 10, { maxInflightMessages: 8, maxInflightBytes: 1e9 })
     const members = new Map([[to, progress]])
     const read = () => {
-      env.world.nowMs += readMs
-      const held = readMs > 0 ? data.subarray(0, 100) : data
       return [0, 1].map(i => ({
         index: logIndex(progress.next + i),
         term: term(1),
         type: EntryType.Normal,
-        data: held,
+        data,
       }))
     }
     const send = (): void => {
@@ -96,18 +95,6 @@ await t.test('a leader whose probe was rejected goes before those that wait', as
   all[0]!.send()
   await env.advance(20)
   t.same(sent, [0, 0])
-})
-
-await t.test('slow reads of the log leave the event loop time for other work', async t => {
-  const { env, all, sent } = leaders(50, 15)
-  for (const { send } of all) send()
-  t.equal(sent.length, 2)
-  env.world.runFor(9)
-  t.equal(sent.length, 2, 'the pause starts after the reads')
-  env.world.runFor(1)
-  t.equal(sent.length, 4)
-  await env.advance(2_000)
-  t.equal(sent.length, 50)
 })
 
 await t.test('an old proposal makes a follower urgent only while it is uncommitted', async t => {

@@ -1,54 +1,59 @@
-// A log that has left the page cache holds up no iteration of the event loop for long.
+// A log that has left the page cache is read only in the background.
 import t from 'tap'
+import { StorageError } from '../../../src/common/errors.js'
 import { logIndex, regionId, term } from '../../../src/common/ids.js'
 import type { RegionId } from '../../../src/common/ids.js'
+import { err } from '../../../src/common/result.js'
 import { EntryType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
 import { Stores } from '../situation-kit.js'
 
-/** Each entry that is now in the store's log takes 1 ms to read for the first time. The reads at one virtual time count as one iteration. */
-function chill(stores: Stores, store: number): { reads: number; longestMs: number } {
+/**
+ * Each entry that is now in the store's log takes 1 ms to read, one after the other.
+ * @returns the entries read in the background and on the event loop, and the most bytes that waited for the disk
+ */
+function chill(stores: Stores, store: number): { reads: number; onLoop: number; mostBytes: number } {
   const { log, env } = stores.on(store) as Required<Pick<ReturnType<Stores['on']>, 'log' | 'env'>>
   const ends = new Map(log.regions().map(region => [region.regionId, region.lastIndex + 1]))
-  const [seen, cached] = [{ reads: 0, longestMs: 0 }, new Set<string>()]
-  let iteration = { atMs: 0, ms: 0 }
-  const read = (id: RegionId, low: number, high: number): void => {
-    if (iteration.atMs !== stores.world.nowMs) iteration = { atMs: stores.world.nowMs, ms: 0 }
-    for (let index = low; index < Math.min(high, ends.get(id) ?? 0); index++) {
-      if (cached.has(`${id} ${index}`)) continue
-      cached.add(`${id} ${index}`)
-      seen.reads++
-      seen.longestMs = Math.max(seen.longestMs, ++iteration.ms)
-    }
+  const seen = { reads: 0, onLoop: 0, mostBytes: 0 }
+  let [idleAtMs, waitingBytes] = [0, 0]
+  const coldOf = (id: RegionId, low: number, high: number): number =>
+    Math.max(0, Math.min(high, ends.get(id) ?? 0) - low)
+  const afterReads = (count: number, run: () => void): void => {
+    seen.reads += count
+    idleAtMs = Math.max(idleAtMs, stores.world.nowMs) + count
+    env.setTimer(idleAtMs - stores.world.nowMs, run)
   }
-  const [entries, rewrite, nowMs] = [
-    log.entries.bind(log),
-    log.rewrite.bind(log),
-    env.clock.monotonicMs.bind(env.clock),
-  ]
-  Object.assign(env.clock, { monotonicMs: () => nowMs() + seen.reads })
+  const [entries, rewrite] = [log.entries.bind(log), log.rewrite.bind(log)]
   log.firstCached = id => logIndex(Math.max(ends.get(id) ?? 0, log.region(id)!.truncatedIndex + 1))
   log.entries = (id, low, high, bytesMax) => {
     const found = entries(id, low, high, bytesMax)
-    read(id, low, low + found.length)
+    seen.onLoop += coldOf(id, low, low + found.length)
     return found
   }
-  log.rewrite = id => {
-    const isMoved = rewrite(id)
-    if (isMoved) read(id, log.region(id)!.truncatedIndex + 1, Infinity)
-    return isMoved
+  log.entriesLater = (id, low, high, bytesMax, done) => {
+    const value = entries(id, low, high, bytesMax)
+    const bytes = value.reduce((sum, { data }) => sum + data.length, 0)
+    seen.mostBytes = Math.max(seen.mostBytes, (waitingBytes += bytes))
+    afterReads(coldOf(id, low, low + value.length), () => {
+      waitingBytes -= bytes
+      done({ ok: true, value })
+    })
+  }
+  log.rewrite = (id, done) => {
+    afterReads(coldOf(id, (log.region(id)?.truncatedIndex ?? 0) + 1, Infinity), () => rewrite(id, done))
   }
   return seen
 }
 
 /** Store 3 is down, and lacks `count` entries in the region of each key. */
-function away(keys: string, count: number, config: Partial<StoreConfig> = {}): { stores: Stores; ids: number[] } {
-  const stores = new Stores(3, { checksInvariants: false, ...config })
+function away(keys: string, count: number, bytes = 1): { stores: Stores; ids: number[] } {
+  const stores = new Stores(3, { checksInvariants: false })
   for (const key of keys.slice(1)) stores.splitOff(key)
   const ids = Array.from(keys, key => stores.at(key))
   for (const id of ids) stores.lead(id, 1)
   stores.kill(stores.on(3))
-  for (let at = 0; at < count; at++) for (const key of keys) stores.mustPut(key, 'v')
+  for (let at = 0; at < count; at++) for (const key of keys) stores.mustPut(key, 'v'.padEnd(bytes))
   return { stores, ids }
 }
 
@@ -58,17 +63,49 @@ await t.test('catching up', async t => {
   const seen = chill(stores, 1)
   stores.start(stores.on(3))
   stores.mustAgree(t)
-  t.ok(seen.reads >= 600 && seen.longestMs < 40, JSON.stringify(seen))
+  t.ok(seen.reads >= 600 && seen.onLoop === 0, JSON.stringify(seen))
   t.equal(stores.snapshots, 0)
+})
+
+await t.test('reads that wait for the disk count against the window', async t => {
+  const { stores } = away('abcdefghijklmnop', 40, 8 << 10)
+  stores.world.runFor(2_500)
+  const seen = chill(stores, 1)
+  stores.start(stores.on(3))
+  stores.mustAgree(t)
+  t.ok(seen.onLoop === 0 && seen.mostBytes < 2.25 * 2 ** 20, JSON.stringify(seen))
+})
+
+await t.test('a snapshot replaces entries that the background read finds damaged', async t => {
+  const { stores } = away('a', 20)
+  chill(stores, 1)
+  const { log, env } = stores.on(1)
+  log!.entriesLater = (_id, _low, _high, _bytesMax, done) => {
+    env.setTimer(1, () => done(err(new StorageError('corruption', 'raft log record is damaged'))))
+  }
+  stores.start(stores.on(3))
+  stores.mustAgree(t)
+  t.equal(stores.snapshots, 1)
+})
+
+await t.test('a leader that steps down during a read sends nothing, and its successor continues', async t => {
+  const { stores, ids } = away('a', 300)
+  const seen = chill(stores, 1)
+  stores.start(stores.on(3))
+  stores.must('a read', () => seen.reads > 0)
+  stores.lead(ids[0]!, 2)
+  stores.mustAgree(t)
+  t.same([stores.snapshots, stores.fatal], [0, []])
 })
 
 await t.test('warming several regions for a leader transfer', async t => {
   const { stores, ids } = away('abcd', 100)
+  stores.world.runFor(2_500)
   const seen = chill(stores, 2)
   let done = 0
   for (const id of ids) stores.on(2).store!.warmLog(regionId(id), 0, () => done++)
   stores.must('the warming', () => done === ids.length)
-  t.ok(seen.reads >= 400 && seen.longestMs < 40, JSON.stringify(seen))
+  t.ok(seen.reads >= 400 && seen.onLoop === 0, JSON.stringify(seen))
 })
 
 /** Writes 2 MiB to the region of z, whose log can be truncated. @returns the bytes that the log of store 1 pins then */
@@ -109,7 +146,7 @@ await t.test('rewriting logs that cannot be truncated', async t => {
     addOrphans(stores, regions, count)
     const seen = chill(stores, 1)
     t.ok(pinnedAfterWrites(stores) < 1 << 20)
-    t.ok(seen.reads >= 300 && seen.longestMs < 40, JSON.stringify(seen))
+    t.ok(seen.reads >= 300 && seen.onLoop === 0, JSON.stringify(seen))
   }
 })
 
@@ -123,21 +160,9 @@ await t.test('rewriting a kept log at the budget', async t => {
   for (const one of [id, 1]) stores.lead(one, 1)
   stores.keeps = ({ regionId: of, to }) => of === id && to.storeId === 3
   for (let at = 0; at < 280; at++) stores.mustPut('a', 'v'.padEnd(1_000))
+  stores.world.runFor(2_500)
   const seen = chill(stores, 1)
   t.ok(pinnedAfterWrites(stores) < 1_400 << 10)
-  t.ok(seen.reads >= 280 && seen.longestMs < 40, JSON.stringify(seen))
+  t.ok(seen.reads >= 280 && seen.onLoop === 0, JSON.stringify(seen))
   t.equal(stores.on(1).store!.metrics().raft_log_given_up_total, 0)
-})
-
-await t.test('a rewrite reads nothing ahead while the disk hangs, because a read would wait for the write', async t => {
-  const stores = new SmallSegments(3, { logGcBytesLimit: 128 << 10, checksInvariants: false })
-  addOrphans(stores, 1, 300)
-  stores.on(1).availableBytes = 100 << 10
-  stores.on(1).log!.rewrite = () => false
-  pinnedAfterWrites(stores)
-  const seen = chill(stores, 1)
-  stores.on(1).disk.syncMs = 1e6
-  stores.on(1).availableBytes = 1e9
-  stores.world.runFor(1_900)
-  t.equal(seen.reads, 0)
 })

@@ -3,6 +3,8 @@ import t from 'tap'
 import type { Test } from 'tap'
 import { StorageError } from '../../../src/common/errors.js'
 import { logIndex, regionId, storeId, term } from '../../../src/common/ids.js'
+import { err, ok } from '../../../src/common/result.js'
+import type { ReadDone } from '../../../src/engine/api.js'
 import { keptLogRows } from '../../../src/health/kept-logs.js'
 import { EntryType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
@@ -336,22 +338,13 @@ await t.test('a log that cannot be truncated is rewritten although it keeps grow
   t.ok(stores.logBytes(1) < 40 * limit, `${stores.logBytes(1)} bytes are left of 150 times the limit`)
 })
 
-await t.test('a log is not rewritten while its last entry waits for a hung disk', async t => {
-  const stores = new Away({ checksInvariants: false })
-  const log = stores.on(1).log!
-  const rewrite = log.rewrite.bind(log)
-  log.rewrite = () => false
-  growOrphan(stores)
-  stores.fill('bc', 30)
-  stores.on(1).disk.syncMs = 1e6
-  growOrphan(stores)
-  const rewrites = t.capture(log, 'rewrite', rewrite)
-  stores.world.runFor(1_900)
-  t.same([...new Set(rewrites().map(call => 'returned' in call && call.returned))], [false])
-  stores.on(1).disk.syncMs = 1
-  growOrphan(stores)
-  stores.world.runFor(3_000)
-  t.ok(stores.logBytes(1) < 6 * limit, `${stores.logBytes(1)} bytes`)
+await t.test('a snapshot replaces a much larger log although the writes never pause', async t => {
+  const stores = new Away({ ...usualLog, checksInvariants: false })
+  const { ends } = stores.position
+  stores.kill(stores.on(3))
+  stores.fill('a', 40, { bytes: mib, pauseMs: 0 })
+  stores.fill('b', 100, { bytes: 1, pauseMs: 500 })
+  t.ok(stores.infoOn(1, stores.ids[0]!)!.firstIndex > ends[0]! + 1)
 })
 
 await t.test('a long log that cannot be truncated is rewritten only above the budget, and up to a limit', async t => {
@@ -405,7 +398,7 @@ await t.test('rewrites that the disk has not received yet count as used space', 
   stores.on(1).availableBytes = 12 * mib
   for (const id of [997, 998, 999]) growOrphan(stores, id)
   stores.fill('bc', 30)
-  const rewrites = t.capture(log, 'rewrite', () => true)
+  const rewrites = t.capture(log, 'rewrite', (_: unknown, done: ReadDone<boolean>) => done(ok(true)))
   stores.on(1).disk.syncMs = 1e6
   stores.on(1).availableBytes = 100 * mib
   stores.world.runFor(1_900)
@@ -415,8 +408,8 @@ await t.test('rewrites that the disk has not received yet count as used space', 
 await t.test('a log that is too damaged to rewrite causes one warning', async t => {
   const stores = new Away({ checksInvariants: false })
   const logged = t.capture(stores.on(1).env, 'log')
-  const rewrites = t.capture(stores.on(1).log!, 'rewrite', () => {
-    throw new StorageError('corruption', 'raft log record is damaged')
+  const rewrites = t.capture(stores.on(1).log!, 'rewrite', (_: unknown, done: ReadDone<boolean>) => {
+    done(err(new StorageError('corruption', 'raft log record is damaged')))
   })
   growOrphan(stores)
   stores.fill('bc', 30)
@@ -483,38 +476,27 @@ function budgetOf(
     kept.poll()
     return peers.filter(peer => kept.review(peer, 1) === Infinity).map(peer => peer.regionId)
   }
-  return { kept, clock, peers, measure, givenUp }
+  return { kept, clock, measure, givenUp }
 }
 
 await t.test("the budget's lower bounds yield to a small disk and to the operator's limit", async t => {
   const stated = { keptLogBytesMax: 100 * mib, statedLogBytesMax: 100 * mib }
   for (const { kept, measure } of [budgetOf({}, 160 * mib), budgetOf(stated, 1e12)]) {
-    measure(20 * mib)
+    measure(16 * mib)
     t.notOk(kept.isOver)
     measure(90 * mib)
     t.ok(kept.isFarOver)
   }
 })
 
-await t.test('a log with too many entries to rewrite is given up first, which saves the others', async t => {
+await t.test('a log that is too long to rewrite is given up first, which saves the others', async t => {
   const logs = [
     { bytes: 6 * mib, entries: 100 },
-    { bytes: 3 * mib, entries: 20_000 },
+    { bytes: 17 * mib, entries: 100 },
   ]
   const { measure, givenUp } = budgetOf({ logGcBytesLimit: 32 * mib, keptLogBytesMax: 64 * mib }, 1e12, logs)
   measure(33 * mib)
   t.same(givenUp(), [1])
-})
-
-await t.test('a kept log whose rewrite is postponed is not given up, and is rewritten at the next visit', async t => {
-  const config = { logGcBytesLimit: 32 * mib, keptLogBytesMax: 64 * mib }
-  const { kept, peers, measure, givenUp } = budgetOf(config, 1e12, [{ bytes: mib, entries: 100 }])
-  const space = { diskBytes: 33 * mib, liveBytes: mib, pinnedBytes: 33 * mib, appendedBytes: 33 * mib }
-  measure(33 * mib)
-  for (const outcome of ['postponed', 'noSpace'] as const)
-    t.equal(kept.unpin(peers[0]!, space, { rewrite: () => outcome }), 0)
-  t.same(givenUp(), [])
-  t.ok(Number(kept.unpin(peers[0]!, space, { rewrite: () => 'moved' })) > mib)
 })
 
 await t.test('a key rotation waits half an hour for a kept log that it cannot move', async t => {

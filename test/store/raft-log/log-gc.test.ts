@@ -112,6 +112,23 @@ t.test('a smaller log is truncated after a flush, and a small one not at all', t
   t.end()
 })
 
+t.test('the periodic flush waits for a pause in the writes, unless a truncation needs it', t => {
+  const flushesOf = (config: Partial<StoreConfig>, writeSeconds: number, pauseSeconds: number): number => {
+    const cluster = new StoreCluster(1, 4, { logGcTickMs: 1_000, idleFlushMs: 3_000, ...config })
+    cluster.bootstrap(1)
+    const flushes = countFlushes(cluster.elect())
+    trickle(cluster, writeSeconds)
+    cluster.world.runFor(pauseSeconds * 1_000)
+    return flushes.count
+  }
+  t.equal(flushesOf({}, 20, 0), 0, 'while the writes continue')
+  t.equal(flushesOf({}, 20, 2), 1, 'in a pause')
+  t.equal(flushesOf({}, 40, 0), 1, 'after ten intervals')
+  t.ok(flushesOf({ logGcCountLimit: 10 }, 20, 0) >= 4, 'for a limit on the count of entries')
+  t.ok(flushesOf({ logGcBytesLimit: 2_048 }, 20, 0) >= 4, 'for the limit on the size')
+  t.end()
+})
+
 /** Log GC alone with very many regions, of which the engine has everything but the last few entries. */
 function manyRegions(
   count: number,
@@ -132,13 +149,13 @@ function manyRegions(
   })
   const timers: (() => void)[] = []
   const clock = { now: 0 }
-  const raft = { applied: Infinity }
+  const raft = { applied: Infinity, committed: Infinity, status: () => ({}) }
   let looks = 0
   const persisted = new Map<RegionId, number>()
   const peers = new Map(
     Array.from({ length: count }, (_, i) => {
       const id = regionId(i + 1)
-      return [id, { regionId: id, isInstalling: false, state: {}, node: raft, isLeader: false }] as unknown as [
+      return [id, { regionId: id, isInstalling: false, state: {}, node: raft, isLeader: true }] as unknown as [
         RegionId,
         Peer,
       ]
@@ -223,8 +240,8 @@ t.test('ten thousand busy regions are cut in one round of small slices', t => {
   store.append(10_000, 30)
   store.flush()
   const first = store.run()
-  t.ok(first > 0 && first <= logGcKnobs.sliceChecks.usual, `${first} looks in the first slice`)
-  t.ok(store.rest() <= logGcKnobs.sliceChecks.usual, 'nor more in any other')
+  t.ok(first > 0 && first <= logGcKnobs.sliceRegions.usual, `${first} looks in the first slice`)
+  t.ok(store.rest() <= logGcKnobs.sliceRegions.usual, 'nor more in any other')
   t.equal(store.cut(), 10_000)
   t.equal(store.run(), 0, 'what has nothing to cut costs no look')
   t.equal(store.rest(), 0)
@@ -236,7 +253,7 @@ t.test('an oversized log of ten thousand short logs is cut in eight runs of smal
   store.append(10_000, 21)
   store.flush()
   const slices = Array.from({ length: 8 }, () => [store.run(), store.rest()]).flat()
-  t.equal(Math.max(...slices), logGcKnobs.sliceChecks.usual)
+  t.equal(Math.max(...slices), logGcKnobs.sliceRegions.usual)
   t.equal(store.cut(), 10_000)
   t.end()
 })

@@ -41,7 +41,7 @@ await t.test('above a budget, the cheapest regions are given up until little of 
 })
 
 await t.test('above the disk budget, every log that is too long to rewrite is given up', async t => {
-  t.equal(reasons(41, { entries: 5_000, snapshotBytes: 99 * mib }, {}), 'disk,kept')
+  t.equal(reasons(41, { logBytes: 17 * mib, snapshotBytes: 99 * mib }, {}), 'disk,kept')
 })
 
 await t.test('a member that responds is spared a little longer, at the cost of no other region', async t => {
