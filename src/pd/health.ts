@@ -77,6 +77,11 @@ export class Health {
     this.#countedAtMs = Math.max(this.#countedAtMs, atMs)
   }
 
+  /** A limited number of the regions that count as leaderless, in the order of their keys. */
+  leaderless(): readonly RegionId[] {
+    return this.#census.leaderless()
+  }
+
   isTroubled(id: RegionId): boolean {
     return this.#census.has(id)
   }

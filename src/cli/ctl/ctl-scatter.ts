@@ -24,8 +24,11 @@ interface ScatterOptions extends KeyOptions {
   readonly wait: number
 }
 
-interface Failure {
+export interface ScatterOutcome {
   readonly region: number
+  /** `open`: PD is still waiting or moving it. */
+  readonly kind: 'moved' | 'unmoved' | 'open' | 'failed'
+  /** Why the region has not moved. */
   readonly reason: string
 }
 
@@ -59,13 +62,18 @@ async function run(named: readonly number[], _given: unknown, command: Command):
     for await (const page of given.all ? regionPages(pd) : [])
       for (const { region } of page) wanted.add(region.regionId)
     const [ids, untilMs, group] = [[...wanted], performance.now() + given.wait, given.group ?? `ctl-${Date.now()}`]
-    const failed: Failure[] = []
+    const outcomes: ScatterOutcome[] = []
     for (let at = 0; at < ids.length; at += regionsMax)
-      failed.push(...(await scatter(pd, ids.slice(at, at + regionsMax), group, untilMs)))
+      outcomes.push(...(await scatter(pd, ids.slice(at, at + regionsMax), group, untilMs)))
+    const unmoved = outcomes.filter(({ kind }) => kind === 'unmoved').map(({ region }) => region)
+    const failed = outcomes
+      .filter(({ kind }) => kind === 'open' || kind === 'failed')
+      .map(({ region, reason }) => ({ region, reason }))
     for (const { region } of failed) wanted.delete(regionId(region))
     if (failed.length > 0) process.exitCode = exitCodes.failed
-    if (options.json) return printJson({ ok: failed.length === 0, scattered: [...wanted], failed })
-    printLine(`${wanted.size} of ${ids.length} regions are scattered`)
+    if (options.json) return printJson({ ok: failed.length === 0, scattered: [...wanted], unmoved, failed })
+    const moved = `${wanted.size - unmoved.length} of ${ids.length} regions are scattered`
+    printLine(unmoved.length === 0 ? moved : `${moved}; ${unmoved.length} had nothing to move`)
     for (const { region, reason } of failed) printLine(`! region ${region}: ${reason}`)
   })
 }
@@ -91,27 +99,38 @@ export async function regionFrom(connection: Connection, key: Uint8Array): Promi
   )
 }
 
-async function scatter(
+/** Has PD scatter the regions, and waits for it until `untilMs` on the clock of `performance.now()`. */
+export async function scatter(
   pd: PdClient,
   ids: readonly RegionId[],
   group: string,
   untilMs: number,
-): Promise<readonly Failure[]> {
-  const failed: Failure[] = (await pd.scatterRegions(ids, group)).map(({ regionId: region, reason }) => ({
+): Promise<readonly ScatterOutcome[]> {
+  const outcomes: ScatterOutcome[] = (await pd.scatterRegions(ids, group)).map(({ regionId: region, reason }) => ({
     region,
+    kind: 'failed',
     reason,
   }))
-  const open = new Set(ids.filter(id => !failed.some(one => one.region === id)))
+  const open = new Set(ids.filter(id => !outcomes.some(one => one.region === id)))
   while (open.size > 0) {
     await pause(pollMs, `${plural(open.size, 'region')} ${open.size === 1 ? 'is' : 'are'} still being scattered`)
     const records = (await pd.getOperators([...open])).filter(one => one.by === scatterName)
     for (const region of open) {
-      const { status = 'not known', detail = 'another member leads PD now' } =
-        records.find(one => one.regionId === region) ?? {}
+      const {
+        status = 'not known',
+        steps = [],
+        detail = 'another member leads PD now',
+      } = records.find(one => one.regionId === region) ?? {}
       if (isOpen({ status }) && performance.now() < untilMs) continue
       open.delete(region)
-      if (status !== 'done') failed.push({ region, reason: detail === '' ? status : `${status}: ${detail}` })
+      if (status === 'done') outcomes.push({ region, kind: steps.length > 0 ? 'moved' : 'unmoved', reason: detail })
+      else
+        outcomes.push({
+          region,
+          kind: isOpen({ status }) ? 'open' : 'failed',
+          reason: detail === '' ? status : `${status}: ${detail}`,
+        })
     }
   }
-  return failed
+  return outcomes
 }

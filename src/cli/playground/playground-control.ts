@@ -1,9 +1,11 @@
+import { haveMajority } from '../../common/cluster/region.js'
 import { regionId } from '../../common/ids.js'
 import type { Action, Fault, Note, Playground, PlaygroundState } from '../../dashboard/api.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { slowDiskMs } from '../../server/process/store-faults.js'
 import type { ZoneNetwork } from '../../verify/zones/zone-network.js'
 import { callLeader } from '../ctl/call-leader.js'
+import { scatter } from '../ctl/ctl-scatter.js'
 
 /** A store of the playground, in a process of its own or in this one. */
 export interface FaultyStore {
@@ -27,6 +29,8 @@ export interface ControlledCluster {
 }
 
 const notesMax = 30
+/** How long the scatter button waits for PD's outcome. */
+const scatterWaitMs = 5_000
 const words: Record<Fault, readonly [caused: string, healed: string]> = {
   kill: ['is killed', 'is restarted'],
   pause: ['is paused', 'is resumed'],
@@ -66,9 +70,12 @@ export class PlaygroundControl implements Playground {
     const { cluster } = this
     if (cluster === undefined) throw new Error('the playground is starting or stopping')
     const atMs = Date.now()
+    const stopped = cluster.stores
+      .filter(store => ![null, 'slow'].includes(this.#faultOf(store)))
+      .map(store => store.storeId)
     const text =
       action === 'split' || action === 'scatter'
-        ? await onRegion(cluster, action, id)
+        ? await onRegion(cluster, action, id, stopped)
         : action === 'cut-zone' || action === 'heal-zone'
           ? onZone(cluster, action, id)
           : await this.#onStore(cluster, action, id)
@@ -128,18 +135,31 @@ function onZone({ geo }: ControlledCluster, action: 'cut-zone' | 'heal-zone', id
   return `zone ${zone} is cut off`
 }
 
-async function onRegion({ connect }: ControlledCluster, action: 'split' | 'scatter', id: number): Promise<string> {
+/** @param stopped  the stores that the playground has taken out of service, which PD notices only later */
+async function onRegion(
+  { connect }: ControlledCluster,
+  action: 'split' | 'scatter',
+  id: number,
+  stopped: readonly number[],
+): Promise<string> {
   const connection = connect()
   const find = () => connection.pd.getRegionById(regionId(id))
   try {
-    if ((await find()) === undefined) throw new Error(`PD knows no region ${id}`)
+    const peers = (await find())?.region.peers
+    if (peers === undefined) throw new Error(`PD knows no region ${id}`)
+    if (!haveMajority(peers, peer => !stopped.includes(peer.storeId))) {
+      const stores = stopped.filter(store => peers.some(peer => peer.storeId === store))
+      throw new Error(`region ${id} has no quorum: first heal store ${stores.join(' or ')}`)
+    }
     if (action === 'split') {
       const { regions } = await callLeader(connection, find, 'SplitRegion', context => ({ context, keys: [] }))
       return `region ${id} is split into ${regions.map(one => one.regionId).join(' and ')}`
     }
-    const [refusal] = await connection.pd.scatterRegions([regionId(id)], 'playground')
-    if (refusal !== undefined) throw new Error(refusal.reason)
-    return `region ${id} is scattered`
+    const [outcome] = await scatter(connection.pd, [regionId(id)], 'playground', performance.now() + scatterWaitMs)
+    const { kind, reason } = outcome!
+    if (kind === 'failed') throw new Error(`region ${id} is not scattered: ${reason}`)
+    if (kind === 'unmoved') return `region ${id} has nothing to move`
+    return kind === 'moved' ? `region ${id} is scattered` : `region ${id} is not scattered yet (${reason})`
   } finally {
     connection.close()
   }

@@ -86,6 +86,8 @@ export type ReplicaStep =
   | { readonly kind: 'none'; readonly reason: string; readonly isSaturated?: true }
 
 const none = (reason: string): ReplicaStep => ({ kind: 'none', reason })
+/** The region has the replicas that its rules require, although some may not respond. */
+export const inPlace = none('all replicas are in place')
 const postponed = none('it waits for a free slot')
 /** A learner that makes no progress for this long is mentioned in the reason. */
 const stuckReportMs = 30_000
@@ -137,7 +139,7 @@ export function checkReplicas(
     moveLeader(site) ??
     repair ??
     spread(site) ??
-    none(rules === given ? 'all replicas are in place' : `the replicas stay: ${unmatchedText(given.rules, stores)!}`)
+    (rules === given ? inPlace : none(`the replicas stay: ${unmatchedText(given.rules, stores)!}`))
   )
 }
 

@@ -35,6 +35,7 @@ import { plannedAbsence, stopObstacles } from '../core/schedule/stopping.js'
 import type { StoreSums } from '../core/schedule/store-sums.js'
 import { absentText, quoted } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
+import { replicaFacts } from './replica-facts.js'
 
 /** The most decisions and regions that one response lists. */
 const decisionsMax = 20
@@ -124,12 +125,17 @@ export function hotRegions({ coordinator, flows, routes }: Leadership): readonly
   return [...hot.values()].sort((left, right) => requestsOf(right) - requestsOf(left)).slice(0, hotRegionsMax)
 }
 
-/** Run it with `Leadership.inSlices`. @param voters  PD's own voters, which only the subjects `node-stop` and `member-stop` need */
+/**
+ * Run it with `Leadership.inSlices`.
+ * @param voters  PD's own voters, which only the subjects `node-stop` and `member-stop` need
+ * @param silent  stores that the caller has found unresponsive, before PD has missed their heartbeats
+ */
 export function* explain(
   leadership: Leadership,
   subject: string,
   name: string,
   voters: () => readonly PdVoter[] = () => [],
+  silent: ReadonlySet<StoreId> = new Set(),
 ): Steps<Explained> {
   if (subject === 'scheduler') return explainScheduler(leadership, name)
   if (subject === 'node' || subject === 'node-stop') return yield* explainNode(leadership, name, subject, voters)
@@ -141,8 +147,8 @@ export function* explain(
     return invalid(`the id of a ${subject} must be a whole number from 1 up, not ${quoted(name)}`)
   if (subject === 'store-stop') return yield* explainStoreStop(leadership, storeId(Number(name)))
   return subject === 'region'
-    ? explainRegion(leadership, regionId(Number(name)))
-    : yield* explainStore(leadership, storeId(Number(name)))
+    ? explainRegion(leadership, regionId(Number(name)), silent)
+    : yield* explainStore(leadership, storeId(Number(name)), silent)
 }
 
 function decisionsOf(coordinator: Coordinator, isWanted: (decision: Decision) => boolean): readonly DecisionRecord[] {
@@ -167,37 +173,40 @@ function explainScheduler(leadership: Leadership, name: string): Explained {
   return ok({ facts, obstacles: [], decisions: decisionsOf(coordinator, one => one.scheduler === name) })
 }
 
-function explainRegion(leadership: Leadership, id: RegionId): Explained {
-  const { coordinator, tree, scheduler: checker, merger } = leadership
-  const region = tree.byId(id)
+function explainRegion(leadership: Leadership, id: RegionId, silent: ReadonlySet<StoreId>): Explained {
+  const { coordinator, tree, routes, merger } = leadership
+  // A region without a leader never reports to a new PD leader, which then has only its predecessor's record.
+  const region = tree.byId(id) ?? routes.tree.byId(id)
   if (region === undefined) return err({ kind: 'RegionNotFound', regionId: id })
   const round = coordinator.round()
-  const peers = region
-    .peers()
-    .map(peer => `${peer.peerId === region.leaderId ? 'leader' : peer.role} on store ${peer.storeId}`)
-  const ofSchedulers = coordinator.running().flatMap(({ entry, scheduler }) => {
-    const blockedReason = coordinator.blockedReason(entry)
-    const texts =
-      scheduler.explain === undefined
-        ? []
-        : blockedReason === undefined
-          ? scheduler.explain(round, region)
-          : [blockedReason]
-    return texts.map(text => `${entry.name}: ${text}`)
-  })
+  const { outage, peers, repair } = replicaFacts(leadership, round, region, silent)
+  const ofSchedulers = (): string[] =>
+    coordinator.running().flatMap(({ entry, scheduler }) => {
+      const blockedReason = coordinator.blockedReason(entry)
+      const texts =
+        scheduler.explain === undefined
+          ? []
+          : blockedReason === undefined
+            ? scheduler.explain(round, region)
+            : [blockedReason]
+      return texts.map(text => `${entry.name}: ${text}`)
+    })
   const operators = operatorRecords(leadership, [id])
     .slice(0, decisionsMax)
     .map(
       ({ name, by, status, detail, reason, startedMsAgo }) =>
         `operator ${name} by ${by}, ${Math.round(startedMsAgo / 1_000)} s ago (${reason}): ${status}${detail === '' ? '' : `, ${detail}`}`,
     )
-  const ofCheckers = [`replicas: ${checker.explain(region)}`, `merge: ${merger.explain(region)}`]
-  const facts = [peers.join(', '), ...ofCheckers, ...ofSchedulers, ...operators]
+  const facts =
+    outage === undefined
+      ? [peers, `replicas: ${repair}`, `merge: ${merger.explain(region)}`, ...ofSchedulers(), ...operators]
+      : [`it is unavailable: ${outage}`, peers, `replicas: ${repair}`, ...operators]
   const decisions = decisionsOf(coordinator, one => [one, ...one.rejected].some(named => named.regionId === id))
   return ok({ facts, obstacles: [], decisions })
 }
 
-function* explainStore({ coordinator, health, tree, scheduler: checker }: Leadership, id: StoreId): Steps<Explained> {
+function* explainStore(leadership: Leadership, id: StoreId, silent: ReadonlySet<StoreId>): Steps<Explained> {
+  const { coordinator, health, tree } = leadership
   const round = coordinator.round()
   const store = round.stores.get(id)
   if (store === undefined)
@@ -210,7 +219,7 @@ function* explainStore({ coordinator, health, tree, scheduler: checker }: Leader
   if (state === 'removed') return ok({ facts: ['it is removed, and safe to stop'], obstacles: [], decisions: [] })
   const unknown = coordinator.unknown()
   const facts = [
-    `it is ${state} and ${liveness}`,
+    `it is ${state} and ${liveness === 'up' && silent.has(id) ? 'does not respond' : liveness}`,
     unknown === undefined
       ? `it leads ${leaders} of its ${regions} regions, which hold ${Math.round(regionBytes / 2 ** 20)} MiB`
       : `what it holds is not known: ${unknown}`,
@@ -222,7 +231,8 @@ function* explainStore({ coordinator, health, tree, scheduler: checker }: Leader
   ]
   const leaving: string[] = []
   for (const one of state === 'removing' ? tree.byStore.on(id) : []) {
-    if (leaving.push(`region ${one} is still here: ${checker.explain(tree.byId(one)!)}`) === leavingRegionsMax) break
+    const { repair } = replicaFacts(leadership, round, tree.byId(one)!, silent)
+    if (leaving.push(`region ${one} is still here: ${repair}`) === leavingRegionsMax) break
   }
   const paused = coordinator.cluster.settings().isPaused && regions > 0 ? ['all scheduling is paused: resume it'] : []
   const decisions = decisionsOf(

@@ -26,7 +26,7 @@ import { rulesOf } from '../core/placement.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
 import { missingVoters, RepairPriority } from '../core/repair-priority.js'
-import { checkReplicas } from '../core/replica-checker.js'
+import { inPlace, checkReplicas } from '../core/replica-checker.js'
 import type { CheckContext, ReplicaStep } from '../core/replica-checker.js'
 import { CopysetMap, voterStoresOf } from '../core/rules/copysets.js'
 import { SettledRegions } from '../core/rules/settled.js'
@@ -498,11 +498,13 @@ export class ReplicaScheduler {
   }
 
   /** Explains what the checker is doing for a region, or what blocks it. */
-  explain(record: RegionRecord): string {
+  explain(record: RegionRecord, hasDownReplica = false): string {
     const nowMs = this.#nowMs
     const pending = this.operators.pendingOf(record.regionId)
     if (pending !== undefined && pending.reason !== '') return pending.reason
     const step = checkReplicas(record, this.storeViews(), this.#port.config, this.#around(record, nowMs))
+    if (step === inPlace && hasDownReplica)
+      return `PD replaces a replica that has not responded for ${this.#port.config.maxStoreDownMs / 1_000} s (max-store-down-time)`
     if (step.kind === 'none') return step.reason
     const late = this.#lateRegions.reason(record.regionId, nowMs)
     if (late !== undefined) return `${step.reason}; ${late}`

@@ -50,6 +50,7 @@ t.test('scatter, evict, explain, remove', async t => {
   t.match(JSON.parse(scattered.out), {
     ok: false,
     scattered: { length: 8 },
+    unmoved: Array,
     failed: [{ region: 99_999, reason: /no such region/ }],
   })
   t.ok((await pd.getScheduling()).stores.every(store => store.regions > 0))

@@ -117,6 +117,7 @@ export class RegionCensus {
   readonly #byKind = new Map<ProblemKind, number>()
   readonly #withProblems = new Set<RegionId>()
   readonly #misplaced = new Set<RegionId>()
+  readonly #leaderless = new Set<RegionId>()
 
   constructor(source: CensusSource) {
     this.#source = source
@@ -149,6 +150,12 @@ export class RegionCensus {
     }
     this.#withProblems[tally !== undefined && tally.kinds.length > 0 ? 'add' : 'delete'](id)
     this.#misplaced[tally?.names.includes('misplaced') === true ? 'add' : 'delete'](id)
+    this.#leaderless[tally?.names.includes('withoutLeader') === true ? 'add' : 'delete'](id)
+  }
+
+  /** Up to `violationsMax` of the regions that were last counted as leaderless, in the order of their keys. */
+  leaderless(): readonly RegionId[] {
+    return this.#firstOf(this.#leaderless)
   }
 
   /** The first problems, in the order of the keys. Their regions are counted again, so read the totals afterwards. */

@@ -3,6 +3,7 @@ import { shareOf } from '../../../common/flow/quota.js'
 import { scatterName } from '../../../wire/schedule-messages.js'
 import { historyMax } from '../operators/operator-history.js'
 import type { OperatorHistory, OperatorNote } from '../operators/operator-history.js'
+import { lostQuorumText } from '../regions/region-outage.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { Decisions } from './decisions.js'
 import { busyRefusal, illRefusal, storeDelay } from './filters.js'
@@ -28,7 +29,7 @@ interface Job {
   readonly requestedAtMs: number
   readyAtMs: number
   attempts: number
-  /** Why the job is waiting. */
+  /** Why the job is waiting, or has ended without an operator. */
   detail: string
   /** Set while the job's operator runs. */
   layout: ScatterLayout | undefined
@@ -92,12 +93,16 @@ export class Scatterer {
     for (const [id, job] of [...this.#jobs].filter(([, one]) => one.layout === undefined).slice(0, regionsPerRound)) {
       this.#jobs.delete(id)
       const region = tree.byId(id)
-      const obstacle = region === undefined ? 'the region no longer exists' : obstacleOf(round, region)
+      const refusal =
+        region === undefined
+          ? 'the region no longer exists'
+          : lostQuorumText(region, store => round.views.get(store)?.standing.isSilent === true)
+      const obstacle = refusal ?? obstacleOf(round, region!)
       job.detail = obstacle ?? ''
       const end =
-        region !== undefined && obstacle === undefined
-          ? this.#start(round, region, job)
-          : region === undefined || nowMs - job.readyAtMs >= unreadyMsMax
+        obstacle === undefined
+          ? this.#start(round, region!, job)
+          : refusal !== undefined || nowMs - job.readyAtMs >= unreadyMsMax
             ? 'refused'
             : undefined
       if (end === undefined) this.#jobs.set(id, job)
@@ -116,7 +121,10 @@ export class Scatterer {
     if (steps === undefined) return undefined
     count(job.tally, layout, 1)
     const [first, ...rest] = steps
-    if (first === undefined) return 'done'
+    if (first === undefined) {
+      job.detail = 'nothing to move: no other placement spreads its group better'
+      return 'done'
+    }
     job.layout = layout
     job.attempts++
     round.start(this.decisions, region, { name: scatterName, steps: [first, ...rest] }, reason)
