@@ -13,6 +13,8 @@ export class ModelBoard {
   gets = new Histogram()
   /** Those of `gets` that failed. */
   failedGets = new Histogram()
+  /** The slowest requests, by store id. */
+  readonly slow = new Map<number, readonly object[]>()
   /** By address. */
   readonly polledStores: string[] = []
   channelsOpen = 0
@@ -35,12 +37,13 @@ export class ModelBoard {
 
   readonly #open = (address: string): StoreChannel => {
     const store = this.model.groups.stores.get(Number(/\d+/.exec(address)) as never)!
-    const call = async (name: string): Promise<unknown> => {
+    const call = async (name: string, { slowMax }: { slowMax?: number }): Promise<unknown> => {
       if (!store.isAlive) return { answered: false }
-      if (name !== 'StoreVitals') return { answered: true, result: ok({ queues: [] }) }
+      if (name !== 'StoreVitals') return { answered: true, result: ok({ queues: [], peers: [] }) }
       this.polledStores.push(address)
       const requests = [{ kind: 'RawGet', ...this.gets.read(), failedBuckets: this.failedGets.read().buckets }]
-      return { answered: true, result: ok({ uptimeMs: this.model.time.now, requests, slow: [] }) }
+      const slow = this.slow.get(store.storeId)?.slice(0, slowMax) ?? []
+      return { answered: true, result: ok({ uptimeMs: this.model.time.now, requests, slow }) }
     }
     this.channelsOpen++
     return {

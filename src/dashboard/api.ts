@@ -10,7 +10,7 @@ export const apiPrefix = '/dashboard/api/'
 export interface KeyLabel {
   /** The engine key in hex, usable as `start` or `end` of a query. Empty means unbounded. */
   readonly hex: string
-  /** `raw`, `txn` or `TiDB`, with the keyspace unless it is 0. Empty if unknown. */
+  /** The key's layout: `raw`, `txn`, `raw-v1`, `txn-v1`, `TiDB` or `TiDB-v2`, or one with its keyspace, as `txn:7`. Empty if unknown. */
   readonly space: string
   readonly text: string
 }
@@ -149,6 +149,29 @@ export interface Cause {
   readonly regionIds: readonly number[]
 }
 
+/** Adjacent regions that cannot serve, or keys for which PD knows no region. */
+export interface UnavailableRange extends RangeLabel {
+  /** The first region, or 0 if PD knows none. */
+  readonly regionId: number
+  readonly regions: number
+  /** The stores of its replicas that do not respond. */
+  readonly storeIds: readonly number[]
+}
+
+/** A named keyspace or a run of TiDB's tables, with the first region of its first unavailable range. */
+export interface KeyOwner {
+  readonly name: string
+  readonly regionId: number
+}
+
+export interface Unavailable {
+  /** In key order. */
+  readonly ranges: readonly UnavailableRange[]
+  readonly owners: readonly KeyOwner[]
+  /** False if there are more ranges or owners than these. */
+  readonly isComplete: boolean
+}
+
 export interface Overview {
   readonly clusterId: string
   readonly atMs: number
@@ -164,6 +187,8 @@ export interface Overview {
   readonly causes: readonly Cause[]
   /** Regions without a responding leader or majority. */
   readonly unavailableRegions: number
+  /** The keys that cannot be served. Absent if there are none. */
+  readonly unavailable?: Unavailable | undefined
   /** Regions with fewer live voters than their rules require. */
   readonly underReplicatedRegions: number
   readonly members: readonly MemberRow[]
@@ -258,6 +283,8 @@ export interface NodeView {
   readonly labels: Readonly<Record<string, string>>
   /** The node's statistics; null if it does not respond. */
   readonly figures: NodeStats | null
+  /** A store's own slowest requests. Absent for a PD member, and if the store does not respond. */
+  readonly slowest?: readonly SlowRow[]
 }
 
 /** How a search reads its text. `tidb` is for TiDB on the standard port (API V1), and `engine` is an engine key in hex. */
@@ -280,6 +307,8 @@ export interface Located extends RangeLabel {
   /** The region's size as of its last heartbeat. */
   readonly approximateBytes: number
   readonly approximateKeys: number
+  /** False if the leader has reported no estimate, or one that is too small to mean anything. */
+  readonly isSizeKnown?: boolean
   readonly isAvailable: boolean
   readonly replicas: readonly ReplicaRow[]
 }

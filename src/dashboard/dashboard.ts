@@ -70,7 +70,7 @@ export class Dashboard {
       case 'regions':
         return await this.#shared(cacheKey, () => regionMapOf(leadership, survey.silentStores(), query))
       case 'explain':
-        return await this.#shared(cacheKey, () => explanationOf(leadership, query))
+        return await this.#shared(cacheKey, () => explanationOf(leadership, survey.silentStores(), query))
       case 'node':
         return await this.#shared(cacheKey, () => nodeViewOf(this.#port, leadership, query), liveMs)
       case 'locate':

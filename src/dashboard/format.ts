@@ -8,6 +8,10 @@ export { bytesText, rounded }
 export const countText = (count: number | null = null): string =>
   count === null ? '–' : scaled(count, 1_000, ['', 'k', 'M', 'G'])
 
+/** Below this, an estimate of regions' sizes says little: stores hardly count recent writes, and report small changes late. */
+export const estimateBytesMin = 1 << 20
+export const estimateText = (bytes: number): string => (bytes < estimateBytesMin ? '–' : bytesText(bytes))
+
 export function durationText(ms: number | null = null): string {
   if (ms === null) return '–'
   if (ms < 1) return ms <= 0 ? '0' : `${Math.round(1_000 * ms)} µs`

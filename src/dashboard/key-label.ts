@@ -46,16 +46,18 @@ function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {
   const [mode, high = 0, middle = 0, low] = key
   // Without a keyspace, TiDB's keys are stored as they are (common/keys/key-codec.ts).
   const unprefixed = tableText(key, spell) ?? metaText(key, spell)
-  if (unprefixed !== undefined) return { space: 'TiDB', text: unprefixed }
+  if (unprefixed !== undefined) return { space: 'TiDB-v2', text: unprefixed }
   if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: spell(key) }
   const rest = key.subarray(wirePrefixBytes)
   // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/keys/v1-keys.ts).
   const isApiV1 = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
   const ofTxn = isApiV1 ? (decodeBytes(rest)?.plain ?? clippedTableKey(rest)) : mode === txnMode ? rest : undefined
-  const keyspace = isApiV1 ? 0 : (high << 16) | (middle << 8) | low
+  const keyspace = (high << 16) | (middle << 8) | low
   const ofTable = ofTxn && (tableText(ofTxn, spell) ?? metaText(ofTxn, spell))
   const kind = ofTable !== undefined ? 'TiDB' : ofTxn === undefined ? 'raw' : 'txn'
-  return { space: keyspace === 0 ? kind : `${kind}:${keyspace}`, text: ofTable ?? spell(ofTxn ?? rest) }
+  // Each layout has a name of its own, so that the search can read a label (pasted-label.ts).
+  const suffix = isApiV1 ? (kind === 'TiDB' ? '' : '-v1') : keyspace === 0 && kind !== 'TiDB' ? '' : `:${keyspace}`
+  return { space: kind + suffix, text: ofTable ?? spell(ofTxn ?? rest) }
 }
 
 /** A label holds only the beginning of a long key, which no longer decodes. */

@@ -8,7 +8,7 @@ import { coprocessorRates, outcomesSince, perSecond, quantile } from './activity
 import type { Sample } from './activity.js'
 import type { Disk, NodeStats, NodeView } from './api.js'
 import { rounded } from './format.js'
-import { responseMsMax } from './store-probe.js'
+import { responseMsMax, rowsMax, slowRows, slowWithinMs } from './store-probe.js'
 import type { DashboardPort } from './survey.js'
 
 const windowMs = 1_000
@@ -34,7 +34,7 @@ async function storeView(port: DashboardPort, { liveness }: Leadership, id: numb
   const samples = await twice(port, async () => {
     const response = await channel.call(
       'StoreVitals',
-      { slowMax: 0, slowWithinMs: 1 },
+      { slowMax: rowsMax, slowWithinMs },
       { ...attemptOf(responseMsMax), countsLookUp: true },
     )
     return response.answered && response.result.ok ? response.result.value : undefined
@@ -43,7 +43,10 @@ async function storeView(port: DashboardPort, { liveness }: Leadership, id: numb
   })
   const { capacityBytes = 0, availableBytes = 0 } = liveness.statsOf(store.storeId) ?? {}
   const disk = capacityBytes === 0 ? null : { capacityBytes, availableBytes }
-  return { role: 'store', name: String(id), address, version, labels, figures: samples && statsOf(...samples, disk) }
+  const view = { role: 'store', name: String(id), address, version, labels } as const
+  return samples === null
+    ? { ...view, figures: null }
+    : { ...view, figures: statsOf(...samples, disk), slowest: slowRows(id, samples[0]) }
 }
 
 async function memberView(port: DashboardPort, name: string): Promise<NodeView> {

@@ -1,4 +1,5 @@
 import { conditionTable } from '../meta/conditions.js'
+import { keyspacesOf } from '../meta/keyspaces.js'
 import { zoneNameOf } from '../meta/nodes.js'
 import { nodeStatuses } from '../pd/core/stores/node-status.js'
 import { noteOf, recordOf } from '../pd/core/operators/operator-history.js'
@@ -15,6 +16,7 @@ import { keyLabel, rangeLabel } from './key-label.js'
 import { ageOf, rowsMax } from './store-probe.js'
 import type { DashboardPort, Survey } from './survey.js'
 import { tidbServersOf } from './tidb-servers.js'
+import { unavailableOf } from './unavailable-keys.js'
 
 const operatorsMax = 20
 
@@ -57,6 +59,7 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
     problemCount: silent.length + health.problemCount,
     causes: causesOf({ health, availability, stores, members }),
     unavailableRegions: availability.unavailable,
+    unavailable: unavailableOf(availability.keys, keyspacesOf(port.pd.state.registry).all),
     underReplicatedRegions: availability.underReplicated,
     members,
     stores,

@@ -11,16 +11,25 @@ import { attemptOf, expecting, storeRef } from '../transport/api.js'
 import type { PeerInfo } from '../wire/messages.js'
 import { keyKinds } from './api.js'
 import type { Located, ReplicaRow } from './api.js'
+import { estimateBytesMin } from './format.js'
 import { borderLabel, rangeLabel } from './key-label.js'
 import { engineKeyOfQuery } from './key-search.js'
 import { responseMsMax } from './store-probe.js'
 import type { DashboardPort } from './survey.js'
 
+/** A region without a leader never reports to a new PD leader, which then has only its predecessor's record. */
+export const regionOf = (
+  { tree, routes }: Leadership,
+  find: (tree: Leadership['routes']['tree']) => RegionRecord | undefined,
+): RegionRecord | undefined => find(tree) ?? find(routes.tree)
+
 /** Rejects with ApiError. */
-export async function locate(port: DashboardPort, { tree }: Leadership, query: URLSearchParams): Promise<Located> {
+export async function locate(port: DashboardPort, leadership: Leadership, query: URLSearchParams): Promise<Located> {
   const kind = parameter(query, 'kind').or('raw').choice(keyKinds)
   const key = kind === 'region' ? undefined : engineKeyOfQuery(kind, query)
-  const region = key === undefined ? tree.byId(regionId(parameter(query, 'key').id())) : tree.byKey(key)
+  const region = regionOf(leadership, tree =>
+    key === undefined ? tree.byId(regionId(parameter(query, 'key').id())) : tree.byKey(key),
+  )
   if (region === undefined)
     throw notFound(key === undefined ? `PD knows no region ${query.get('key')}` : 'PD knows no region for this key')
   const peers = region.peers()
@@ -35,6 +44,7 @@ export async function locate(port: DashboardPort, { tree }: Leadership, query: U
     replicas,
     approximateBytes: region.approximateBytes,
     approximateKeys: region.approximateKeys,
+    isSizeKnown: region.isMeasured && region.approximateBytes >= estimateBytesMin,
     isAvailable: hasQuorum && replicas.some(one => one.state === 'leader'),
   }
 }

@@ -177,7 +177,7 @@ function processUse({ process, uptimeMs }: Sample, before: Sample): StoreRow['pr
   }
 }
 
-const slowRows = (storeId: number, { slow }: StoreVitals): readonly SlowRow[] =>
+export const slowRows = (storeId: number, { slow }: StoreVitals): readonly SlowRow[] =>
   slow.slice(0, rowsMax).map(({ kind, msAgo, key, outcome, waterfall }) => ({
     storeId,
     kind,

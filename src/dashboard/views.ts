@@ -2,6 +2,7 @@
 import { apiErrorOf, invalid, notFound } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
 import { regionId } from '../common/ids.js'
+import type { StoreId } from '../common/ids.js'
 import { measures } from '../common/cluster/traffic.js'
 import { floorTo, minutesKeptMs, stepMs, stepsKeptMs } from '../pd/core/heat/heat-history.js'
 import { heatMatrix } from '../pd/core/heat/heat-matrix.js'
@@ -11,6 +12,7 @@ import { explain } from '../pd/schedule-requests/schedule-views.js'
 import type { Explained, HeatMap, RegionMap } from './api.js'
 import { isAvailable } from './availability.js'
 import { borderLabel, rangeLabel } from './key-label.js'
+import { regionOf } from './region-view.js'
 
 const heatRowsMax = 128
 const tilesMax = 240
@@ -71,18 +73,24 @@ export function regionMapOf(leadership: Leadership, silent: ReadonlySet<number>,
   return { tiles, end: borderLabel(end) }
 }
 
-export function explanationOf(leadership: Leadership, query: URLSearchParams): Promise<Explained> {
+export function explanationOf(
+  leadership: Leadership,
+  silent: ReadonlySet<StoreId>,
+  query: URLSearchParams,
+): Promise<Explained> {
   const [subject, name] = [
     parameter(query, 'subject').choice(['region', 'store', 'scheduler']),
     query.get('name') ?? '',
   ]
   return new Promise((resolve, reject) => {
-    leadership.inSlices(explain(leadership, subject, name), found => {
+    leadership.inSlices(explain(leadership, subject, name, undefined, silent), found => {
       if (!found.ok)
         return reject(
           found.error.kind === 'RegionNotFound' ? notFound(`PD knows no ${subject} ${name}`) : apiErrorOf(found.error),
         )
-      const range = subject === 'region' && { range: rangeLabel(leadership.tree.byId(regionId(Number(name)))!) }
+      const range = subject === 'region' && {
+        range: rangeLabel(regionOf(leadership, tree => tree.byId(regionId(Number(name))))!),
+      }
       resolve({ ...found.value, ...range })
     })
   })

@@ -37,8 +37,8 @@ t.test("keys are decoded: raw, transactional, TiDB's rows and indexes, in both v
     [bare.txn(hex(`${table} 5f72 7fffffffffffffff`)), 'TiDB table 45 row -1'],
     [bare.txn(hex(`${table} 5f72 0161`)), 'TiDB table 45 row \\x01a'],
     [bare.txn(hex(`${table} 5f69 8000000000000002 0162`)), 'TiDB table 45 index 2 \\x01b'],
-    [bare.txn(utf8('k')), 'txn k'],
-    [bare.raw(utf8('k')), 'raw k'],
+    [bare.txn(utf8('k')), 'txn-v1 k'],
+    [bare.raw(utf8('k')), 'raw-v1 k'],
     [wireKeyOfText(0, 'x'.repeat(8_000)), `raw ${'x'.repeat(119)}…`],
   ]
   for (const [key, text] of cases) t.equal(labelText(keyLabel(key)), text)

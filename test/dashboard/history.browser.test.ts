@@ -157,7 +157,7 @@ await t.test('the history of one cluster, in ctl and then on the dashboard', asy
     await viewer.shows('#history', 'store-crashed')
     await viewer.shows('#host', '2 of 2 respond')
     await viewer.shows('#host', 'by its stores')
-    t.match(await viewer.texts('#host dd b'), ['2', /B$/, karstVersion(), '1', /^\d+ %$/, /[MG]iB$/, 'off'])
+    t.match(await viewer.texts('#host dd b'), ['2', /^–$/, karstVersion(), '1', /^\d+ %$/, /[MG]iB$/, 'off'])
     // The stores get their ids in the order in which they register.
     const byId = [first, second].toSorted((left, right) => left.storeId - right.storeId)
     t.same(

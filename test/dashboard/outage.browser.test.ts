@@ -1,11 +1,9 @@
 /** The dashboard in Chromium behind a reverse proxy with a path prefix, before and during an outage. */
-import { once } from 'node:events'
-import { createServer, request } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karstUntil, patientElections } from '../cli/kit.js'
 import { launch, playground, repeat, splitAt, Viewer } from '../../bench/dashboard/browser.js'
+import { startProxy } from './proxy.js'
 
 const [browser, ground] = await Promise.all([
   launch(t),
@@ -19,26 +17,8 @@ for (const key of ['k0', 'k1', 'k2', 'k3']) {
   )
 }
 
-/** Like most proxies, it keeps the browser's Host unless told otherwise. */
-let upstream: 'up' | 'down' | 'hung' = 'up'
-const proxy = createServer((incoming, outgoing) => {
-  const path = /^\/ops\/karst(\/.*)$/.exec(incoming.url!)?.[1]
-  if (upstream === 'hung') return
-  if (path === undefined || upstream === 'down')
-    return void outgoing.writeHead(path === undefined ? 404 : 502).end('<h1>proxy</h1>')
-  incoming
-    .pipe(
-      request(new URL(path, ground.dashboard), { method: incoming.method, headers: incoming.headers }, answer => {
-        answer.pipe(outgoing.writeHead(answer.statusCode!, answer.headers))
-      }),
-    )
-    .on('error', () => outgoing.destroy())
-}).listen(0, '127.0.0.1')
-await once(proxy, 'listening')
-t.teardown(() => {
-  proxy.close().closeAllConnections()
-})
-const base = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/ops/karst/`
+const proxy = await startProxy(t, ground.dashboard)
+const { base } = proxy
 
 const viewer = await Viewer.open(browser, `${base}dashboard/#slowest`)
 const { page } = viewer
@@ -52,6 +32,9 @@ const isInView = (selector: string): Promise<boolean> =>
   page.evaluate(
     `{ const { top } = document.querySelector('${selector}').getBoundingClientRect(); top >= 0 && top < innerHeight }`,
   )
+const topOf = (selector: string): Promise<number> =>
+  page.evaluate(`Math.round(document.querySelector('${selector}').getBoundingClientRect().top)`)
+const focused = (): Promise<string> => page.evaluate('document.activeElement.ariaLabel ?? document.activeElement.id')
 const positive = /^[\d.]*[1-9]/
 
 t.test('one browser session, from a healthy cluster into an outage', async t => {
@@ -99,6 +82,8 @@ t.test('one browser session, from a healthy cluster into an outage', async t => 
     ] as const)
       await t.resolves(figure(name, value), name)
     t.match(page.url(), `#store/${first}`)
+    t.match(await page.title(), new RegExp(`^store ${first} · karst`))
+    t.equal(await focused(), 'node', 'the keyboard focus follows the link')
     await page.goBack()
     await page.locator('.members a').click()
     await t.resolves(viewer.shows('#requests tr', /^StoreHeartbeat.*\d [µm]?s$/))
@@ -107,16 +92,31 @@ t.test('one browser session, from a healthy cluster into an outage', async t => 
     await t.resolves(viewer.shows('#node', 'PD knows no store 999'))
   })
 
-  await t.test('a search finds the region of a key, with its size and replicas', async t => {
+  await t.test('an explanation that failed is requested again', async t => {
+    await page.route(/api\/explain/, route => route.fulfill({ status: 404, json: { error: 'PD knows no region' } }))
+    await page.goto(`${base}#regions`)
+    await page.locator('.tiles button').first().click()
+    await viewer.shows('dialog', 'PD knows no region')
+    await page.unroute(/api\/explain/)
+    await t.resolves(viewer.shows('dialog li', 'leader on store'))
+    t.notMatch((await viewer.texts('dialog')).join(), 'PD knows no region')
+    await page.keyboard.press('Escape')
+    await page.waitForURL(/#regions$/)
+  })
+
+  await t.test('a search finds the region of a key, with its replicas and no false size', async t => {
     await page.getByRole('link', { name: 'Find', exact: true }).click()
     await page.getByLabel('Kind of key').selectOption('tidb')
     await page.getByLabel('Key', { exact: true }).fill('table 45 row 7')
     await page.waitForResponse(/overview/)
-    await viewer.button('Find').click()
+    await page.getByLabel('Key', { exact: true }).press('Enter')
     await t.resolves(viewer.shows('.located', 'TiDB table 45 row 7 is in region'))
     t.equal(await page.getByLabel('Kind of key').inputValue(), 'tidb')
+    t.equal(await focused(), 'Key')
     await page.goto(`${base}#search?key=k1/x`)
-    await t.resolves(viewer.shows('.located', /^raw k1\/x is in region \d+availableabout .*B, .* keysraw k1 … k2$/))
+    await t.resolves(viewer.shows('.located', /^raw k1\/x is in region \d+availableraw k1 … k2$/))
+    t.equal(await page.getByLabel('Kind of key').inputValue(), 'raw')
+    t.equal(await page.getByLabel('Key', { exact: true }).inputValue(), 'k1/x')
     await t.resolves(
       waitFor(
         'a leader and two followers',
@@ -133,6 +133,8 @@ t.test('one browser session, from a healthy cluster into an outage', async t => 
   await t.test('with two of three stores dead, nothing counts as successful and the cause comes first', async t => {
     await figure('Successful reads/s', positive)
     await figure('Unavailable', /^0$/)
+    await page.locator('.located button').click()
+    await viewer.shows('dialog li', 'replicas: ')
     process.kill(ground.stores[2]!.pid, 'SIGKILL')
     await t.resolves(viewer.shows('#health', `store ${third} does not respond`))
     await t.resolves(figure('Under-replicated', /^4$/))
@@ -152,6 +154,20 @@ t.test('one browser session, from a healthy cluster into an outage', async t => 
           /^0 p99 –,0 p99 –,[\d.]*[1-9]/.test((await viewer.texts('#figures dd')).slice(4).join()) || undefined,
       ),
     )
+    await t.resolves(
+      viewer.shows(
+        'dialog li',
+        `it is unavailable: it has no quorum without stores ${[second, third].sort((left, right) => left - right).join(', ')}`,
+      ),
+    )
+    t.notMatch((await viewer.texts('dialog')).join(), 'in place')
+    await viewer.button('Scatter here').click()
+    await t.resolves(viewer.shows('.toast.bad', /^region \d+ has no quorum/))
+    await page.getByRole('link', { name: 'Which keys?' }).click()
+    await page.waitForURL(/#unavailable/)
+    t.match(await viewer.rows('unavailable'), [['-∞ … ∞', /^region \d+ and 3 more$/, `store ${second}`]])
+    await page.locator('#unavailable').getByRole('link', { name: '-∞' }).click()
+    await viewer.shows('.located', '-∞ is in region')
     t.equal(await page.title(), 'karst: outage')
     t.match((await viewer.rows('stores'))[2], { 3: '–', 6: '–', 7: '–', 9: /^last heartbeat \d+ (s|min) ago$/ })
     t.same(await viewer.texts('.ranges li'), [])
@@ -183,17 +199,40 @@ t.test('one browser session, from a healthy cluster into an outage', async t => 
     )
   })
 
+  await t.test('Back returns to the same place, and closes a dialog', async t => {
+    const link = page.locator('#stores').getByRole('link', { name: `store ${first}` })
+    await page.evaluate('scrollBy(0, -130)')
+    await link.scrollIntoViewIfNeeded()
+    const top = await topOf('#stores')
+    await link.click()
+    await page.locator('#node').waitFor()
+    await page.goBack()
+    await page.locator('.tiles button').first().waitFor()
+    await page.locator('#latency canvas').first().waitFor()
+    await t.resolves(
+      waitFor('the same place', patienceMs, async () => Math.abs((await topOf('#stores')) - top) <= 1 || undefined),
+    )
+    const url = page.url()
+    await page.locator('.tiles button').first().press('Enter')
+    await page.locator('dialog').waitFor()
+    t.match(await page.title(), /^region \d+ · karst/)
+    await page.goBack()
+    await page.locator('dialog').waitFor({ state: 'detached' })
+    t.equal(page.url(), url)
+    t.match(await focused(), /^region \d+/)
+  })
+
   await t.test('no stale value stays on the page while PD is down or hangs', async t => {
     for (const [state, reason] of [
       ['down', 'HTTP status 502'],
       ['hung', /Waiting for PD|not responding/],
     ] as const) {
-      upstream = state
+      proxy.set(state)
       await t.resolves(viewer.shows('#no-data', reason), state)
       t.notOk(await page.locator('#figures').isVisible())
-      upstream = 'up'
-      proxy.closeAllConnections()
+      proxy.set('up')
       await page.locator('#figures').waitFor()
     }
+    await t.resolves(page.locator('.toast').waitFor({ state: 'detached' }), 'nor does a refusal')
   })
 })

@@ -7,8 +7,12 @@ import { outcomesSince } from '../../src/dashboard/activity.js'
 import type { KeyKind, NodeView, Overview, StoreRow } from '../../src/dashboard/api.js'
 import { causesOf } from '../../src/dashboard/causes.js'
 import { labelText, verdictOf } from '../../src/dashboard/format.js'
-import { borderLabel, keyLabel } from '../../src/dashboard/key-label.js'
+import { borderLabel, keyLabel, rangeLabel } from '../../src/dashboard/key-label.js'
 import { engineKeyOfQuery } from '../../src/dashboard/key-search.js'
+import { unavailableOf } from '../../src/dashboard/unavailable-keys.js'
+import { screenOf } from '../../src/cli/top/top-screen.js'
+import { defaultKeyspace } from '../../src/meta/keyspaces.js'
+import { wireKey } from '../../src/rawkv/codec.js'
 import { problemOf } from '../../src/pd/core/findings.js'
 import { keyText } from '../../src/pd/core/key-text.js'
 import { startCluster } from '../../src/server/cluster.js'
@@ -155,7 +159,7 @@ t.test('failures are counted since the previous sample', async t => {
 t.test("TiDB's keys are labelled with their ids in all three layouts, and a search reads the label", async t => {
   const table = '74 800000000000002d'
   const layouts = [
-    [KeyCodec.unprefixed, 'TiDB', 'tidb-v2', {}],
+    [KeyCodec.unprefixed, 'TiDB-v2', 'tidb-v2', {}],
     [KeyCodec.keyspace(3), 'TiDB:3', 'tidb-v2', { keyspace: '3' }],
     [KeyCodec.v1, 'TiDB', 'tidb', {}],
   ] as const
@@ -196,7 +200,7 @@ t.test('a search takes every kind of key, and names what is wrong with its input
   t.equal(label('txn', { key: 'C:\\data ü\\u{202e}' }), 'txn C:\\data ü\\u{202e}')
   t.same(
     [label('raw-v1', { key: 'k' }), label('txn-v1', { key: 'k' }), label('tidb', { key: 't_45_i_2' })],
-    ['raw k', 'txn k', 'TiDB table 45 index 2'],
+    ['raw-v1 k', 'txn-v1 k', 'TiDB table 45 index 2'],
   )
   const board = await boardOf(3, 3)
   for (const [path, query, status, message] of [
@@ -241,4 +245,101 @@ t.test("every PD member's own statistics are available through any member", asyn
       t.match(view, { name, version: /^\d+\./, figures: { uptimeMs: Number, process: { residentBytes: Number } } })
     }),
   )
+})
+
+t.test('a region is explained as unavailable before its stores miss heartbeats', async t => {
+  const board = await boardOf(3, 1)
+  await board.run(15)
+  for (const store of board.model.stores.slice(0, 2)) board.model.kill(store)
+  await board.ask('overview')
+  const { facts } = await board.ask('explain', `subject=region&name=${board.model.regions[0]!.regionId}`)
+  t.equal(facts[0], 'it is unavailable: it has no quorum without stores 1, 2')
+})
+
+for (const regions of [10, 10_010]) {
+  t.test(`with two of five stores dead, the unavailable ranges among ${regions} regions are listed`, async t => {
+    const model = new Model(5, { maxStoreDownMs: 3_600_000 })
+    model.steer('pause', 'all')
+    const lost = [1, 2, 3, regions - 2]
+    model.fill(regions, at => (lost.includes(at) ? model.stores.slice(0, 3) : model.stores.slice(2)))
+    const board = new ModelBoard(model)
+    await board.run(15)
+    t.equal((await board.ask('overview')).unavailable, undefined)
+    for (const store of model.stores.slice(0, 2)) model.kill(store)
+    await board.run(45)
+    const overview = await board.ask('overview')
+    const recordAt = (at: number) => model.pd.leadership.tree.byId(model.regions[at]!.regionId)!
+    const rangeOf = (first: number, last: number) => ({
+      start: borderLabel(recordAt(first).start),
+      end: borderLabel(recordAt(last).end),
+      regionId: recordAt(first).regionId,
+      regions: last + 1 - first,
+      storeIds: [1, 2],
+    })
+    t.strictSame(overview.unavailable, {
+      ranges: [rangeOf(1, 3), rangeOf(regions - 2, regions - 2)],
+      owners: [],
+      isComplete: true,
+    })
+    t.match(screenOf(overview, { columns: 200, rows: 50 }).join('\n'), /UNAVAILABLE.*\nregion \d+ +3 +1, 2 /)
+  })
+}
+
+t.test('keys for which PD knows no region are listed as unavailable', async t => {
+  const board = await boardOf(3, 3)
+  const { tree } = board.model.pd.leadership
+  const lost = tree.byId(board.model.regions[2]!.regionId)!
+  tree.forget(lost.regionId)
+  t.match((await board.ask('overview')).unavailable?.ranges, [{ ...rangeLabel(lost), regionId: 0, regions: 0 }])
+})
+
+t.test('an outage names its keyspaces and tables, also those beyond the listed ranges', async t => {
+  const keyspaces = ['DEFAULT', 'shop', 'mail', 'wiki'].map((name, id) => ({ ...defaultKeyspace, id, name }))
+  const raw = (id: number, key: string): string => keyText(encodeBytes(wireKey(id, utf8(key))))
+  const tidb = (key: string): string => keyText(engineKeyOfQuery('tidb', new URLSearchParams({ key })))
+  const spans = [
+    ...Array.from({ length: 40 }, (_, at) => [raw(1, `k${10 + at}`), raw(1, `k${10 + at}z`)]),
+    [raw(1, 'z'), raw(2, '')],
+    [raw(3, 'a'), raw(3, 'b')],
+    [tidb('table 45 row 1'), tidb('table 45 row 5')],
+    [tidb('table 45 row 7'), tidb('table 46')],
+    [tidb('table 50'), tidb('table 52 row 1')],
+  ].map(([start, end], at) => ({ start: start!, end: end!, regionId: at + 1, regions: 1, storeIds: [] }))
+  const { ranges, owners, isComplete } = unavailableOf({ spans, isComplete: true }, keyspaces)!
+  t.strictSame([ranges.length, isComplete], [32, false])
+  t.strictSame(owners, [
+    { name: 'keyspace shop', regionId: 1 },
+    { name: 'keyspace wiki', regionId: 42 },
+    { name: 'TiDB table 45', regionId: 43 },
+    { name: 'TiDB tables 50 to 52', regionId: 45 },
+  ])
+})
+
+t.test('a region has a size only if its estimate means something', async t => {
+  for (const [bytes, isSizeKnown] of [
+    [0, false],
+    [20_000, false],
+    [5 << 20, true],
+  ] as const) {
+    const model = new Model(3)
+    model.fill(1, evenly(model.first), bytes)
+    const board = new ModelBoard(model)
+    await board.run(1)
+    t.has(await board.ask('locate', 'key=k'), { isSizeKnown }, `${bytes} bytes`)
+  }
+})
+
+t.test("a store's page has its own slowest requests, although those of another store are slower", async t => {
+  const board = await boardOf(3, 3)
+  const slow = (totalMs: number) => ({
+    kind: 'RawPut',
+    msAgo: 0,
+    key: wireKey(0, utf8('k')),
+    outcome: 'ok',
+    waterfall: { totalMs, stages: [] },
+  })
+  board.slow.set(1, Array(8).fill(slow(900))).set(2, [slow(200)])
+  t.ok((await board.ask('overview')).slowest.every(one => one.storeId === 1))
+  const [view] = await Promise.all([board.ask('node', 'role=store&name=2'), board.run(3)])
+  t.match(view.slowest, [{ storeId: 2, waterfall: { totalMs: 200 } }])
 })

@@ -7,12 +7,16 @@ import axe from 'axe-core'
 import t from 'tap'
 import type { Test } from 'tap'
 import { countText, durationText } from '../../src/dashboard/format.js'
+import { createClusterSecretFile } from '../../src/security/cluster-secret.js'
+import { TestAuthority } from '../../src/security/test-authority.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import type { HotRegion, OperatorRecord } from '../../src/wire/schedule-messages.js'
 import type { SlowRequest } from '../../src/wire/latency-messages.js'
 import { folder, isRunning, karst, patientElections } from '../cli/kit.js'
+import { roleKeys } from '../security/kit.js'
 import { launch, playground, repeat, splitAt, Viewer } from '../../bench/dashboard/browser.js'
+import { startProxy } from './proxy.js'
 
 const hostile = 'k5<img src=x onerror=alert(1)>\x1b[2J\u202e'
 const hotRange = 'raw k4 … k5<img src=x onerror=alert(1)>\\x1b[2J\\u{202e}'
@@ -215,6 +219,19 @@ t.test('one browser session on a playground under load', async t => {
     },
   )
 
+  await t.test('a lock wait names its store, and its key is found by a click or by pasting it', async t => {
+    await t.resolves(viewer.shows('#locks td:last-child a', /^store \d+$/))
+    const found = new RegExp(`^txn seat is in region ${(await regionsNow()).at(-1)!.id}available`)
+    await page.getByLabel('Key', { exact: true }).fill('txn seat')
+    await viewer.button('Find').click()
+    await t.resolves(viewer.shows('.located', found))
+    t.equal(await page.getByLabel('Kind of key').inputValue(), 'txn')
+    await page.locator('#locks').getByRole('link', { name: 'txn seat' }).click()
+    await page.waitForURL(/kind=engine/)
+    await t.resolves(viewer.shows('.located', found))
+    await page.goto(ground.dashboard + '#')
+  })
+
   await t.test('split here, scatter here; operators and explanations are those of ctl', async t => {
     const press = async (name: string): Promise<true | undefined> => {
       await page.locator('.tiles button').nth(1).click()
@@ -222,8 +239,10 @@ t.test('one browser session on a playground under load', async t => {
       return answer.ok() || undefined
     }
     await waitFor('a split', patienceMs, () => press('Split here'))
+    await t.resolves(viewer.shows('.toast', /^region \d+ is split into \d+ and \d+/))
     await agree(t, 'a region begins amid the rows', async () => [(await regionsNow())[2]?.start.substring(0, 3), 'k1/'])
     await waitFor('a scatter', patienceMs, () => press('Scatter here'))
+    await t.resolves(viewer.shows('.toast', /^region \d+ (has nothing to move|is scattered|is not scattered yet)/))
     await agree(t, 'operators', async () => {
       const { operators } = await ctl<{ operators: OperatorRecord[] }>('operator', 'history')
       return [
@@ -262,7 +281,11 @@ t.test('one browser session on a playground under load', async t => {
       ['Kill', 'Restart'],
     ] as const) {
       await viewer.button(harm, viewer.card(third)).click()
-      await viewer.button(cure).waitFor()
+      await viewer.card(third).locator('[aria-disabled=false]', { hasText: cure }).waitFor()
+      t.equal(await page.evaluate('document.activeElement.textContent'), cure, 'it has the keyboard focus')
+      // The second click of a double click, which arrives when the button has changed.
+      await viewer.button(cure).dispatchEvent('click', { detail: 2 })
+      t.same(await viewer.card(third).locator('[aria-disabled=false]').allTextContents(), [cure], 'is ignored')
       await t.resolves(
         viewer
           .card(third)
@@ -291,6 +314,9 @@ t.test('one browser session on a playground under load', async t => {
         true,
       ]
     })
+    await viewer.card(first).getByRole('link').click()
+    await t.resolves(viewer.shows('#node ~ #slowest td', `store ${first}`))
+    await page.goBack()
   })
 
   await t.test('axe finds nothing serious: light, dark, narrow, with a dialog', async t => {
@@ -358,6 +384,45 @@ t.test('fault buttons need a playground, remote access needs the token, and a mi
   await afar.shows('.store', 'store')
   t.equal(await answer.json(), null)
   t.same(await afar.texts('.actions button'), [])
+
+  // The proxy of the manual, which forwards only /dashboard/.
+  const target = `http://${cluster.pdStatusAddresses[0]}/dashboard/`
+  await afar.page.setExtraHTTPHeaders({})
+  await afar.page.goto((await startProxy(t, target, { 'x-forwarded-for': '192.0.2.1' })).base)
+  await afar.page.getByLabel('Token').fill('wrong')
+  const [refusal] = await Promise.all([
+    afar.page.waitForResponse(one => one.request().headers()['authorization'] === 'Bearer wrong'),
+    afar.button('Open').click(),
+  ])
+  t.equal(refusal.status(), 401)
+  await afar.page.getByLabel('Token').fill(token)
+  await afar.button('Open').click()
+  await t.resolves(afar.shows('.store', 'store'), 'behind a proxy')
+
+  await afar.page.goto(target)
+  await afar.shows('.store', 'store')
   await cluster.stopPd(0)
   await t.resolves(afar.shows('[role=alert]', /No current data.*PD is not responding.*when PD last responded/))
+})
+
+t.test('with TLS, a browser needs a client certificate and no token', async t => {
+  const authority = new TestAuthority(folder(t)).create()
+  const tls = authority.issue('node', { hosts: 'IP:127.0.0.1' })
+  const secret = join(folder(t), 'secret')
+  createClusterSecretFile(secret)
+  const keys = { ...roleKeys, 'security.cluster-secret-file': secret }
+  const cluster = await startCluster({ stores: 1, tls, pdConfig: keys, storeConfig: keys })
+  t.teardown(() => cluster.close())
+  const origin = `https://${cluster.pdStatusAddresses[0]}`
+  const { certPath, keyPath } = authority.issue('reader')
+  // Chromium does not know the test's CA.
+  const options = { ignoreHTTPSErrors: true }
+  const reader = await Viewer.open(browser, origin, { ...options, clientCertificates: [{ origin, certPath, keyPath }] })
+  await reader.page.locator('.store a').click()
+  await t.resolves(reader.shows('#node', 'Uptime'))
+  t.same(reader.errors, [])
+  await reader.page.close()
+  const anonymous = await Viewer.open(browser, origin, options)
+  t.match((await anonymous.texts('body')).join(), /sent no TLS certificate/)
+  await anonymous.page.close()
 })

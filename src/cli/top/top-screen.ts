@@ -6,6 +6,7 @@ import {
   clipped,
   countText,
   durationText,
+  estimateText,
   isSilent,
   labelText,
   leadersOf,
@@ -47,7 +48,7 @@ const storeCells = (one: StoreRow, leaders: number): Cells =>
         countText(one.served?.ok),
         countText(one.served?.failed),
         one.slowScore || '–',
-        bytesText(one.regionBytes),
+        estimateText(one.regionBytes),
         one.capacityBytes === 0 ? '–' : bytesText(one.availableBytes),
         movingText(one),
       ]
@@ -69,13 +70,30 @@ const nodeSections = (overview: Overview): readonly Section[] =>
               one.regions,
               countText(one.served?.ok),
               countText(one.served?.failed),
-              bytesText(one.regionBytes),
+              estimateText(one.regionBytes),
               one.capacityBytes === 0 ? '–' : bytesText(one.availableBytes),
             ]),
         },
       ]
 
+const outageSections = ({ unavailable }: Overview): readonly Section[] =>
+  unavailable === undefined
+    ? []
+    : [
+        {
+          title: 'UNAVAILABLE',
+          head: ['regions', 'silent stores', 'keys'],
+          rows: unavailable.ranges.map(one => [
+            one.regionId === 0 ? 'no region' : `region ${one.regionId}`,
+            one.regions,
+            one.storeIds.join(', ') || '–',
+            rangeCell(one),
+          ]),
+        },
+      ]
+
 const sectionsOf = (overview: Overview, { hottest, slowest, lockWaits } = overview): readonly Section[] => [
+  ...outageSections(overview),
   ...nodeSections(overview),
   {
     title: 'STORES',
@@ -111,8 +129,14 @@ const sectionsOf = (overview: Overview, { hottest, slowest, lockWaits } = overvi
   },
   {
     title: 'LOCK WAITS',
-    head: ['waiting', 'longest', 'locked by'],
-    rows: lockWaits.map(one => [keyCell(one.key), one.waiting, durationText(one.waitedMs), one.holder?.txn ?? '–']),
+    head: ['waiting', 'longest', 'locked by', 'on'],
+    rows: lockWaits.map(one => [
+      keyCell(one.key),
+      one.waiting,
+      durationText(one.waitedMs),
+      one.holder?.txn ?? '–',
+      `store ${one.storeId}`,
+    ]),
   },
 ]
 

@@ -9,6 +9,8 @@ export const urlOf = (path: string): string => new URL(path, import.meta.url).hr
 
 export const tokenItem = 'karst-token'
 const responseMsMax = { GET: 10_000, POST: 60_000 }
+const retryMs = 3_000
+const badRequest = 400
 
 export interface Fetched<T> {
   readonly value?: T
@@ -45,15 +47,16 @@ export async function fetchApi<P extends keyof ApiResponses>(
 }
 
 /**
- * A hook that returns the last response, and keeps it after a failure. It fetches again when the parameters or `version` change, one
- * request at a time.
+ * A hook that returns the last response, and keeps it after a failure. It fetches again when the parameters or `version` change, and
+ * after a failure that may pass. It sends one request at a time.
  */
 export function useApi<P extends keyof ApiResponses>(
   path: P,
   parameters: Parameters,
   version: unknown,
 ): Fetched<ApiResponses[P]> {
-  const requestKey = JSON.stringify([parameters, version])
+  const [retries, setRetries] = useState(0)
+  const requestKey = JSON.stringify([parameters, version, retries])
   const [last, setLast] = useState<Fetched<ApiResponses[P]> & { readonly requestKey?: string }>({})
   const isFetching = useRef(false)
   useEffect(() => {
@@ -68,6 +71,15 @@ export function useApi<P extends keyof ApiResponses>(
       }))
     })
   }, [requestKey, last])
+  useEffect(() => {
+    if (last.failure === undefined || last.failure.code === badRequest) return undefined
+    const timer = setInterval(() => {
+      if (!document.hidden) setRetries(count => count + 1)
+    }, retryMs)
+    return () => {
+      clearInterval(timer)
+    }
+  }, [last])
   return last
 }
 

@@ -1,7 +1,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { agoText, printable } from '../format.js'
 import { useApi } from './data.js'
-import { Keys, usePage } from './parts.js'
+import { isRepeated, Keys, usePage } from './parts.js'
 import type { Subject } from './parts.js'
 import { RegionState } from './search.js'
 import { ActionButton } from './topology.js'
@@ -14,13 +14,29 @@ const List = ({ texts }: { readonly texts: readonly string[] }) => (
   </ul>
 )
 
-/** Shows the output of `karst ctl explain`, as of the moment at which the panel was opened. */
+/** A store's explanation examines all its regions, so it is refreshed less often than the page. */
+const storeRefreshMs = 30_000
+
+/** Shows the output of `karst ctl explain`. */
 export function Explanation({ subject, name }: Subject) {
-  const { explain, playground } = usePage()
-  const { value, failure } = useApi('explain', { subject, name }, 0)
+  const { explain, playground, overview } = usePage()
+  const version =
+    subject === 'store'
+      ? [
+          Math.floor(overview.atMs / storeRefreshMs),
+          overview.stores.find(one => String(one.storeId) === name)?.condition,
+        ]
+      : overview.atMs
+  const { value: last, failure } = useApi('explain', { subject, name }, version)
+  const value = failure === undefined ? last : undefined
   const dialog = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {
+    const opener = document.activeElement as HTMLElement | null
     dialog.current!.showModal()
+    // Back removes the dialog without closing it, and the browser then does not return the focus.
+    return () => {
+      queueMicrotask(() => opener?.focus({ preventScroll: true }))
+    }
   }, [])
   const close = (): void => {
     dialog.current!.close()
@@ -30,7 +46,7 @@ export function Explanation({ subject, name }: Subject) {
       ref={dialog}
       aria-labelledby="explained"
       onClose={() => explain(undefined)}
-      onClick={event => event.target === dialog.current && close()}
+      onClick={event => event.target === dialog.current && !isRepeated(event) && close()}
     >
       <article>
         <header>
@@ -47,7 +63,7 @@ export function Explanation({ subject, name }: Subject) {
         )}
         {value?.range && <RegionState search={{ kind: 'region', key: name }} />}
         {value?.range && playground && (
-          <div class="actions" onClick={close}>
+          <div class="actions" onClick={event => isRepeated(event) || close()}>
             <ActionButton action="split" id={Number(name)} text="Split here" />
             <ActionButton action="scatter" id={Number(name)} text="Scatter here" />
           </div>

@@ -5,7 +5,7 @@ import { bytesText, countText } from '../format.js'
 import { useApi } from './data.js'
 import { heatOptions, hottestCell, rateAt, shadeOf, timeAt, within } from './heat-plot.js'
 import type { Cell } from './heat-plot.js'
-import { Bar, Choice, clockText, colourOf, Keys, Link, Panel, usePage } from './parts.js'
+import { Bar, Choice, clockText, colourOf, KeyLink, Keys, Link, Panel, usePage } from './parts.js'
 import { usePlot } from './plot.js'
 
 const help =
@@ -219,7 +219,7 @@ export function Hottest() {
               <span class="muted">
                 {countText(one.reads)} reads · {countText(one.writes)} writes
               </span>
-              <Keys of={one} />
+              <KeyLink of={one} />
               <Bar share={(one.reads + one.writes) / most} colour={colourOf(overview, one.storeId)} />
             </li>
           ))}

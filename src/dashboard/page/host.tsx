@@ -2,7 +2,7 @@
 import { plural } from '../../common/plural.js'
 import { diskLabel } from '../../meta/nodes.js'
 import type { StoreRow } from '../api.js'
-import { bytesText, hostsOf, isSilent, leadersOf, printable, uptimeText } from '../format.js'
+import { bytesText, estimateText, hostsOf, isSilent, leadersOf, printable, uptimeText } from '../format.js'
 import { History } from './history.js'
 import { Badge, Figure, Link, Panel, Table, usePage } from './parts.js'
 import { DiskUse } from './tables.js'
@@ -21,7 +21,7 @@ export function HostPage({ name }: { readonly name: string }) {
   const responding = stores.filter(store => !isSilent(store))
   return (
     <>
-      <section id="host" class="panel" aria-labelledby="host-title">
+      <section id="host" tabIndex={-1} class="panel" aria-labelledby="host-title">
         <header>
           <h2 id="host-title">Host {printable(name)}</h2>
           {host?.condition && <Badge word={host.condition} />}
@@ -44,7 +44,7 @@ export function HostPage({ name }: { readonly name: string }) {
             />
             <Figure
               name="Data"
-              value={bytesText(sum(stores, store => store.regionBytes))}
+              value={estimateText(sum(stores, store => store.regionBytes))}
               note={`in ${plural(
                 sum(stores, store => store.regions),
                 'replica',

@@ -1,7 +1,7 @@
 import { render } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { Action, Overview } from '../api.js'
-import { staleAfterMs, verdictOf } from '../format.js'
+import { printable, staleAfterMs, verdictOf } from '../format.js'
 import { Charts } from './charts.js'
 import { fetchApi, tokenItem, urlOf, useApi, useTicks } from './data.js'
 import { Events } from './events.js'
@@ -13,12 +13,17 @@ import { NodePage } from './node.js'
 import { Notices } from './notices.js'
 import { Choice, clockText, PageContext } from './parts.js'
 import type { Page, Subject } from './parts.js'
+import { usePlace } from './place.js'
 import { Regions } from './regions.js'
 import { useRoute } from './route.js'
+import type { Route } from './route.js'
 import { Search } from './search.js'
 import { Summary } from './summary.js'
 import { Locks, Nodes, Operators, Slowest, Stores } from './tables.js'
+import { Toast } from './toast.js'
+import type { Outcome } from './toast.js'
 import { Topology } from './topology.js'
+import { UnavailableKeys } from './unavailable.js'
 import { CutZones, Zones, zonesOf } from './zones.js'
 
 const themeItem = 'karst-theme'
@@ -86,6 +91,20 @@ function subjectOf(text: string | null): Subject | undefined {
   return subject === undefined ? undefined : { subject: subject as Subject['subject'], name }
 }
 
+const nodePath = /^(store|pd|host)\/(.+)$/s
+
+/** The browser's title: what is open, and the cluster's state unless it is healthy. */
+function titleOf({ path, query }: Route, state: string | undefined): string {
+  const [, role, name] = nodePath.exec(path) ?? []
+  const explained = subjectOf(query.get('explain'))
+  const parts = [
+    explained && `${explained.subject} ${explained.name}`,
+    role === undefined ? path === 'history' && 'history' : `${role === 'pd' ? 'PD' : role} ${name}`,
+    state === undefined || state === 'Healthy' ? 'karst' : `karst: ${state.toLowerCase()}`,
+  ]
+  return printable([...new Set(parts)].filter(Boolean).join(' · '))
+}
+
 function Panels({
   isStale,
   ...shown
@@ -96,22 +115,27 @@ function Panels({
   } = shown
   const subject = subjectOf(route.query.get('explain'))
   const explain = (next: Subject | undefined): void => {
-    route.set({ explain: next && `${next.subject}/${next.name}` })
+    route.overlay('explain', next && `${next.subject}/${next.name}`)
   }
-  const [, role, name = ''] = /^(store|pd|host)\/(.+)$/s.exec(path) ?? []
-  // Scroll to the URL's fragment here, because the panels do not exist yet when the browser looks for it.
-  useLayoutEffect(() => {
-    ;(document.getElementById(path) ?? document.body).scrollIntoView()
-  }, [path, isStale])
-  const [acted, setActed] = useState({ count: 0, refusal: '' })
+  const [, role, name = ''] = nodePath.exec(path) ?? []
+  usePlace(route, isStale)
+  const [actions, setActions] = useState(0)
+  const [outcome, setOutcome] = useState<Outcome | undefined>(undefined)
+  const isHealthy = verdictOf(shown.overview) === 'Healthy'
+  useEffect(() => {
+    if (isHealthy) setOutcome(last => (last?.isRefused ? undefined : last))
+  }, [isHealthy])
   const [isPlayground, setPlayground] = useState(true)
-  const { value: playground } = useApi('playground', {}, isPlayground && [shown.overview.atMs, acted.count])
+  const { value: playground } = useApi('playground', {}, isPlayground && [shown.overview.atMs, actions])
   useEffect(() => {
     setPlayground(playground !== null)
   }, [playground])
   const act = async (action: Action): Promise<void> => {
-    const { failure } = await fetchApi('playground', { ...action }, 'POST')
-    setActed(({ count }) => ({ count: count + 1, refusal: failure?.text ?? '' }))
+    setOutcome(undefined)
+    const { value, failure } = await fetchApi('playground', { ...action }, 'POST')
+    const text = failure?.text ?? value?.notes.at(-1)?.text
+    setActions(count => count + 1)
+    if (text !== undefined) setOutcome({ text, isRefused: failure !== undefined })
   }
   return (
     <PageContext.Provider value={{ ...shown, playground: playground ?? null, explain, act }}>
@@ -128,6 +152,7 @@ function Panels({
           <Hottest />
           <Topology />
           <Events />
+          <UnavailableKeys />
           <Zones />
           <Search />
           <Regions />
@@ -140,11 +165,7 @@ function Panels({
         </>
       )}
       {subject && !isStale && <Explanation key={route.query.get('explain')} {...subject} />}
-      {acted.refusal !== '' && (
-        <p class="toast bad" role="alert">
-          {acted.refusal} <button onClick={() => setActed({ ...acted, refusal: '' })}>Close</button>
-        </p>
-      )}
+      {outcome && <Toast outcome={outcome} onClose={() => setOutcome(undefined)} />}
     </PageContext.Provider>
   )
 }
@@ -185,9 +206,10 @@ function App() {
   useEffect(() => {
     if (overview !== undefined) setRefreshMs(overview.refreshMs)
   }, [overview])
-  useEffect(() => {
-    document.title = state === undefined || state === 'Healthy' ? 'karst' : `karst: ${state.toLowerCase()}`
-  }, [state])
+  const title = titleOf(route, state)
+  useLayoutEffect(() => {
+    document.title = title
+  }, [title])
   return (
     <>
       <header class="top">
@@ -198,12 +220,7 @@ function App() {
         <nav aria-label="Panels">
           {overview &&
             Object.entries(sections).map(
-              ([id, name]) =>
-                (id !== 'zones' || zonesOf(overview).length > 1) && (
-                  <a href={route.href(id)} onClick={() => document.getElementById(id)?.scrollIntoView()}>
-                    {name}
-                  </a>
-                ),
+              ([id, name]) => (id !== 'zones' || zonesOf(overview).length > 1) && <a href={route.href(id)}>{name}</a>,
             )}
         </nav>
         <div class="tools">

@@ -22,7 +22,7 @@ export function NodePage({ role, name }: Pick<NodeView, 'role' | 'name'>) {
     .map(pair => pair.join('='))
   return (
     <>
-      <section id="node" class="panel" aria-labelledby="node-title">
+      <section id="node" tabIndex={-1} class="panel" aria-labelledby="node-title">
         <header>
           <h2 id="node-title">
             {role === 'pd' ? 'PD' : 'Store'} {printable(name)}
@@ -45,7 +45,7 @@ export function NodePage({ role, name }: Pick<NodeView, 'role' | 'name'>) {
         )}
       </section>
       {figures && <Requests figures={figures} />}
-      {store && <Slowest storeId={store.storeId} />}
+      {figures && value?.slowest && <Slowest ofStore={value.slowest} />}
       {store && <History storeIds={[store.storeId]} />}
     </>
   )

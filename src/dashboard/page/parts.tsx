@@ -34,6 +34,9 @@ export const colourOf = ({ stores }: Overview, storeId: number): string =>
 
 export const clockText = (ms: number): string => new Date(ms).toTimeString().substring(0, 8)
 
+/** Whether it is the second click of a double click, which would hit whatever the first has put under the pointer. */
+export const isRepeated = (event: MouseEvent): boolean => event.detail > 1
+
 interface PanelProps {
   readonly id: string
   readonly title: string
@@ -47,7 +50,7 @@ interface PanelProps {
 }
 
 export const Panel = ({ id, title, help, width, isLinked = true, tools, children }: PanelProps) => (
-  <section id={id} class={`panel ${width ?? ''}`} aria-labelledby={`${id}-title`}>
+  <section id={id} tabIndex={-1} class={`panel ${width ?? ''}`} aria-labelledby={`${id}-title`}>
     <header>
       <h2 id={`${id}-title`}>{isLinked ? <a href={usePage().route.href(id)}>{title}</a> : title}</h2>
       <details class="help">
@@ -182,4 +185,17 @@ export const Bar = ({ share, colour }: { readonly share: number; readonly colour
 export function Keys({ of }: { readonly of: KeyLabel | RangeLabel }) {
   const text = 'hex' in of ? labelText(of) : rangeText(of)
   return <code title={text}>{text}</code>
+}
+
+/** A key, or the start of a range, as a link to its search. The link has the engine key, because a label may be cut short. */
+export function KeyLink({ of }: { readonly of: KeyLabel | RangeLabel }) {
+  const { hex } = 'hex' in of ? of : of.start
+  return (
+    <a
+      class="link"
+      href={usePage().route.href('search', { kind: 'engine', key: hex, keyspace: undefined, explain: undefined })}
+    >
+      <Keys of={of} />
+    </a>
+  )
 }

@@ -1,5 +1,5 @@
-import { bytesText, countText, durationText, isSilent, printable, verdictOf } from '../format.js'
-import { Figure, Link, usePage } from './parts.js'
+import { bytesText, countText, durationText, estimateBytesMin, isSilent, printable, verdictOf } from '../format.js'
+import { Figure, usePage } from './parts.js'
 
 const tones = { Healthy: 'good', Degraded: 'warn', Outage: 'bad' }
 
@@ -9,6 +9,7 @@ export function Summary() {
     overview,
     overview: { stores, causes },
     playground,
+    route,
   } = usePage()
   const verdict = verdictOf(overview)
   return (
@@ -26,18 +27,18 @@ export function Summary() {
           )}
         </p>
       )}
-      <section id="health" class={`panel third ${tones[verdict]}`} aria-label="Health">
+      <section id="health" tabIndex={-1} class={`panel third ${tones[verdict]}`} aria-label="Health">
         <h2 aria-live="polite">{verdict}</h2>
         {causes.length === 0 ? (
           <p>{stores.length === 0 ? 'PD is waiting for stores.' : 'All stores and regions are healthy.'}</p>
         ) : (
           <ol tabIndex={0} aria-label="Problems, worst first">
-            {causes.map(({ text, regionIds }) => (
+            {causes.map(({ text, isOutage }) => (
               <li>
                 {printable(text)}
-                {regionIds.length > 0 && (
+                {isOutage && overview.unavailable && (
                   <>
-                    , such as <Link subject="region" name={regionIds[0]!} />
+                    . <a href={route.href('unavailable')}>Which keys?</a>
                   </>
                 )}
               </li>
@@ -64,7 +65,11 @@ function Figures() {
         note={`of ${stores.length} respond`}
         tone={serving < stores.length && 'warn'}
       />
-      <Figure name="Regions" value={regions.toLocaleString('en')} note={`${bytesText(bytes)} stored`} />
+      <Figure
+        name="Regions"
+        value={regions.toLocaleString('en')}
+        note={bytes < estimateBytesMin ? '' : `${bytesText(bytes)} in all replicas`}
+      />
       <Figure
         name="Unavailable"
         value={countText(unavailableRegions)}

@@ -7,6 +7,7 @@ import {
   bytesText,
   countText,
   durationText,
+  estimateText,
   isSilent,
   leadersOf,
   movingText,
@@ -17,7 +18,7 @@ import {
   troubledFirst,
   uptimeText,
 } from '../format.js'
-import { Badge, Bar, colourAt, HostLink, Keys, Link, Panel, Table, usePage } from './parts.js'
+import { Badge, Bar, colourAt, HostLink, KeyLink, Link, Panel, Table, usePage } from './parts.js'
 
 const storesShownMax = 50
 
@@ -62,7 +63,7 @@ export function Nodes() {
           `${one.storesUp} of ${one.stores.length}`,
           one.storesUp === 0 ? '–' : one.leaders,
           one.regions,
-          bytesText(one.regionBytes),
+          estimateText(one.regionBytes),
           countText(one.served?.ok),
           countText(one.served?.failed),
           <DiskUse {...one} />,
@@ -112,7 +113,7 @@ export function Stores() {
           printable(one.address),
           isSilent(one) ? '–' : leadersOf(overview, one),
           one.regions,
-          bytesText(one.regionBytes),
+          estimateText(one.regionBytes),
           countText(one.served?.ok),
           countText(one.served?.failed),
           (!isSilent(one) && one.slowScore) || '–',
@@ -176,13 +177,14 @@ export function Locks() {
       >
         <Table
           label="Lock waits"
-          head={['Key', 'Locked by', '#Waiting', '#Longest']}
+          head={['Key', 'Locked by', '#Waiting', '#Longest', 'On']}
           empty="No lock waits."
           rows={lockWaits.map(one => [
-            <Keys of={one.key} />,
+            <KeyLink of={one.key} />,
             one.holder?.txn ?? '–',
             one.waiting,
             durationText(one.waitedMs),
+            <Link subject="store" name={one.storeId} />,
           ])}
         />
       </Panel>
@@ -201,7 +203,7 @@ export function Locks() {
           empty="No blocking transactions."
           rows={transactions.map(one => [
             one.txn,
-            <Keys of={one.key} />,
+            <KeyLink of={one.key} />,
             <Link subject="store" name={one.storeId} />,
             durationText(one.ageMs),
           ])}
@@ -222,12 +224,12 @@ const Waterfall = ({ waterfall: { stages, totalMs } }: SlowRow) => (
   </span>
 )
 
-/** @param storeId  show only this store's entries among the cluster's slowest requests */
-export const Slowest = ({ storeId }: { readonly storeId?: number }) => (
+/** @param ofStore  one store's slowest requests, to show instead of the cluster's */
+export const Slowest = ({ ofStore }: { readonly ofStore?: readonly SlowRow[] }) => (
   <Panel
     id="slowest"
     title="Slowest requests"
-    isLinked={storeId === undefined}
+    isLinked={ofStore === undefined}
     help={
       'The slowest requests of the last five minutes, by stage: append is the local disk, replicate is the other stores, and ' +
       'queue is an overloaded store. karst ctl slow covers the last hour.'
@@ -235,26 +237,20 @@ export const Slowest = ({ storeId }: { readonly storeId?: number }) => (
   >
     <Table
       label="Slowest requests"
-      empty={
-        storeId === undefined
-          ? 'No request was slow in the last five minutes.'
-          : 'None of the slowest requests was on this store.'
-      }
+      empty="No request was slow in the last five minutes."
       head={['Store', 'Request', 'Key', '#Duration', 'Spent in', 'Outcome', '#When']}
-      rows={usePage()
-        .overview.slowest.filter(one => one.storeId === (storeId ?? one.storeId))
-        .map(one => [
-          <Link subject="store" name={one.storeId} />,
-          one.kind,
-          one.key && <Keys of={one.key} />,
-          durationText(one.waterfall.totalMs),
-          <>
-            <Waterfall {...one} />
-            {stagesText(one)}
-          </>,
-          one.outcome,
-          agoText(one.msAgo),
-        ])}
+      rows={(ofStore ?? usePage().overview.slowest).map(one => [
+        <Link subject="store" name={one.storeId} />,
+        one.kind,
+        one.key && <KeyLink of={one.key} />,
+        durationText(one.waterfall.totalMs),
+        <>
+          <Waterfall {...one} />
+          {stagesText(one)}
+        </>,
+        one.outcome,
+        agoText(one.msAgo),
+      ])}
     />
   </Panel>
 )

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks'
 import { plural } from '../../common/plural.js'
 import type { Action, Fault, StoreRow } from '../api.js'
 import { hostsOf, isSilent, leadersOf, plainHostOf, printable, uptimeText } from '../format.js'
-import { Badge, Bar, colourOf, HostLink, Link, Panel, toneOf, usePage } from './parts.js'
+import { Badge, Bar, colourOf, HostLink, isRepeated, Link, Panel, toneOf, usePage } from './parts.js'
 
 const help =
   'PD members, TiDB servers, and stores by zone and node. Members and stores have pages. ' +
@@ -95,12 +95,7 @@ function StoreCard({ store, store: { storeId, condition, regions } }: { readonly
   const { overview, playground } = usePage()
   const leaders = leadersOf(overview, store)
   const fault = playground?.stores.find(one => one.storeId === storeId)?.fault
-  const buttons: readonly (readonly [Action['action'], string])[] =
-    fault === null
-      ? playground!.faults.map(one => [one, words[one][0]])
-      : fault === undefined
-        ? []
-        : [['heal', words[fault][1]]]
+  const offered = fault === null ? playground!.faults : fault === undefined ? [] : [fault]
   return (
     <div class={`store ${toneOf(condition)}`} role="group" aria-label={`store ${storeId}`}>
       <p>
@@ -115,8 +110,9 @@ function StoreCard({ store, store: { storeId, condition, regions } }: { readonly
         </>
       )}
       <div class="actions">
-        {buttons.map(([action, text]) => (
-          <ActionButton action={action} id={storeId} text={text} />
+        {/* A fault and its cure are one element, which keeps the keyboard focus. */}
+        {offered.map(one => (
+          <ActionButton key={one} action={fault ? 'heal' : one} id={storeId} text={words[one][fault ? 1 : 0]} />
         ))}
       </div>
     </div>
@@ -126,15 +122,20 @@ function StoreCard({ store, store: { storeId, condition, regions } }: { readonly
 export function ActionButton({ action, id, text }: Action & { readonly text: string }) {
   const { act } = usePage()
   const [isBusy, setBusy] = useState(false)
-  const onClick = (): void => {
-    if (isBusy) return
+  const onClick = (event: MouseEvent): void => {
+    if (isBusy || isRepeated(event)) return
     setBusy(true)
     void act({ action, id }).then(() => {
       setBusy(false)
     })
   }
   return (
-    <button class={action.startsWith('heal') ? 'primary' : ''} aria-disabled={isBusy} onClick={onClick}>
+    <button
+      class={action.startsWith('heal') ? 'primary' : ''}
+      aria-disabled={isBusy}
+      onClick={onClick}
+      onKeyDown={event => event.repeat && event.key === 'Enter' && event.preventDefault()}
+    >
       {text}
     </button>
   )
