@@ -39,8 +39,8 @@ const world = [
   [/\blocaleCompare\b|\bIntl\b/, 'locale'],
 ]
 
-/** The timestamp column's values are Dates. That file may name the class, and still may not read the clock. */
-const datesAsValues = { file: 'client/table/values.ts', clock: /\bDate\.now\b|\bDate\(\)|\bnew Date\b(?!\()/ }
+/** The timestamp column's values are Dates. These files may name the class, and still may not read the clock. */
+const datesAsValues = { files: ['client/table/values.ts', 'client/table/text-forms.ts'], clock: /\bDate\.now\b|\bDate\(\)|\bnew Date\b(?!\()/ }
 
 function importTable() {
   const table = new Map()
@@ -172,7 +172,7 @@ function checkWords(path, inRoom, text, source) {
   code.join('').split('\n').forEach((line, at) => {
     for (const [pattern, name] of forbidden) {
       if (name === 'a promise' && allowPromise) continue
-      if (name === 'Date' && inRoom === datesAsValues.file && !datesAsValues.clock.test(line)) continue
+      if (name === 'Date' && datesAsValues.files.includes(inRoom) && !datesAsValues.clock.test(line)) continue
       if (pattern.test(line)) find(path, at + 1, `${name} outside Env`)
     }
   })

@@ -49,6 +49,8 @@ declare class KarstError extends Error {
     readonly code: KarstErrorCode;
     readonly name: string;
     readonly isUndetermined: boolean;
+    /** If one row of an array made `table.insert` or `table.upsert` fail: its index in that array. */
+    readonly rowIndex?: number;
     constructor(code: KarstErrorCode, message: string, options?: ErrorOptions);
     /** For `JSON.stringify`: the name, message, stack, cause and fields. A bigint becomes a string, and bytes become `{ hex }`. */
     toJSON(): Record<string, unknown>;

@@ -647,10 +647,17 @@ declare class DuplicateRowError extends KeyExistsError {
 }
 
 /**
+ * Opens an existing table of the client's keyspace with its stored definition. It writes nothing.
+ * @throws InvalidArgumentError if there is no such table
+ */
+declare function openTable(client: KarstClient, name: string, options?: ReadOptions): Promise<Table<Record<string, Value>, string>>;
+/**
  * Opens a table in the client's keyspace, and creates it if it does not exist. If it exists, the definition may differ from the stored
  * one only in nullable columns. That of an alterable table may also leave out indexes.
  */
 declare function openTable<const Columns extends ColumnSpecs, const Key extends keyof Columns & string>(client: KarstClient, definition: TableDefinition<Columns, Key>, options?: ReadOptions): Promise<Table<RowOf<Columns>, Key>>;
+/** The definitions of the tables in the client's keyspace, ordered by name. Each has the table's complete indexes. */
+declare function listTables(client: KarstClient, options?: ReadOptions): Promise<TableDefinition[]>;
 /** An index as the table has it now. */
 interface IndexInfo {
     readonly name: string;
@@ -663,7 +670,9 @@ interface IndexInfo {
 declare class Table<Row, Key extends keyof Row> {
     constructor(client: KarstClient, versions: TableVersions);
     get name(): string;
-    /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. */
+    /** The columns that this object was opened with, and the complete indexes that it has last seen. */
+    get definition(): TableDefinition;
+    /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. The error has `rowIndex`. */
     insert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void>;
     /**
      * Like `insert`, but a row replaces the one with its primary key. A nullable column that is left out becomes null, and the columns
@@ -745,5 +754,5 @@ declare class LockBusyError extends KarstError {
     constructor(lockName: string, waitMs: number);
 }
 
-export { Aggregate, AggregateQuery, DuplicateRowError, Expr, IndexBuildError, LockBusyError, LockLostError, Query, QueryRows, Table, TableChangedError, TableDroppedError, TypedKeys, bigInteger, boolean, bytes, clientMetrics, connect, count, double, dropTable, integer, limits, openTable, rawKeys, tableLimits, text, txnKeys };
+export { Aggregate, AggregateQuery, DuplicateRowError, Expr, IndexBuildError, LockBusyError, LockLostError, Query, QueryRows, Table, TableChangedError, TableDroppedError, TypedKeys, bigInteger, boolean, bytes, clientMetrics, connect, count, double, dropTable, integer, limits, listTables, openTable, rawKeys, tableLimits, text, txnKeys };
 export type { BatchOptions, ColumnSpec, ColumnSpecs, ColumnType, ColumnValues, Condition, ConnectOptions, Connection, Direction, Duplicate, Fields, ForUpdateOptions, Groups, IndexDefinition, IndexInfo, JsonData, KeyElement, NewRow, Operand, QueryExplanation, QueryOptions, RowOf, TableChange, TableCheck, TableDefinition, TableProblem, TableProgress, TableWatchOptions, TlsOptions };

@@ -41,6 +41,8 @@ export type KarstErrorCode =
 export class KarstError extends Error {
   override readonly name: string = 'KarstError'
   readonly isUndetermined: boolean = false
+  /** If one row of an array made `table.insert` or `table.upsert` fail: its index in that array. */
+  declare readonly rowIndex?: number
   constructor(
     readonly code: KarstErrorCode,
     message: string,

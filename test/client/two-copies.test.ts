@@ -60,6 +60,7 @@ void t.test("the application's tables, aggregates and typed keys work with the o
         .first(),
       { rows: 1 },
     )
+    assert.deepEqual(await app.listTables(client), [(await app.openTable(client, 't')).definition])
     assert.equal(await app.dropTable(client, 't'), true)
   })
   await t.resolves(run)

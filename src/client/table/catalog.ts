@@ -1,15 +1,19 @@
 /** Checks a definition against the stored one, so that programs that disagree about a table cannot misread it or break its indexes. */
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
-import type { Transaction } from '../txn/transaction.js'
+import type { ReadOptions } from '../raw-client.js'
+import type { Snapshot } from '../txn/snapshot.js'
+import { Transaction } from '../txn/transaction.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
 import { TableDroppedError } from './errors.js'
+import { catalogKey } from './keys.js'
 import { tableLimits } from './schema.js'
-import type { Column, Index, IndexDefinition, Schema, TableDefinition } from './schema.js'
-import { newTable, readTable, writeTable } from './stored-table.js'
+import type { Column, ColumnSpec, Index, IndexDefinition, Schema, TableDefinition } from './schema.js'
+import { decodeTable, newTable, readTable, writeTable } from './stored-table.js'
 import type { StoredIndex, StoredTable } from './stored-table.js'
 import { takeNewId } from './table-ids.js'
-import { describe, isColumnType, isRecord } from './values.js'
+import { bytesOf, describe, isColumnType, isRecord } from './values.js'
 
 export type DeclaredIndex = readonly [name: string, columns: readonly string[], isUnique: boolean]
 export interface Declared extends Pick<StoredTable, 'columns' | 'primaryKey' | 'isAlterable'> {
@@ -116,6 +120,42 @@ export async function register(txn: Transaction, declared: Declared, warnings?: 
   return { schema: schemaOf(name, stored, columns), stored }
 }
 
+/** Finds an existing table, with all its columns. @throws InvalidArgumentError, TableDroppedError */
+export async function findTable(txn: Transaction, name: string): Promise<Registered> {
+  const stored = await readTable(txn, name)
+  if (stored === undefined) {
+    const { keyspace } = Transaction.accessOf(txn)
+    throw new InvalidArgumentError(`keyspace ${keyspace} has no table ${describe(name)}: create it from a definition`)
+  }
+  if (stored.isDropped) throw new TableDroppedError(name, 'is being dropped: call dropTable to finish that')
+  return { schema: schemaOf(name, stored, columnsOf(stored)), stored }
+}
+
+export async function storedDefinitions(snapshot: Snapshot, options?: ReadOptions): Promise<TableDefinition[]> {
+  const prefix = bytesOf(catalogKey(''))
+  const definitions: TableDefinition[] = []
+  for await (const { key, value } of snapshot.scan({ prefix }, options)) {
+    const name = fromUtf8(key.subarray(prefix.length))
+    const stored = decodeTable(name, value)
+    if (!stored.isDropped) definitions.push(definitionOf(schemaOf(name, stored, columnsOf(stored))))
+  }
+  return definitions
+}
+
+/** The definition that opens this table, or creates an equal one. */
+export function definitionOf({ name, columns, primaryKey, indexes, isAlterable }: Schema): TableDefinition {
+  const namesOf = (some: readonly Column[]): string[] => some.map(column => column.name)
+  const specOf = ({ type, isNullable }: Column): ColumnSpec => (isNullable ? `${type}?` : type)
+  const ready = indexes.filter(({ isReady }) => isReady)
+  return {
+    name,
+    columns: Object.fromEntries(columns.map(column => [column.name, specOf(column)])),
+    primaryKey: namesOf(primaryKey),
+    indexes: Object.fromEntries(ready.map(one => [one.name, { columns: namesOf(one.columns), unique: one.isUnique }])),
+    alterable: isAlterable,
+  }
+}
+
 export const indexText = ({ name, columns, isUnique }: StoredIndex): string =>
   `${isUnique ? 'unique ' : ''}${name} (${columns.join(', ')})`
 
@@ -172,7 +212,7 @@ function extended(stored: StoredTable, declared: Declared, warnings: Warnings | 
   }
 }
 
-export const columnsOf = ({ columns }: StoredTable): Column[] =>
+export const columnsOf = ({ columns }: Pick<StoredTable, 'columns'>): Column[] =>
   columns.map(([name, spec], at) => ({
     name,
     id: at + 1,

@@ -13,6 +13,16 @@ export const valuesText = (values: NamedValues): string =>
     .map(([name, value]) => `${name} ${describe(value)}`)
     .join(', ')
 
+/** Adds to an error which row has caused it. @param rowIndex  undefined if the call did not get an array of rows */
+export function atRow<Failure>(error: Failure, rowIndex: number | undefined): Failure {
+  if (rowIndex === undefined || !(error instanceof KarstError)) return error
+  const message = `${rowPrefix(rowIndex)}${error.message}`
+  // An uncaught error prints its stack, which begins with a copy of the message.
+  return Object.assign(error, { rowIndex, message, stack: error.stack?.replace(error.message, () => message) })
+}
+
+export const rowPrefix = (rowIndex: number): string => `rows[${rowIndex}]: `
+
 /** The table was created, or an index was added or dropped, while this transaction was running. Nothing was written. */
 export class TableChangedError extends RetryableTxnError {
   override readonly name = 'TableChangedError'

@@ -9,7 +9,7 @@ import { toTxnKey } from '../txn/keys.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import type { LockOptions, Transaction } from '../txn/transaction.js'
 import { entryOverheadBytes, txnBytesMax } from '../txn/write-buffer.js'
-import { valuesText } from './errors.js'
+import { atRow, valuesText } from './errors.js'
 import type { KeyOrder, Layout } from './keys.js'
 import { namedValues } from './stored-row.js'
 import type { StoredRow } from './stored-row.js'
@@ -33,17 +33,21 @@ export class DuplicateRowError extends KeyExistsError {
 export interface RowChange {
   readonly before?: StoredRow
   readonly after?: StoredRow
+  /** The row's index in the array that the program has passed, for errors. */
+  readonly rowIndex?: number | undefined
 }
 
 interface Write {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
+  readonly rowIndex?: number | undefined
 }
 /** A key that must not exist yet. */
 interface Claim {
   readonly key: Uint8Array
   readonly order: KeyOrder
   readonly row: StoredRow
+  readonly rowIndex: number | undefined
 }
 
 /** TiDB's value of an index entry. */
@@ -63,11 +67,14 @@ export class RowWrites {
   readonly #released = new Set<string>()
   /** The same in indexes that are being built, where a claim may belong to another row. */
   readonly #doubtful: { readonly claim: string; readonly rowKey: string }[] = []
+  /** That of the change that is being added. */
+  #rowIndex: number | undefined
 
   constructor(readonly layout: Layout) {}
 
   /** @throws DuplicateRowError */
-  add({ before, after }: RowChange): this {
+  add({ before, after, rowIndex }: RowChange): this {
+    this.#rowIndex = rowIndex
     const { rows, entries } = this.layout
     const key = rows.keyOf((after ?? before)!.get)
     const bytes = this.#write(key, after?.encode())
@@ -106,12 +113,16 @@ export class RowWrites {
   ): Promise<void> {
     const doubtful = this.#doubtful.map(({ claim }) => bytesOf(claim))
     const releases = [...Array.from(this.#released, bytesOf), ...doubtful].map(key => ({ key, value: undefined }))
-    const all = [...this.#writes, ...releases]
+    const all: Write[] = [...this.#writes, ...releases]
     let bytes = 0
-    for (const { key, value = emptyBytes } of all) {
-      const wire = toTxnKey(access.keyspace, key)
-      checkPut(wire, value.length)
-      bytes += wire.length + value.length + entryOverheadBytes
+    for (const { key, value = emptyBytes, rowIndex } of all) {
+      try {
+        const wire = toTxnKey(access.keyspace, key)
+        checkPut(wire, value.length)
+        bytes += wire.length + value.length + entryOverheadBytes
+      } catch (error) {
+        throw atRow(error, rowIndex)
+      }
     }
     const claims = [...this.#claims.values()]
     // Lock the keys, so that a pessimistic transaction reads the latest unique-index claims, and its commit does not fail on an entry
@@ -141,18 +152,19 @@ export class RowWrites {
 
   #write(text: string, value: Uint8Array | undefined): Uint8Array {
     const key = bytesOf(text)
-    this.#writes.push({ key, value })
+    this.#writes.push({ key, value, rowIndex: this.#rowIndex })
     return key
   }
 
   #claim(text: string, key: Uint8Array, order: KeyOrder, row: StoredRow): void {
-    if (this.#claims.has(text)) throw this.#duplicate({ key, order, row })
-    this.#claims.set(text, { key, order, row })
+    const claim = { key, order, row, rowIndex: this.#rowIndex }
+    if (this.#claims.has(text)) throw this.#duplicate(claim)
+    this.#claims.set(text, claim)
   }
 
-  #duplicate({ key, order, row }: Claim): DuplicateRowError {
+  #duplicate({ key, order, row, rowIndex }: Claim): DuplicateRowError {
     const values = valuesText(namedValues(order.index?.columns ?? order.columns, row.get))
-    return new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(key))
+    return atRow(new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(key)), rowIndex)
   }
 }
 

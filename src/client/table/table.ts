@@ -1,7 +1,8 @@
+import { limits } from '../../common/flow/limits.js'
 import { inCaller } from '../caller-stack.js'
 import { KarstClient } from '../client.js'
 import { foreignFunction, shareFunction } from '../copies.js'
-import { InvalidArgumentError } from '../errors.js'
+import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
 import { hasSurplus, limitArguments } from '../surplus-arguments.js'
@@ -20,11 +21,19 @@ import { addIndex, dropIndex } from './alter.js'
 import { Batches } from './batches.js'
 import type { BatchOptions } from './batches.js'
 import { BuiltConditions } from './built-conditions.js'
-import { checkDefinition, checkIndex, checkName, register } from './catalog.js'
+import {
+  checkDefinition,
+  checkIndex,
+  checkName,
+  definitionOf,
+  findTable,
+  register,
+  storedDefinitions,
+} from './catalog.js'
 import { TableChecker } from './check.js'
 import type { TableCheck } from './check.js'
 import { TableCopy } from './copy.js'
-import { valuesText } from './errors.js'
+import { atRow, valuesText } from './errors.js'
 import type { Layout } from './keys.js'
 import { Query } from './query.js'
 import { watchRows } from './row-watch.js'
@@ -34,11 +43,12 @@ import type { RowChange } from './row-writes.js'
 import type { Column, ColumnSpecs, IndexDefinition, NewRow, RowOf, TableDefinition } from './schema.js'
 import { namedValues, StoredRow } from './stored-row.js'
 import { bytesOf, describe, isRecord, toCell } from './values.js'
-import type { Cell } from './values.js'
+import type { Cell, Value } from './values.js'
 import { TableVersions } from './versions.js'
 
 const names = {
   open: optionNames<TransactOptions>('openTable', transactFields),
+  list: optionNames<ReadOptions>('listTables', readFields),
   insert: writeOptionNames<LockOptions>('table.insert', lockFields),
   upsert: writeOptionNames<LockOptions>('table.upsert', lockFields),
   get: optionNames<TxnReadOptions>('table.get', txnReadFields),
@@ -57,6 +67,15 @@ const names = {
 } as const
 
 /**
+ * Opens an existing table of the client's keyspace with its stored definition. It writes nothing.
+ * @throws InvalidArgumentError if there is no such table
+ */
+export function openTable(
+  client: KarstClient,
+  name: string,
+  options?: ReadOptions,
+): Promise<Table<Record<string, Value>, string>>
+/**
  * Opens a table in the client's keyspace, and creates it if it does not exist. If it exists, the definition may differ from the stored
  * one only in nullable columns. That of an alterable table may also leave out indexes.
  */
@@ -67,25 +86,38 @@ export function openTable<const Columns extends ColumnSpecs, const Key extends k
 ): Promise<Table<RowOf<Columns>, Key>>
 export async function openTable<const Columns extends ColumnSpecs, const Key extends keyof Columns & string>(
   client: KarstClient,
-  definition: TableDefinition<Columns, Key>,
+  definition: TableDefinition<Columns, Key> | string,
   options: ReadOptions = {},
   ...surplus: unknown[]
 ): Promise<Table<RowOf<Columns>, Key>> {
   if (hasSurplus(surplus, 0)) throw new InvalidArgumentError('openTable takes at most 3 arguments: remove the rest')
   const foreign = foreignFunction(client, 'openTable', openTable)
-  if (foreign !== undefined) return await foreign(client, definition, options)
+  if (foreign !== undefined) return await foreign(client, definition as TableDefinition<Columns, Key>, options)
   const access = Snapshot.accessOf(client.snapshot())
   const { warnings, keyspace } = access
-  const declared = checkDefinition(definition as unknown as TableDefinition, warnings)
+  const wanted =
+    typeof definition === 'string'
+      ? checkName(definition, 'a table')
+      : checkDefinition(definition as unknown as TableDefinition, warnings)
   const known = warnings.knownOptions(names.open, options)
-  const registered = await client.transact(txn => register(txn, declared, warnings), {
-    isolation: 'snapshot',
-    ...known,
-  })
+  const registered = await client.transact(
+    txn => (typeof wanted === 'string' ? findTable(txn, wanted) : register(txn, wanted, warnings)),
+    { isolation: 'snapshot', ...known },
+  )
   return new Table(client, new TableVersions(registered, await access.reads(known), keyspace, client))
 }
 
 shareFunction(KarstClient.prototype, 'openTable', openTable)
+
+/** The definitions of the tables in the client's keyspace, ordered by name. Each has the table's complete indexes. */
+export async function listTables(client: KarstClient, options: ReadOptions = {}): Promise<TableDefinition[]> {
+  const foreign = foreignFunction(client, 'listTables', listTables)
+  if (foreign !== undefined) return await foreign(client, options)
+  const snapshot = client.snapshot()
+  return await storedDefinitions(snapshot, Snapshot.accessOf(snapshot).warnings.knownOptions(names.list, options))
+}
+
+shareFunction(KarstClient.prototype, 'listTables', listTables)
 
 /** An index as the table has it now. */
 export interface IndexInfo {
@@ -95,6 +127,8 @@ export interface IndexInfo {
   /** False while it is being built, or if its build was interrupted. Writers maintain it, and queries do not use it yet. */
   readonly isReady: boolean
 }
+
+type Insertion = RowChange & { readonly after: StoredRow }
 
 /** The last write of each transaction. The next one waits for it, so that it checks uniqueness against it. */
 const lastWrites = new WeakMap<Transaction, Promise<unknown>>()
@@ -124,14 +158,19 @@ export class Table<Row, Key extends keyof Row> {
     return this.#layout.name
   }
 
-  /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. */
+  /** The columns that this object was opened with, and the complete indexes that it has last seen. */
+  get definition(): TableDefinition {
+    return definitionOf(this.#versions.latest)
+  }
+
+  /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. The error has `rowIndex`. */
   insert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void> {
     return tracked(txn, () => this.#insert(txn, rows, this.#warningsOf(txn).knownOptions(names.insert, options)))
   }
 
   async #insert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
     const access = this.#writable(txn)
-    const changes = this.#newRows(rows).map(after => ({ after }))
+    const changes = this.#newRows(rows)
     this.#versions.expectWrite(txn, options)
     await inTurn(txn, () => this.#apply(txn, access, changes, options))
   }
@@ -147,12 +186,17 @@ export class Table<Row, Key extends keyof Row> {
   async #upsert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
     const access = this.#writable(txn)
     const { columns, primaryKey, rows: order } = this.#layout
-    const given = new Map<string, StoredRow>()
-    for (const row of this.#newRows(rows)) {
-      const key = order.keyOf(row.get)
-      if (given.has(key))
-        throw new InvalidArgumentError(`upsert has two rows with ${valuesText(namedValues(primaryKey, row.get))}`)
-      given.set(key, row)
+    const given = new Map<string, Insertion>()
+    for (const insertion of this.#newRows(rows)) {
+      const { after, rowIndex } = insertion
+      const key = order.keyOf(after.get)
+      if (given.has(key)) {
+        const values = valuesText(namedValues(primaryKey, after.get))
+        throw atRow(new InvalidArgumentError(`upsert has two rows with ${values}`), rowIndex)
+      }
+      if (key.length > limits.keyBytesMax)
+        throw atRow(new LimitExceededError('keyBytesMax', key.length, limits.keyBytesMax, bytesOf(key)), rowIndex)
+      given.set(key, insertion)
     }
     const keys = Array.from(given.keys(), bytesOf)
     this.#versions.expectWrite(txn, options)
@@ -162,22 +206,28 @@ export class Table<Row, Key extends keyof Row> {
       await txn.lock(keys, options)
       const { waitMs: _, ...readOptions } = options ?? {}
       const found = await txn.batchGet(keys, readOptions)
-      const changes = Array.from(given.values(), (row, at): RowChange => {
+      const changes = Array.from(given.values(), ({ after: row, rowIndex }, at): RowChange => {
         const stored = found[at]
-        if (stored === undefined) return { after: row }
+        if (stored === undefined) return { after: row, rowIndex }
         const after = StoredRow.decode(stored)
         for (const column of columns) after.set(column, row.get(column))
-        return { before: StoredRow.decode(stored), after }
+        return { before: StoredRow.decode(stored), after, rowIndex }
       })
       await this.#apply(txn, access, changes, options)
     })
   }
 
-  #newRows(rows: unknown): StoredRow[] {
-    return Array.from((Array.isArray(rows) ? rows : [rows]) as unknown[], given => {
-      const [values, row] = [this.#known(given, 'a row'), new StoredRow()]
-      for (const column of this.#layout.columns) row.set(column, this.#cellOf(column, values))
-      return row
+  #newRows(rows: unknown): Insertion[] {
+    return Array.from((Array.isArray(rows) ? rows : [rows]) as unknown[], (given, at) => {
+      const rowIndex = Array.isArray(rows) ? at : undefined
+      try {
+        const values = this.#known(given, 'a row')
+        const after = new StoredRow()
+        for (const column of this.#layout.columns) after.set(column, this.#cellOf(column, values))
+        return { after, rowIndex }
+      } catch (error) {
+        throw atRow(error, rowIndex)
+      }
     })
   }
 

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { catalogKey } from '../../../src/client/table/keys.js'
 import { bytesOf, latin1Of } from '../../../src/client/table/values.js'
-import { count, DuplicateRowError, openTable, startCluster } from '../../../src/index.js'
+import { count, DuplicateRowError, listTables, openTable, startCluster } from '../../../src/index.js'
 import type { Condition } from '../../../src/index.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { byCode, byShelf, createParts, interrupting, partOf } from './alter-kit.js'
@@ -393,4 +393,54 @@ void t.test('the catalog has the record of 0.5.0, or one with a required column 
     txn.put(bytesOf(catalogKey('future')), '{"format":3}')
   })
   await t.rejects(openTable(client, { ...first, name: 'future' }), { code: 'Unsupported', message: /format 3/ })
+})
+
+void t.test('a failed insert or upsert of many rows names the row', async t => {
+  const table = await openTable(client, {
+    name: 'named rows',
+    columns: { key: 'text', code: 'integer', note: 'text?' },
+    primaryKey: ['key'],
+    indexes: { byCode: { columns: ['code'], unique: true } },
+  })
+  await client.transact(txn => table.insert(txn, { key: 'old', code: -1 }))
+  const faults = {
+    'a wrong type': [{ code: 'x' }, 'InvalidArgument'],
+    'an unknown column': [{ other: 1 }, 'InvalidArgument'],
+    'a stored unique value': [{ code: -1 }, 'KeyExists'],
+    'a repeated unique value': [{ code: 3 }, 'KeyExists'],
+    'a repeated key': [{ key: 'k3' }, /KeyExists|InvalidArgument/],
+    'a long key': [{ key: 'k'.repeat(9_000) }, 'LimitExceeded'],
+    'a large row': [{ note: 'n'.repeat(8 << 20) }, 'LimitExceeded'],
+  } as const
+  for (const method of ['insert', 'upsert'] as const) {
+    for (const [name, [fault, code]] of Object.entries(faults)) {
+      const rows = range(0, 500).map(at => ({ key: `k${at}`, code: at, ...(at === 317 && fault) }))
+      const written = client.transact(txn => table[method](txn, rows as never))
+      await t.rejects(written, { code, rowIndex: 317, message: /^rows\[317\]: / }, `${method}: ${name}`)
+    }
+  }
+  await t.rejects(
+    client.transact(txn => table.insert(txn, { key: 'old', code: 0 })),
+    { message: /^table named rows already has/ },
+    'a single row needs no number',
+  )
+})
+
+void t.test('tables are listed, and opened by their names', async t => {
+  const own = cluster.client({ keyspace: 136, timeoutMs: 120_000 })
+  t.strictSame(await listTables(own), [])
+  await t.rejects(openTable(own, 'items'), invalid(/keyspace 136 has no table "items"/))
+  t.strictSame(await listTables(own), [], 'a name creates nothing')
+
+  const plain = { name: 'é', columns: { id: 'bigint' }, primaryKey: ['id'], indexes: {}, alterable: false } as const
+  await openTable(own, plain)
+  const declared = await openTable(own, { ...itemsDefinition, alterable: true })
+  await declared.dropIndex('byStock')
+  const indexes = { byCode: itemsDefinition.indexes.byCode, byShop: { columns: ['shop', 'price'], unique: false } }
+  t.strictSame(await listTables(own), [{ ...itemsDefinition, indexes, alterable: true }, plain])
+
+  const named = await openTable(own, 'items')
+  await own.transact(txn => named.insert(txn, { ...itemOf(1) }))
+  t.strictSame(await declared.get(own.snapshot(), { id: 1 }), itemOf(1))
+  t.ok((await declared.check()).isConsistent, 'it maintains the indexes')
 })
