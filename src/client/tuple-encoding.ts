@@ -105,5 +105,9 @@ function elementText(from: KeyCursor): string | undefined {
   if (text !== undefined) return JSON.stringify(fromUtf8(text))
   const bytes = readTerminated(codes.bytes, from)
   if (bytes !== undefined) return `x'${toHex(bytes)}'`
-  return (readInteger(from) ?? readDouble(from) ?? readBoolean(from))?.toString()
+  // A double always has a point or an exponent, because it is another key than the equal integer.
+  const double = readDouble(from)
+    ?.toString()
+    .replace(/^-?\d+$/, '$&.0')
+  return double ?? (readInteger(from) ?? readBoolean(from))?.toString()
 }

@@ -1,17 +1,19 @@
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { ttlSecondsMax } from '../../rawkv/limits.js'
 import { exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { addressesOption, bytesArgument, durationOption, integerOption } from '../arguments.js'
-import { bytesJson, keyArgument, rowValue, showKey } from '../bytes-text.js'
+import { bytesJson, rowValue, showKey } from '../bytes-text.js'
 import { dataModes, scopeText, txnModes, withKeyOptions } from '../key-modes.js'
 import { printJson, printLine, printNote } from '../output.js'
 import { hasTimeout, timeoutHelp } from '../time-limit.js'
 import { printWaterfall } from '../waterfall.js'
-import { isHex, rangeOf, withKeys } from './kv-keys.js'
+import { isHex, keyOf, rangeOf, withKeys } from './kv-keys.js'
 import type { KvOptions, RangeOptions } from './kv-keys.js'
 import { addBatchGet, addScan } from './kv-rows.js'
 import { addTxn } from './kv-txn.js'
 import { addWatch } from './kv-watch.js'
+import { parseTypedKey } from './typed-spelling.js'
 
 const help = `
 Examples:
@@ -31,6 +33,7 @@ Examples:
   karst kv watch --prefix user/                     stream the changes that transactions commit
   karst kv put --hex 00ff 0a0b                      pass keys and values as hex
   karst kv get "x'00ff'"                            a binary key, as karst prints it
+  karst kv get 'seat("A", 12)' --typed --mode txn   a typed key, as kv scan prints it
   karst kv scan --mode v1-txn --prefix t            other kinds of keys: txn, v1-raw and v1-txn
   karst kv put -- -5 --value                        arguments after -- are never options
 
@@ -52,6 +55,8 @@ export function register(program: Command): void {
   addTxn(kv)
   addWatch(kv)
   for (const command of kv.commands) {
+    if (command.name() !== 'txn')
+      command.addOption(new Option('--typed', `keys are typed keys, such as 'session("ada", 7)'`).conflicts('hex'))
     withKeyOptions(
       command,
       ['txn', 'watch'].includes(command.name()) ? txnModes : dataModes,
@@ -74,7 +79,6 @@ export function register(program: Command): void {
   }
 }
 
-const keyOf = (text: string, options: KvOptions): Uint8Array => keyArgument(text, isHex(options))
 const valueOf = (text: string, options: KvOptions): Uint8Array => bytesArgument(text, isHex(options))
 
 /** Prints a value. Without --hex, a pipe gets the raw bytes. */
@@ -88,8 +92,12 @@ function notFound(key: string, options: KvOptions, more: object = {}): void {
   if (options.json) return printJson({ found: false, key, ...more })
   const hint = /^x([0-9a-f]{2})+$/.test(key)
     ? `. If the shell removed the quotes of a binary key, write "x'${key.substring(1)}'"`
-    : ''
-  printNote(`no key ${isHex(options) ? key : showKey(keyOf(key, options))} ${scopeText(options, dataModes)}${hint}`)
+    : !options.typed && parseTypedKey(key) !== undefined
+      ? '. For a typed key, add --typed'
+      : ''
+  printNote(
+    `no key ${isHex(options) || options.typed ? key : showKey(keyOf(key, options))} ${scopeText(options, dataModes)}${hint}`,
+  )
 }
 
 function addGet(kv: Command): void {

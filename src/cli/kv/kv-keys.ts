@@ -14,6 +14,7 @@ import { keyArgument } from '../bytes-text.js'
 import { withClient } from '../connection.js'
 import { hasV1Ttl } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
+import { parseTypedKey, typedRange } from './typed-spelling.js'
 
 export interface KvOptions extends KeyOptions {
   readonly pd: readonly string[]
@@ -22,6 +23,8 @@ export interface KvOptions extends KeyOptions {
   readonly isTotal: boolean
   readonly json?: true
   readonly ttl?: number
+  /** Keys are written as typed keys. */
+  readonly typed?: true
 }
 
 export type Range = KeyRangeInput<Uint8Array>
@@ -55,13 +58,21 @@ export interface Keys {
 
 export const isHex = (options: KeyOptions): boolean => options.hex === true
 
+/** A key from the command line. @throws CommandError */
+export function keyOf(text: string, options: KvOptions): Uint8Array {
+  if (!options.typed) return keyArgument(text, isHex(options))
+  const key = parseTypedKey(text)
+  if (key === undefined) throw usageError(`${text} is not a typed key, such as 'session("ada", 7)' or 'session()'`)
+  return key
+}
+
 export function rangeOf(options: RangeOptions): Range {
   const { start, end, prefix } = options
-  const key = (text: string): Uint8Array => keyArgument(text, isHex(options))
+  const key = (text: string): Uint8Array => keyOf(text, options)
   if (prefix === undefined)
     return { ...(start !== undefined && { start: key(start) }), ...(end !== undefined && { end: key(end) }) }
   if (start !== undefined || end !== undefined) throw usageError('--prefix cannot be combined with --start or --end')
-  return { prefix: key(prefix) }
+  return options.typed ? typedRange(key(prefix)) : { prefix: key(prefix) }
 }
 
 export async function onCluster<T>(options: KvOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {

@@ -2,12 +2,13 @@
 import type { Command } from 'commander'
 import { exitCodes } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
-import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
+import { bytesJson, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
 import { dataModes, scopeText } from '../key-modes.js'
 import { jsonText, padded, printNote, widthOf, writeSlowly } from '../output.js'
-import { isHex, rangeOf, withKeys } from './kv-keys.js'
-import type { KvOptions, RangeOptions } from './kv-keys.js'
+import { isHex, keyOf, rangeOf, withKeys } from './kv-keys.js'
+import type { KvOptions, Range, RangeOptions } from './kv-keys.js'
+import { showTypedKey, typedRangeOfPrefix } from './typed-spelling.js'
 
 /** Maximum number of keys in one request. Their values are in memory at the same time. */
 const batchKeysMax = 16
@@ -16,7 +17,7 @@ const withRange = (command: Command): Command =>
   command
     .option('--start <key>', 'start key (inclusive)')
     .option('--end <key>', 'end key (exclusive); "" means no upper bound')
-    .option('--prefix <key>', 'all keys with this prefix')
+    .option('--prefix <key>', 'all keys with this prefix, and the typed keys whose name has it')
 
 /**
  * Streams `{"rows":[…],…}`. If a failure occurs after the first row, the object ends with an `error` field.
@@ -39,6 +40,13 @@ async function printJsonRows(produce: (add: (row: object) => Promise<boolean>) =
   )
 }
 
+/** A prefix of text also finds typed keys. They begin with a control character, so they come before the keys that have it literally. */
+function typedRangesOf(options: RangeOptions): Range[] {
+  const { prefix = '' } = options
+  const isText = !isHex(options) && !options.typed && /^\P{Cc}/u.test(prefix) && !/^x'/i.test(prefix)
+  return isText ? [typedRangeOfPrefix(prefix)] : []
+}
+
 export function addScan(kv: Command): void {
   withRange(kv.command('scan').description('list keys and values in key order'))
     .option('--limit <rows>', 'maximum number of rows', integerOption(1, 1e9), 100)
@@ -47,30 +55,37 @@ export function addScan(kv: Command): void {
     .action(
       async (options: RangeOptions & { readonly limit: number; readonly reverse?: true; readonly keysOnly?: true }) => {
         const [{ limit, keysOnly = false }, range, hex] = [options, rangeOf(options), isHex(options)]
+        const ranges = [...typedRangesOf(options), range]
+        const isReverse = options.reverse === true
+        const typedOf = (key: Uint8Array): string | undefined => (hex ? undefined : showTypedKey(key))
         const scan = (
           print: (key: Uint8Array, value: Uint8Array) => Promise<boolean>,
         ): Promise<{ count: number; more: boolean }> =>
           withKeys(options, async keys => {
             let count = 0
-            // One row beyond the limit shows whether there are more.
-            for await (const { key, value } of keys.scan(range, {
-              limit: limit + 1,
-              keysOnly,
-              isReverse: options.reverse === true,
-            })) {
-              if (count === limit) return { count, more: true }
-              count++
-              if (!(await print(key, value))) break
+            for (const part of isReverse ? ranges.toReversed() : ranges) {
+              // One row beyond the limit shows whether there are more.
+              for await (const { key, value } of keys.scan(part, { limit: limit + 1 - count, keysOnly, isReverse })) {
+                if (count === limit) return { count, more: true }
+                count++
+                if (!(await print(key, value))) return { count, more: false }
+              }
             }
             return { count, more: false }
           })
         if (options.json) {
           return await printJsonRows(add =>
-            scan((key, value) => add({ key: bytesJson(key, hex), ...(!keysOnly && { value: bytesJson(value, hex) }) })),
+            scan((key, value) =>
+              add({
+                key: bytesJson(key, hex),
+                typedKey: typedOf(key),
+                ...(!keysOnly && { value: bytesJson(value, hex) }),
+              }),
+            ),
           )
         }
         const { count, more } = await scan((key, value) =>
-          writeSlowly(`${rowKey(key, hex)}${keysOnly ? '' : `\t${rowValue(value, hex)}`}\n`),
+          writeSlowly(`${typedOf(key) ?? rowKey(key, hex)}${keysOnly ? '' : `\t${rowValue(value, hex)}`}\n`),
         )
         if (more) printNote(`${limit} rows shown, there are more: raise --limit to see them`)
         if (count === 0)
@@ -87,7 +102,7 @@ export function addBatchGet(kv: Command): void {
     .description('print the values of several keys')
     .action(async (texts: string[], options: KvOptions) => {
       const hex = isHex(options)
-      const wanted = texts.map(text => keyArgument(text, hex))
+      const wanted = texts.map(text => keyOf(text, options))
       let absent = 0
       const read = (print: PrintValue): Promise<object> =>
         withKeys(options, async keys => {
@@ -107,7 +122,7 @@ export function addBatchGet(kv: Command): void {
           read((at, value) => add({ key: texts[at], value: value ? bytesJson(value, hex) : null })),
         )
       }
-      const names = hex ? texts : wanted.map(key => rowKey(key, false))
+      const names = hex || options.typed ? texts : wanted.map(key => rowKey(key, false))
       const width = names.reduce((most, name) => Math.max(most, widthOf(name)), 'key'.length) + 2
       await read((at, value) =>
         writeSlowly(

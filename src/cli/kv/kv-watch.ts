@@ -3,9 +3,9 @@ import type { Command } from 'commander'
 import type { WatchOptions } from '../../client/txn/watch.js'
 import { usageError } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
-import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
+import { bytesJson, rowKey, rowValue } from '../bytes-text.js'
 import { jsonText, writeSlowly } from '../output.js'
-import { isHex, onCluster, rangeOf, txnTranslation } from './kv-keys.js'
+import { isHex, keyOf, onCluster, rangeOf, txnTranslation } from './kv-keys.js'
 import type { RangeOptions } from './kv-keys.js'
 
 interface WatchCommandOptions extends RangeOptions {
@@ -68,7 +68,7 @@ function watchOptionsOf(key: string | undefined, options: WatchCommandOptions): 
     ...(from !== undefined && { from: BigInt(from) }),
     ...(state && { withState: true }),
   }
-  if (key !== undefined) return { key: translation.key(keyArgument(key, isHex(options))), ...since }
+  if (key !== undefined) return { key: translation.key(keyOf(key, options)), ...since }
   const range = translation.range(rangeOf(options))
   if (range.prefix !== undefined) return { prefix: range.prefix, ...since }
   return { ...(range.start && { start: range.start }), ...(range.end && { end: range.end }), ...since }
