@@ -56,6 +56,7 @@ export function refuseGarbledArguments(args: readonly string[]): void {
   const original = '/proc/self/cmdline'
   if (process.env['npm_command'] !== 'exec' && existsSync(original) && isUtf8(readFileSync(original))) return
   throw usageError(
-    `the argument "${garbled.substring(0, 80)}" is not valid UTF-8. Pass binary keys and values with --hex`,
+    `the argument "${garbled.substring(0, 80)}" is not valid UTF-8. ` +
+      'Pass binary keys and values with --hex, and the bytes of a column as \\x00ff',
   )
 }

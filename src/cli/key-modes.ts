@@ -29,7 +29,7 @@ export interface KeyOptions {
 const txnMode = 0x78
 
 /** PD accepts no name that looks like a number. */
-const keyspaceOption = (text: string): number | string =>
+export const keyspaceOption = (text: string): number | string =>
   /^[-\w]+$/.test(text) && !/^-?\d+$/.test(text) ? text : integerOption(0, keyspaceMax)(text)
 
 /** @param modes  the first is the default */
@@ -66,7 +66,13 @@ export function scopeText({ mode, keyspace }: KeyOptions, modes: readonly KeyMod
 
 /** Replaces the name in `--keyspace` by its number. It connects to PD, so the TLS flags and `--cluster` must be applied first. */
 export async function resolveKeyspace(own: Command, action: Command): Promise<void> {
-  const { mode, keyspace, pd, timeout } = action.optsWithGlobals<KeyOptions & { pd: string[]; timeout: number }>()
+  // `karst table` has no --mode.
+  const {
+    mode = 'txn',
+    keyspace,
+    pd,
+    timeout,
+  } = action.optsWithGlobals<Partial<KeyOptions> & { pd: string[]; timeout: number }>()
   if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn')
     throw usageError(`--mode ${mode} has no keyspaces: remove --keyspace`)
   const name: unknown = own.getOptionValue('keyspace')

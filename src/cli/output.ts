@@ -5,7 +5,7 @@ import { withConnectionFlags } from './pasting.js'
 /** A name or message from the cluster, as part of a line. A terminal gets its control characters as `\x1b`. */
 export const safe = (text: string): string => (process.stdout.isTTY ? printable(text) : text)
 /** Escapes control characters for a terminal, except newlines and tabs, which are the command's own layout. */
-const safeLines = (text: string, { isTTY }: NodeJS.WriteStream): string =>
+export const safeLines = (text: string, { isTTY }: NodeJS.WriteStream): string =>
   isTTY ? text.replace(/[^\n\t]+/g, printable) : text
 
 export const printLine = (text: string): void => {

@@ -32,6 +32,11 @@ const commands: readonly {
     load: () => import('./kv/kv-command.js'),
   },
   {
+    name: 'table',
+    about: 'read, write, import and export the rows of tables',
+    load: () => import('./table/table-command.js'),
+  },
+  {
     name: 'ctl',
     about: 'inspect and manage a cluster: stores, regions, PD members',
     load: () => import('./ctl/ctl-command.js'),
@@ -74,7 +79,7 @@ const commands: readonly {
 /** The headings of the help. Commander lists them in the order of their first commands. */
 const groups: Readonly<Record<string, readonly string[]>> = {
   'Start a cluster:': ['playground', 'cluster'],
-  'Use and operate it:': ['kv', 'ctl', 'top', 'backup'],
+  'Use and operate it:': ['kv', 'table', 'ctl', 'top', 'backup'],
   'Run servers by hand:': ['pd', 'node', 'store', 'setup'],
   'Measure and test:': ['bench', 'verify', 'sim'],
 }
@@ -84,6 +89,7 @@ Examples:
   karst playground                                start PD and 3 stores; Ctrl-C stops them
   karst kv put hello world                        write a key
   karst kv get hello                              read it
+  karst table import orders orders.csv            load a file into a table
   karst ctl status                                check the cluster's health
   karst cluster init 10.0.0.1 10.0.0.2 10.0.0.3   write a topology file for three hosts
   karst cluster deploy karst.deb                  install and start that cluster
@@ -152,7 +158,8 @@ export async function main(args: readonly string[]): Promise<number> {
       program.outputHelp()
       return exitCodes.usage
     }
-    if (wanted?.name === 'kv' || wanted?.name === 'ctl') (await import('./arguments.js')).refuseGarbledArguments(args)
+    if (['kv', 'table', 'ctl'].includes(wanted?.name ?? ''))
+      (await import('./arguments.js')).refuseGarbledArguments(args)
     await program.parseAsync([...args], { from: 'user' })
     return typeof process.exitCode === 'number' ? process.exitCode : exitCodes.ok
   } catch (error) {

@@ -23,12 +23,13 @@ interface RunOptions extends ProgramOptions {
 const idleSessions: CliSession[] = []
 
 /**
- * Runs one command to its end. `kv` and `ctl` reuse a process, except under `npm run test:long`. A command gets its own if it has options,
+ * Runs one command to its end. `kv`, `table` and `ctl` reuse a process, except under `npm run test:long`. A command gets its own if it has options,
  * or a time limit of less than 10 s, which may end its process.
  */
 export async function karst(args: readonly string[], options?: RunOptions): Promise<Run> {
   const timeout = args.includes('--timeout') ? args[args.indexOf('--timeout') + 1] : undefined
-  const canShare = ['kv', 'ctl'].includes(args[0] ?? '') && options === undefined && /^\d{2,}s$/.test(timeout ?? '10s')
+  const canShare =
+    ['kv', 'table', 'ctl'].includes(args[0] ?? '') && options === undefined && /^\d{2,}s$/.test(timeout ?? '10s')
   if (isLong || !canShare) return await karstProcess(args, options)
   const session = idleSessions.pop() ?? new CliSession(packageRoot, homedir(), 'bundle/main.js')
   const run = await session.run(args)

@@ -5,7 +5,7 @@ import { tlsVariables } from '../../security/command-tls.js'
 import { ports, withPort } from '../../deploy/layout.js'
 
 export const clusterVariable = 'KARST_CLUSTER'
-const connectingCommands = ['kv', 'ctl', 'backup', 'top']
+const connectingCommands = ['kv', 'table', 'ctl', 'backup', 'top']
 
 const groupOf = (command: Command): string => (command.parent?.parent ? groupOf(command.parent) : command.name())
 

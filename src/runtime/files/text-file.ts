@@ -108,7 +108,7 @@ export class LineDecoder {
   }
 }
 
-function unreadable(path: string, error: unknown): TextFileError {
+export function unreadable(path: string, error: unknown): TextFileError {
   if (error instanceof TextFileError) return error
   const { code = '', message } = error as NodeJS.ErrnoException
   const reasons: Record<string, string> = {

@@ -1,0 +1,86 @@
+import { existsSync, statSync } from 'node:fs'
+import { open, rename, rm } from 'node:fs/promises'
+import { Option } from 'commander'
+import type { Command } from 'commander'
+import { CommandError, usageError } from '../../runtime/process/command-error.js'
+import { printJson, printLine, safeLines, writeSlowly } from '../output.js'
+import { withProgress } from './progress.js'
+import { namesOf } from './shape.js'
+import { delimiterOption, formatOf, onTable, rowsText } from './table-options.js'
+import type { TableOptions } from './table-options.js'
+
+interface ExportOptions extends TableOptions {
+  readonly format?: 'jsonl' | 'csv'
+  readonly delimiter?: string
+  readonly escape: boolean
+  readonly bom?: true
+  readonly force?: true
+}
+
+export function addExport(table: Command): void {
+  table
+    .command('export <table> [file]')
+    .description('write all rows of one snapshot as JSON Lines or CSV, to a file or to standard output')
+    .addOption(
+      new Option('--format <format>', 'default: csv for .csv and .tsv, otherwise jsonl').choices(['jsonl', 'csv']),
+    )
+    .option('--delimiter <character>', 'CSV: the character between cells, or tab; default: a comma', delimiterOption)
+    .option('--no-escape', 'CSV: leave text that looks like a formula as it is, for loading into a database')
+    .option('--bom', 'CSV: begin with a byte order mark, by which Excel recognizes UTF-8')
+    .option('--force', 'overwrite the file if it exists')
+    .action(exportTable)
+}
+
+async function exportTable(name: string, path: string | undefined = '-', options: ExportOptions): Promise<void> {
+  const { format, delimiter } = formatOf(path, options, { '--bom': options.bom })
+  if (path === '-' && options.json) throw usageError('--json prints a summary, so the rows need a file: name one')
+  if (path !== '-' && existsSync(path)) {
+    if (!statSync(path).isFile())
+      throw usageError(`${path} is not a regular file: leave it out, and redirect the output`)
+    if (!options.force) throw usageError(`${path} exists: pass --force to overwrite it`)
+  }
+  const { csvWriter, jsonLinesWriter } = await import('./file-writers.js')
+  await onTable(name, options, async (table, shape, client) => {
+    const writer = format === 'csv' ? csvWriter(shape, { delimiter, escapes: options.escape }) : jsonLinesWriter(shape)
+    const snapshot = client.snapshot()
+    // It is a single query, which holds back garbage collection at its snapshot while it runs.
+    const query = namesOf(shape.primaryKey).reduce(
+      (sorted, column) => sorted.orderBy(column),
+      table.query(snapshot).useIndex('primary'),
+    )
+    let rows = 0
+    async function* texts(): AsyncGenerator<string> {
+      yield (options.bom ? '\ufeff' : '') + writer.head
+      for await (const page of query.pages({ cache: false })) {
+        yield writer.linesOf(page)
+        rows += page.length
+      }
+    }
+    if (path === '-') {
+      for await (const text of texts()) if (!(await writeSlowly(safeLines(text, process.stdout)))) break
+      return
+    }
+    await withProgress(
+      () => rows,
+      () => writeWhole(path, texts()),
+    )
+    if (options.json) printJson({ ok: true, rows, ts: snapshot.ts })
+    else printLine(`exported ${rowsText(rows)}`)
+  })
+}
+
+/** The file gets its name only when it is complete, so nobody takes an interrupted export for the whole table. */
+async function writeWhole(path: string, texts: AsyncIterable<string>): Promise<void> {
+  const partial = `${path}.${process.pid}.partial`
+  try {
+    // A file that is replaced must not become readable by more users.
+    await using file = await open(partial, 'wx', statSync(path, { throwIfNoEntry: false })?.mode)
+    for await (const text of texts) await file.appendFile(text)
+    await file.sync()
+    await rename(partial, path)
+  } catch (error) {
+    await rm(partial, { force: true }).catch(() => {})
+    const { syscall, message } = error as NodeJS.ErrnoException
+    throw syscall === undefined ? error : new CommandError('FileNotWritten', `${path} cannot be written: ${message}`)
+  }
+}

@@ -1,0 +1,143 @@
+/** Files to rows and back, without a cluster. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { BadRow } from '../../../src/cli/table/bad-row.js'
+import { fileRows } from '../../../src/cli/table/file-rows.js'
+import type { FileOptions } from '../../../src/cli/table/file-rows.js'
+import { csvWriter, jsonLinesWriter } from '../../../src/cli/table/file-writers.js'
+import { Shape } from '../../../src/cli/table/shape.js'
+import type { Row } from '../../../src/cli/table/shape.js'
+import { fc } from '../../fast-check.js'
+import { folder } from '../kit.js'
+
+const path = join(folder(t), 'rows')
+const people = new Shape({
+  name: 'people',
+  columns: { id: 'integer', name: 'text?', score: 'double?', seenAt: 'timestamp?' },
+  primaryKey: ['id'],
+})
+
+/** @returns the rows, and the text of each bad row */
+async function read(
+  file: string | Buffer,
+  options: Partial<FileOptions> = {},
+  shape = people,
+): Promise<(Row | string)[]> {
+  writeFileSync(path, file)
+  const found: (Row | string)[] = []
+  try {
+    for await (const rows of fileRows(shape, path, { format: 'csv', ...options }))
+      found.push(...rows.map(one => (one instanceof BadRow ? one.textIn('f') : one.row)))
+  } catch (error) {
+    if (!(error instanceof BadRow)) throw error
+    found.push(error.textIn('f'))
+  }
+  return found
+}
+
+const rows = [
+  { id: 1, name: 'Zoë, "Z"', score: 1.5, seenAt: new Date('2026-02-01T13:30:00Z') },
+  { id: 2, name: null, score: null, seenAt: null },
+]
+const head = 'id,name,score,seenAt\n'
+const clean = `${head}1,"Zoë, ""Z""",1.5,2026-02-01T13:30:00Z\n2,,,\n`
+const utf16 = Buffer.from(`\ufeff${clean}`, 'utf16le')
+const spaced = 'id, name, score, seenAt\n1, "Zoë, ""Z""", 1.5, 2026-02-01T13:30:00Z\n2, , , \n'
+const allQuoted = '"id","name","score","seenAt"\n"1","Zoë, ""Z""","1.5","2026-02-01T13:30:00Z"\n"2","","",""\n'
+const german = 'id;name;score;seenAt\n1;"Zoë, ""Z""";1,5;01.02.2026 14:30\n2;;;\n'
+
+void t.test('a file as other programs save it gives the same rows', async t => {
+  const cases: Readonly<Record<string, readonly [string | Buffer, Partial<FileOptions>?]>> = {
+    clean: [clean],
+    'BOM, CRLF and no last line ending': [`\ufeff${clean.trimEnd().replaceAll('\n', '\r\n')}`],
+    CR: [clean.replaceAll('\n', '\r')],
+    'empty rows and columns': [`,,\n${clean.replaceAll('\n', ',,\n\n')}"","",""\n`],
+    'other titles': [clean.replace(head, ' ID ,Name,SCORE,seen_at\n')],
+    'a title': [`"People" of 2026\n${clean}`, { skipLines: 1 }],
+    'no header': [clean.replace(head, ''), { header: false }],
+    'renamed and skipped columns': [
+      `a,b,c,d,e\n${clean.replace(head, '').replaceAll('\n', ',x\n')}`,
+      { columns: ['id', 'name', 'score', 'seenAt', ''] },
+    ],
+    'a word for null': [clean.replace('2,,,', '2,NULL,NULL,NULL'), { null: 'NULL' }],
+    'spaces after the delimiters': [spaced, { trim: true }],
+    'quotes around every cell': [allQuoted, { null: '""' }],
+    'Windows-1252': [Buffer.from(clean, 'latin1'), { encoding: 'windows-1252' }],
+    'UTF-16': [utf16, { encoding: 'utf-16le' }],
+    German: [german, { delimiter: ';', decimal: 'comma', dateOrder: 'dmy', timeZone: 'Europe/Berlin' }],
+    American: [clean.replace('2026-02-01T13:30:00Z', '2/1/2026 1:30:00 PM'), { dateOrder: 'mdy', timeZone: 'UTC' }],
+    "COPY's text": ['1\tZoë, "Z"\t1.5\t2026-02-01 14:30:00+01\n2\t\\N\t\\N\t\\N\n\\.\n', { format: 'copy' }],
+    'JSON Lines': [`\ufeff${JSON.stringify(rows[0])}\r\n\r\n\ufeff{"id":"2"}`, { format: 'jsonl' }],
+  }
+  for (const [name, [file, options]] of Object.entries(cases)) t.strictSame(await read(file, options), rows, name)
+})
+
+void t.test('a bad or ambiguous file gets a message with its line, its column and the cause', async t => {
+  const cases: readonly (readonly [string | Buffer, RegExp, Partial<FileOptions>?])[] = [
+    [Buffer.from(clean, 'latin1'), /^f:2: the line is not valid utf-8: .*--encoding/],
+    [Buffer.from(`${head}${'1,,,\r\n'.repeat(20_000)}2,\xff,,`, 'latin1'), /^f:20002: the line is not valid/],
+    [Buffer.concat([utf16, Buffer.of(0, 0xd8, 65, 0)]), /^f:4: the line is not valid/, { encoding: 'utf-16le' }],
+    ['', /^f:1: the file is empty/],
+    [spaced, /^f:1: .*pass --trim/],
+    [allQuoted, /^f:3: column name: all cells have quotes/],
+    [utf16, /^f:1: .*--encoding utf-16le/],
+    [german, /^f:1: .*pass --delimiter ';'/],
+    [german, /^f:2: column score: "1,5" has a comma/, { delimiter: ';' }],
+    ['id;score\n1;1.500', /^f:2: column score: "1.500" is ambiguous/, { delimiter: ';' }],
+    ['id;score\n1;1.500', /^f:2: column score: .*thousands/, { delimiter: ';', decimal: 'comma' }],
+    [`People\n${clean}`, /^f:1: .*--skip-lines/],
+    [clean.replace(head, ''), /^f:1: .*--no-header/],
+    ['1,a\n', /^f:1: the header is also a valid row/, { columns: ['id', 'name'] }],
+    ['name\na', /^f:1: column id: the file lacks/],
+    ['id,name,Name\n', /^f:1: column name: .* 2 times/],
+    [`${head}1,"a\r\nb\nc",,\nx,,,\n`, /^f:5: column id: "x" is not an integer/],
+    [`${head},a,,\n`, /^f:2: column id: the value is missing/],
+    [`${head}1,a\n`, /^f:2: column score: the row ends after 2 of 4 cells/],
+    ['id,name\n1,a,b\n', /^f:2: cell 3, "b", belongs to no column/],
+    [`${head}1,,,\n2,"a,,\n3,,,\n`, /^f:3: cell 2: a quote is never closed/],
+    [`${head}1,\\N,,\n`, /^f:2: column name: \\N may mean null/],
+    [`${head}${','.repeat(20_000)}`, /^f:2: .* limit of 16384 cells/],
+    [`${head}1,,,01/02/2026`, /^f:2: column seenAt: .*--date-order/],
+    [`${head}1,,,2026-01-02`, /^f:2: column seenAt: .*--time-zone/],
+    [`${head}1,,,2026-10-25 02:30`, /^f:2: column seenAt: .*twice or never/, { timeZone: 'Europe/Berlin' }],
+    [`${head}1,,,2026-01-02 03:04:05.678901+00`, /^f:2: column seenAt: .*--allow-rounding/],
+    ['\n{"id":1,"score":9007199254740993}', /^f:2: column score: .*rounded/, { format: 'jsonl' }],
+    ['{"id":1,"nam":"a"}', /^f:1: table people has no column "nam"/, { format: 'jsonl' }],
+    ['[{"id":1}]', /^f:1: the line is not an object/, { format: 'jsonl' }],
+  ]
+  for (const [file, message, options] of cases) {
+    const first = (await read(file, options)).find(one => typeof one === 'string')
+    t.match(first, message)
+  }
+})
+
+void t.test('exported text comes back, with and without escapes', async t => {
+  const columns = { '=key': 'text', note: 'text?', required: 'text' } as const
+  const shape = new Shape({ name: 'texts', columns, primaryKey: ['=key'] })
+  const units = fc.constantFrom(...'\'=-+@＝ \t\r\n",;\\.N\0\ufeff\ufffd😀a')
+  const text = fc.string({ unit: units, maxLength: 4 })
+  const random = await fc.sample(fc.record({ '=key': text, note: fc.option(text), required: text }), { numRuns: 2_000 })
+  // The long text puts line endings and characters across the boundaries of the chunks that are read.
+  const all = [...random, { '=key': '', note: '😀\r\n'.repeat(50_000), required: '' }].map(row => ({ ...row }))
+  const writers = {
+    escaped: csvWriter(shape, { delimiter: ',', escapes: true }),
+    plain: csvWriter(shape, { delimiter: ',', escapes: false }),
+    jsonl: jsonLinesWriter(shape),
+  }
+  for (const [name, writer] of Object.entries(writers)) {
+    const back = await read(writer.head + writer.linesOf(all), { format: name === 'jsonl' ? 'jsonl' : 'csv' }, shape)
+    t.equal(back.length, all.length, name)
+    t.strictSame(back.filter((row, at) => JSON.stringify(row) !== JSON.stringify(all[at])).slice(0, 3), [], name)
+  }
+})
+
+void t.test('formulas stay text, and only a marked column is unescaped', async t => {
+  const writer = csvWriter(people, { delimiter: ',', escapes: true })
+  const named = (name: string): Row => ({ id: -1, name, score: null, seenAt: null })
+  t.equal(
+    writer.head + writer.linesOf(['=1+1', ' @a', "'-1", "'a", 'a;=1'].map(named)),
+    `id,name [karst-escaped],score,seenAt\n-1,'=1+1,,\n-1,' @a,,\n-1,''-1,,\n-1,'a,,\n-1,"a;=1",,\n`,
+  )
+  t.strictSame(await read("id,name\n-1,'=1+1\n"), [named("'=1+1")])
+})
