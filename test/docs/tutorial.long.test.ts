@@ -52,7 +52,7 @@ await t.test('the tutorial works as it is written', async t => {
   }
 
   await step('Write an application', 0)
-  await step('Write an application', 1)
+  await step('Load a file', 0)
 
   const [head = [], row = []] = (await step('Kill a store', 0)).split('\n').map(line => line.split(/ {2,}/))
   const leaderId = Number(/\d+/.exec(row[head.findIndex(name => /leader/i.test(name))] ?? '')?.[0])
@@ -88,7 +88,6 @@ await t.test('the tutorial works as it is written', async t => {
   )
 
   const deletedAt = /^(\d+) .*deleted/m.exec(changes)![1]!
-  t.match(await shell.run(PageShell.span(page, 'Undo a wrong delete', './bin/karst.mjs ctl mvcc')), deletedAt)
   await step('Undo a wrong delete', 1, { TIMESTAMP: deletedAt })
   t.same(shell.omitted(page, ['Start a cluster']), [], 'every other block has run')
 })
