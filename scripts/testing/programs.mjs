@@ -29,6 +29,7 @@ export const programs = {
       dashboard: { path: 'dist/bench/dashboard/screenshots.js', setUp: ['--browser'] },
       figures: { path: 'dist/bench/figures/main.js', setUp: ['--pinned'] },
       micro: { path: 'dist/bench/micro/main.js' },
+      postgres: { path: 'dist/bench/postgres/main.js' },
     },
   },
   compat: {
