@@ -145,6 +145,7 @@ export const parse = {
   batchKeys: whole(2, optionLimits.batchKeysMax),
   scanRows: whole(1, limits.scanRowsMax),
   seed: whole(1, 2 ** 31 - 1),
+  micros: whole(1, 1_000_000),
   regions: whole(1, 1_000_000),
   stores: listOf(whole(3, 192)),
   nodes: whole(3, 192),

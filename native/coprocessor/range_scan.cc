@@ -2,12 +2,15 @@
 
 #include <algorithm>
 
+#include "../engine/table_reads.h"
 #include "../mvcc/key_positions.h"
 
 namespace karst::coprocessor {
 namespace {
 
 constexpr size_t kPrefetchBytes = 512;
+/** If the page cache has the blocks of so many look-ups, it probably has those of the following ones too. */
+constexpr size_t kResidentLookUps = 4;
 
 Slice WithoutTs(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
 
@@ -65,7 +68,22 @@ std::optional<RangeScan::Status> RangeScan::LookUp(const Slice& engineKey) {
   if (out_.rows() == rowsMax_) return kMore;
   key_.assign(engineKey.data(), engineKey.size());
   steps_++;
-  return Deliver(SeekVersions());
+  const uint64_t readsBefore = TableReads::ofThread;
+  const std::optional<Status> status = Deliver(SeekVersions());
+  if (!status && TableReads::ofThread != readsBefore && position_->rangesDone() >= startedRanges_) StartNextLookUps();
+  return status;
+}
+
+/** After a look-up that missed the block cache. The disk then reads the blocks of the next ones together, instead of one by one. */
+void RangeScan::StartNextLookUps() {
+  const size_t rangesLeft = ranges_.size() - position_->rangesDone() - 1;
+  const size_t count = std::min({size_t{source_.engine().knobs().sliceKeys}, rangesLeft, rowsMax_ - out_.rows()});
+  startedRanges_ = position_->rangesDone() + count;
+  bool hasMissed = false;
+  for (size_t ahead = 1; ahead <= count && (hasMissed || ahead <= kResidentLookUps); ahead++) {
+    const size_t range = isReverse_ ? position_->range() - ahead : position_->range() + ahead;
+    if (decoder_.IsOneRow(ranges_.start(range), ranges_.end(range))) hasMissed |= source_.StartSeek(ranges_.start(range));
+  }
 }
 
 std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const Slice& to) {

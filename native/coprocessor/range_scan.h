@@ -60,6 +60,7 @@ class RangeScan {
   std::optional<Status> ReadKey(bool hasVersions, bool mayBeLocked);
   std::optional<Status> Stop(Status status, const Slice& reason);
 
+  void StartNextLookUps();
   void ReadPlainRows(const Slice& to);
   bool ReadPlainRow(const Slice& key, const Slice& record);
   void EndRow();
@@ -95,6 +96,8 @@ class RangeScan {
   Position* position_ = nullptr;
   RowLog* log_ = nullptr;
   size_t rowsMax_ = 0;
+  /** The last range, counted in scan order, that StartNextLookUps has covered. */
+  size_t startedRanges_ = 0;
   std::string key_;
   Slice value_;
   std::string record_;

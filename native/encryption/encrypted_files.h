@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "../engine/plain_files.h"
 #include "cipher_file.h"
 #include "key_ring.h"
 
@@ -20,7 +21,7 @@ namespace karst {
 
 class EncryptedFiles final : public rocksdb::FileSystemWrapper {
  public:
-  EncryptedFiles() : FileSystemWrapper(rocksdb::FileSystem::Default()) {}
+  EncryptedFiles() : FileSystemWrapper(PlainFiles()) {}
   const char* Name() const override { return "karst.EncryptedFiles"; }
   const std::shared_ptr<KeyRing>& keys() const { return keys_; }
 

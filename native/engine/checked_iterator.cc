@@ -34,7 +34,7 @@ class UnreadCounter final : public rocksdb::Statistics {
 class CheckedIterator final : public rocksdb::Iterator {
  public:
   CheckedIterator(rocksdb::DB* db, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family)
-      : tier_(options.read_tier) {
+      : tier_(options.read_tier), noWait_(NoWaitScope::Current()) {
     Check([&] { it_.reset(db->NewIterator(options, family)); });
   }
 
@@ -55,6 +55,11 @@ class CheckedIterator final : public rocksdb::Iterator {
 
   rocksdb::Status status() const override {
     const rocksdb::Status own = it_->status();
+    if (noWait_ != nullptr) {
+      // As in GetRow.
+      const bool hasFailed = hasMissed_ || (!own.ok() && !own.IsIncomplete());
+      if (noWait_->hasRefused() || (noWait_->isOnLoop() && hasFailed)) return rocksdb::Status::Incomplete();
+    }
     if (!hasMissed_ || (!own.ok() && !own.IsIncomplete())) return own;
     if (tier_ == rocksdb::kBlockCacheTier) return rocksdb::Status::Incomplete();
     return rocksdb::Status::Corruption("a block or a file of the range cannot be read");
@@ -64,18 +69,20 @@ class CheckedIterator final : public rocksdb::Iterator {
   template <typename Step>
   void Check(Step step) {
     const CacheTierScope scope(tier_);
-    const uint64_t before = unread;
+    const uint64_t before = kForgetsStatus ? unread : 0;
     step();
-    hasMissed_ |= unread != before;
+    hasMissed_ |= (kForgetsStatus && unread != before) || (noWait_ != nullptr && noWait_->hasRefused());
   }
 
   std::unique_ptr<rocksdb::Iterator> it_;
   const rocksdb::ReadTier tier_;
+  const NoWaitScope* const noWait_;
   bool hasMissed_ = false;
 };
 
 std::unique_ptr<rocksdb::Iterator> NewIteratorWith(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family) {
-  if (!kWrapsIterators) return std::unique_ptr<rocksdb::Iterator>(db->NewIterator(options, family));
+  if (NoWaitScope::Current() != nullptr) options = WithPageCache(std::move(options));
+  else if (!kWrapsIterators) return std::unique_ptr<rocksdb::Iterator>(db->NewIterator(options, family));
   if (kForgetsStatus) options.fill_cache = true;
   return std::make_unique<CheckedIterator>(db, options, family);
 }
@@ -93,7 +100,7 @@ std::unique_ptr<rocksdb::Iterator> NewVersionsIterator(rocksdb::DB* db, rocksdb:
 }
 
 void CheckTogether(rocksdb::Iterator& checked, const std::function<void(rocksdb::Iterator&)>& steps) {
-  if (kWrapsIterators) static_cast<CheckedIterator&>(checked).Run(steps);
+  if (kWrapsIterators || NoWaitScope::Current() != nullptr) static_cast<CheckedIterator&>(checked).Run(steps);
   else steps(checked);
 }
 

@@ -3,6 +3,8 @@
 // RocksDB 7.7 to 8.6 forget the status of a level when they step into its next file or seek past a range tombstone (facebook/rocksdb#11782,
 // #11786). If the block there is damaged, or a read from the cache alone misses it, the rest of the level is left out and the status is OK.
 // RocksDB's statistics still tell: a block that was missed in the cache and not added to it has not been read.
+//
+// On every version, an iterator within a NoWaitScope is Incomplete from the scope's first refusal on.
 #pragma once
 #include <rocksdb/db.h>
 #include <rocksdb/statistics.h>

@@ -21,6 +21,7 @@
 #include "../common/errors.h"
 #include "../mvcc/live_locks.h"
 #include "knobs.h"
+#include "loop_reads.h"
 #include "region_borders.h"
 #include "rocks_version.h"
 #include "row_cache.h"
@@ -301,6 +302,7 @@ class EngineSession {
   std::unique_ptr<Compactor> compactor;
   std::unique_ptr<Stager> stager;
   LoopCalls calls;
+  LoopReads loopReads;
 
  private:
   struct Item {

@@ -53,9 +53,6 @@ Failure ReaderOf(napi_env env, int32_t handle, int32_t snapshot, int32_t cf, Rea
 
 namespace {
 
-/** Enough for a disk that answers several at once; on two cores more would only queue up in front of them. */
-constexpr int kReadThreads = 4;
-
 Failure SessionOf(napi_env env, int32_t handle, EngineSession** session) {
   EnvState* state = EnvState::Of(env);
   *session = state == nullptr ? nullptr : state->Engine(handle);
@@ -96,7 +93,8 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   std::shared_ptr<EngineSession> session;
   if (Failure failure = EngineSession::Open(env, options, args.Raw(4), &session); !failure.ok()) return Throw(env, failure);
   session->compactor = std::make_unique<Compactor>(session->engine());
-  session->reads = std::make_unique<ReadPool>(session->engine(), kReadThreads);
+  session->reads = std::make_unique<ReadPool>(session->engine());
+  if (uv_loop_t* loop = nullptr; napi_get_uv_event_loop(env, &loop) == napi_ok) session->loopReads.Open(loop, session->engine()->knobs());
   if (!session->reads->Open(env, args.Raw(5))) return Throw(env, Failure::Of(Code::invalid, "no function for reads"));
   session->stager = std::make_unique<Stager>(session->engine());
   if (!session->stager->Open(env, args.Raw(6))) return Throw(env, Failure::Of(Code::invalid, "no function for staged rows"));
@@ -187,7 +185,7 @@ uint64_t TailBytes(int32_t bytes) { return bytes < 0 ? UINT64_MAX : static_cast<
 
 /**
  * engineGet(handle, snapshot, cf, keyBytes, tier, tailBytes): key at arena 0; the value, or its last bytes, replaces it.
- * Answers its length, -1 when there is none, -2 when it is in the spill, -3 when it is in no cache. Tier 2 reads no disk.
+ * Answers its length, -1 when there is none, -2 when it is in the spill, -3 when it is in no cache. Tier 2 never waits.
  */
 napi_value EngineGet(napi_env env, napi_callback_info info) {
   Args<6> args(env, info);
@@ -271,6 +269,14 @@ napi_value ReadCancel(napi_env env, napi_callback_info info) {
   return nullptr;
 }
 
+/** engineReadSlices(handle, read): how many slices of a batch are finished. 0 after close. */
+napi_value ReadSlices(napi_env env, napi_callback_info info) {
+  Args<2> args(env, info);
+  EngineSession* session = nullptr;
+  const bool isOpen = SessionOf(env, args.Int(0), &session).ok();
+  return Number(env, isOpen ? session->reads->SlicesOf(static_cast<uint32_t>(args.Int(1))) : 0);
+}
+
 /** engineCalls(handle): [sumNs, maxNs, count of each bucket, …]: how long this thread was in the engine's functions. */
 napi_value Calls(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
@@ -285,12 +291,13 @@ napi_value Calls(napi_env env, napi_callback_info info) {
   return result;
 }
 
-/** tableReads(): [reads, bytes, readsOnLoop, bytesOnLoop] of this process. */
+/** tableReads(): [reads, bytes, readsOnLoop, bytesOnLoop, residentOnLoop, misses, filesWithoutNoWait] of this process. */
 napi_value CountedReads(napi_env env, napi_callback_info /*info*/) {
   napi_value result = nullptr;
   napi_create_array(env, &result);
   uint32_t at = 0;
-  for (const auto* count : {&TableReads::reads, &TableReads::bytes, &TableReads::readsOnLoop, &TableReads::bytesOnLoop}) {
+  for (const auto* count : {&TableReads::reads, &TableReads::bytes, &TableReads::readsOnLoop, &TableReads::bytesOnLoop,
+                            &TableReads::residentOnLoop, &TableReads::misses, &TableReads::filesWithoutNoWait}) {
     napi_set_element(env, result, at++, Number(env, static_cast<double>(count->load())));
   }
   return result;
@@ -408,6 +415,7 @@ void InitEngine(napi_env env, napi_value exports) {
   Export<ReadLater>(env, exports, "engineReadLater");
   Export<ReadWake>(env, exports, "engineReadWake");
   Export<ReadCancel>(env, exports, "engineReadCancel");
+  Export<ReadSlices>(env, exports, "engineReadSlices");
   Export<Calls>(env, exports, "engineCalls");
   Export<CountedReads>(env, exports, "tableReads");
   Export<TakeSnapshot>(env, exports, "engineSnapshot");

@@ -22,6 +22,10 @@ struct EngineKnobs {
   uint64_t listingPauseMicros = 0;
   uint64_t deliveredReads = 0;
   uint64_t deliveredBytes = 0;
+  uint64_t loopReadBlocks = 0;
+  uint64_t loopTurnBlocks = 0;
+  uint64_t sliceKeys = 0;
+  uint64_t readPasses = 0;
 
   uint64_t runLookupSteps = 0;
   uint64_t runStepsMin = 0;

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "no_wait.h"
 #include "rocks_version.h"
 
 namespace karst {
@@ -45,9 +46,21 @@ class CacheTierScope {
   bool wasActive_ = false;
 };
 
+/** Within a NoWaitScope, the page cache counts as a cache too. */
+inline rocksdb::ReadOptions WithPageCache(rocksdb::ReadOptions options) {
+  if (options.read_tier == rocksdb::kBlockCacheTier) options.read_tier = rocksdb::kReadAllTier;
+  return options;
+}
+
 /** In place of DB::Get. */
 inline rocksdb::Status GetRow(rocksdb::DB* db, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family,
                               const rocksdb::Slice& key, rocksdb::PinnableSlice* value) {
+  if (const NoWaitScope* noWait = NoWaitScope::Current(); noWait != nullptr) {
+    rocksdb::Status status = db->Get(WithPageCache(ForLookup(options)), family, key, value);
+    // The event loop leaves a damaged block to a read thread, whose failure its callers expect.
+    const bool isVoid = noWait->hasRefused() || (noWait->isOnLoop() && !status.ok() && !status.IsNotFound());
+    return isVoid ? rocksdb::Status::Incomplete() : status;
+  }
   const CacheTierScope scope(options.read_tier);
   return options.fill_cache ? db->Get(options, family, key, value) : db->Get(ForLookup(options), family, key, value);
 }

@@ -6,8 +6,6 @@
 #include <utility>
 
 #include "../common/args.h"
-#include "../mvcc/mvcc_reader.h"
-#include "range.h"
 
 namespace karst {
 namespace {
@@ -17,36 +15,15 @@ constexpr size_t kReadsMax = 4096;
 constexpr size_t kQueuedBytesMax = 16u << 20;
 /** Of answers that JS has not taken: then the threads wait. Each may be in the middle of one answer more. */
 constexpr size_t kDoneBytesMax = 16u << 20;
+/** Of the results of batches that wait for their next slice. A batch that does not fit keeps its thread. */
+constexpr size_t kPartialBytesMax = 16u << 20;
+/** A wake-up is costly, and a thread that begins to wait for the disk wakes another one. */
+constexpr int kWokenThreadsMax = 4;
 /** The threads start on a long burst of reads before it ends. */
 constexpr int kUnannouncedMax = 32;
-/** A result up to this size is built in a buffer of its thread, and then allocated once. */
-constexpr size_t kScratchBytes = 64u << 10;
 /** Small results of gets share ArrayBuffers. The sizes are those of ByteSlab, from which the same reads are served on the event loop. */
 constexpr size_t kSharedPieceBytesMax = 2u << 10;
 constexpr size_t kSharedBytesMax = 16u << 10;
-/** Like kMany, for the rows of a committed entry. It counts as upkeep, and JS sends one at a time for each region. */
-constexpr int32_t kManyForApply = ColdRead::kPersisted + 1;
-
-/** Like ReadMany, for the flushed state. It reads key by key, because RocksDB 7.8's MultiGet finds only empty values there. */
-Failure ReadPersisted(const Engine& engine, rocksdb::ColumnFamilyHandle* family, ColdRead& read) {
-  std::vector<rocksdb::Slice> keys;
-  Failure failure = KeysOf(reinterpret_cast<const uint8_t*>(read.first.data()), read.first.size(), read.count, &keys);
-  rocksdb::ReadOptions options;
-  options.read_tier = rocksdb::kPersistedTier;
-  // RocksDB includes the memtables in this tier until its first write, which may come during the read.
-  options.snapshot = read.snapshot->snapshot;
-  // The header of a page of values (LAYOUT.md).
-  const uint32_t header[] = {static_cast<uint32_t>(keys.size()), 0};
-  read.answer.assign(reinterpret_cast<const char*>(header), sizeof header);
-  for (size_t i = 0; i < keys.size() && failure.ok(); i++) {
-    std::string value;
-    int32_t found = kNone;
-    failure = ReadOne(engine, options, family, keys[i], UINT64_MAX, {nullptr, 0, &value}, &found);
-    const int32_t length = found == kNone ? kNone : static_cast<int32_t>(value.size());
-    read.answer.append(reinterpret_cast<const char*>(&length), sizeof length).append(value);
-  }
-  return failure;
-}
 
 bool SharesBuffer(const ColdRead& read) {
   return (read.kind == ColdRead::kOne || read.kind == ColdRead::kRecords) && read.answer.size() <= kSharedPieceBytesMax;
@@ -109,12 +86,11 @@ std::shared_ptr<EngineSnapshot> ReadPool::PresentState() {
 
 uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
   uint32_t id = 0;
+  read->Classify(engine_->knobs());
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     // Upkeep goes ahead of the clients' reads, keeps its own order, and takes none of their places.
-    const auto isUpkeep = [](const std::shared_ptr<ColdRead>& one) { return one->isUpkeep(); };
-    const auto upkeepEnd = std::partition_point(queue_.begin(), queue_.end(), isUpkeep);
-    const size_t readsMax = kReadsMax + static_cast<size_t>(upkeepEnd - queue_.begin());
+    const size_t readsMax = kReadsMax + lanes_.upkeepCount();
     const bool isFull = open_.size() >= readsMax || (queuedBytes_ > 0 && queuedBytes_ + read->inputBytes() > kQueuedBytesMax);
     if (stopping_ || (isFull && !read->isUpkeep())) return 0;
     do {
@@ -124,10 +100,9 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
     queuedBytes_ += read->inputBytes();
     std::shared_ptr<ColdRead> shared(std::move(read));
     open_.emplace(id, shared);
-    const auto place = shared->isUpkeep() ? upkeepEnd : queue_.end();
-    queue_.insert(place, std::move(shared));
+    lanes_.Push(std::move(shared));
   }
-  if (static_cast<int>(threads_.size()) < threadsMax_) threads_.emplace_back([this] { Loop(); });
+  if (threads_.size() < ReadLanes::kThreads) threads_.emplace_back([this] { Loop(); });
   if (++unannounced_ == kUnannouncedMax) Wake();
   completion_.Hold(true);
   return id;
@@ -135,8 +110,7 @@ uint32_t ReadPool::Add(std::unique_ptr<ColdRead> read) {
 
 void ReadPool::Wake() {
   present_.reset();
-  const int reads = std::exchange(unannounced_, 0);
-  if (reads >= threadsMax_) return wake_.notify_all();
+  const int reads = std::min(std::exchange(unannounced_, 0), kWokenThreadsMax);
   for (int i = 0; i < reads; i++) wake_.notify_one();
 }
 
@@ -154,78 +128,51 @@ size_t ReadPool::waiting() {
   return open_.size();
 }
 
+uint32_t ReadPool::SlicesOf(uint32_t id) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  const auto found = open_.find(id);
+  return found == open_.end() ? 0 : found->second->slices.load(std::memory_order_relaxed);
+}
+
 void ReadPool::Loop() {
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
-  std::vector<uint8_t> scratch(kScratchBytes);
+  ReadRunner runner(*engine_);
   std::unique_lock<std::mutex> lock(mutex_);
   for (;;) {
-    wake_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
+    wake_.wait(lock, [this] { return stopping_ || (doneBytes_ < kDoneBytesMax && lanes_.HasWork()); });
     if (stopping_) return;
-    const std::shared_ptr<ColdRead> read = std::move(queue_.front());
-    queue_.pop_front();
+    std::shared_ptr<ColdRead> read = lanes_.Pop();
+    const Lane lane = read->lane;
+    if (lane != Lane::kNew && lanes_.HasWork()) wake_.notify_one();
+    partialBytes_ -= read->partialBytes();
+    const auto isWanted = [&read] { return read->lane != Lane::kDone && !read->cancelled.load(std::memory_order_relaxed); };
+    while (isWanted()) {
+      lock.unlock();
+      runner.Step(*read);
+      lock.lock();
+      if (partialBytes_ + read->partialBytes() <= kPartialBytesMax) break;
+    }
+    lanes_.Release(lane);
+    if (isWanted()) {
+      partialBytes_ += read->partialBytes();
+      lanes_.Push(std::move(read));
+      continue;
+    }
     queuedBytes_ -= read->inputBytes();
-    if (read->cancelled.load(std::memory_order_relaxed)) continue;
-    drained_.wait(lock, [this] { return stopping_ || doneBytes_ < kDoneBytesMax; });
-    if (stopping_) return;
-    lock.unlock();
-    Run(*read, scratch);
-    lock.lock();
+    if (read->lane != Lane::kDone) continue;
     doneBytes_ += read->answer.size();
-    done_.push_back(read);
+    done_.push_back(std::move(read));
     completion_.Signal();
   }
 }
 
-void ReadPool::Run(ColdRead& read, std::vector<uint8_t>& scratch) {
-  rocksdb::ReadOptions options;
-  options.fill_cache = !read.once;
-  if (read.snapshot != nullptr) options.snapshot = read.snapshot->snapshot;
-  rocksdb::ColumnFamilyHandle* family = engine_->Family(read.cf);
-  const Sink sink{scratch.data(), scratch.size(), &read.answer};
-  uint64_t& blocksRead = rocksdb::get_perf_context()->block_read_count;  // of this thread
-  blocksRead = 0;
-  try {
-    if (read.kind == ColdRead::kOne) {
-      read.failure = ReadOne(*engine_, options, family, read.first, read.limits.tailBytes, sink, &read.length);
-    } else if (read.kind == ColdRead::kMany || read.kind == kManyForApply) {
-      std::vector<rocksdb::Slice> keys;
-      read.failure = KeysOf(reinterpret_cast<const uint8_t*>(read.first.data()), read.first.size(), read.count, &keys);
-      if (read.failure.ok()) read.failure = ReadMany(*engine_, options, family, keys, read.limits.bytesMax, sink, &read.length);
-    } else if (read.kind == ColdRead::kPersisted) {
-      read.failure = ReadPersisted(*engine_, family, read);
-    } else if (read.kind == ColdRead::kSizes) {
-      read.failure = EstimateRanges(*engine_, read.first, read.count, &read.answer);
-    } else if (read.kind == ColdRead::kHidden) {
-      read.failure = EstimateHidden(*engine_, read.first, read.count, read.second, &read.answer);
-    } else if (read.kind == ColdRead::kMiddle) {
-      read.failure = FindMiddle(*engine_, options, family, read.first, read.second, &read.answer);
-    } else if (read.kind == ColdRead::kRecords) {
-      read.failure = ReadRecords(*engine_, options, read.snapshot.get(), read.first, &read.cancelled, sink, &read.length);
-    } else {
-      RangeIterator range;
-      range.start = read.first;
-      range.end = read.second;
-      range.reverse = read.reverse;
-      range.snapshot = read.snapshot;
-      range.usesEmptyRanges = read.usesEmptyRanges;
-      options.max_skippable_internal_keys = kHiddenStep;
-      range.Place(*engine_, family, options);
-      read.failure = ReadPage(range, read.limits, &read.cancelled, sink, &read.length);
-    }
-    if (read.failure.ok() && read.length > 0) read.answer.assign(reinterpret_cast<const char*>(scratch.data()), static_cast<size_t>(read.length));
-  } catch (const std::exception& error) {
-    read.failure = Failure::Of(Code::io, error.what());
-  }
-  read.blocksRead = static_cast<int32_t>(blocksRead);
-  read.snapshot.reset();
-}
-
-/** JS thread. A bounded part of what is done, as [id, answer, error, blocks read, …]; the rest in a turn of its own. */
+/** JS thread. A bounded part of what is done, as [id, answer, error, blocks read, was resident, …]; the rest in a turn of its own. */
 void ReadPool::Tell(napi_env env, napi_value callback) {
   std::vector<std::shared_ptr<ColdRead>> told;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (stopping_) return;
+    if (doneBytes_ >= kDoneBytesMax) wake_.notify_all();
     const EngineKnobs& knobs = engine_->knobs();
     for (size_t bytes = 0; told.size() < knobs.deliveredReads && bytes < knobs.deliveredBytes && !done_.empty(); done_.pop_front()) {
       std::shared_ptr<ColdRead>& read = done_.front();
@@ -237,18 +184,18 @@ void ReadPool::Tell(napi_env env, napi_value callback) {
     if (open_.empty()) completion_.Hold(false);
     if (!done_.empty()) completion_.Signal();
   }
-  drained_.notify_all();
   if (told.empty()) return;
   napi_value list = nullptr;
   Results results(env, told);
-  napi_create_array_with_length(env, told.size() * 4, &list);
+  napi_create_array_with_length(env, told.size() * 5, &list);
   for (uint32_t i = 0; i < told.size(); i++) {
     const ColdRead& read = *told[i];
     const bool found = read.failure.ok() && read.length != kNone;
-    napi_set_element(env, list, i * 4, Int(env, static_cast<int32_t>(read.id)));
-    if (found) napi_set_element(env, list, i * 4 + 1, results.Of(read));
-    if (!read.failure.ok()) napi_set_element(env, list, i * 4 + 2, MakeError(env, read.failure));
-    napi_set_element(env, list, i * 4 + 3, Int(env, read.blocksRead));
+    napi_set_element(env, list, i * 5, Int(env, static_cast<int32_t>(read.id)));
+    if (found) napi_set_element(env, list, i * 5 + 1, results.Of(read));
+    if (!read.failure.ok()) napi_set_element(env, list, i * 5 + 2, MakeError(env, read.failure));
+    napi_set_element(env, list, i * 5 + 3, Int(env, read.blocksRead));
+    napi_set_element(env, list, i * 5 + 4, Int(env, read.wasResident ? 1 : 0));
   }
   told.clear();
   // Last: the callback may close the engine, and this pool with it.
@@ -262,10 +209,9 @@ void ReadPool::Stop() {
     for (auto& [id, read] : open_) read->cancelled.store(true, std::memory_order_relaxed);
   }
   wake_.notify_all();
-  drained_.notify_all();
   for (auto& thread : threads_) thread.join();
   threads_.clear();
-  queue_.clear();
+  lanes_ = {};
   done_.clear();
   open_.clear();
   completion_.Hold(false);

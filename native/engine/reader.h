@@ -4,6 +4,7 @@
 #include <rocksdb/options.h>
 
 #include <memory>
+#include <optional>
 
 #include "engine.h"
 #include "../common/env_state.h"
@@ -19,6 +20,8 @@ struct Reader {
   /** Keeps the snapshot for the length of the call, whoever releases it meanwhile. */
   std::shared_ptr<EngineSnapshot> snapshot;
   rocksdb::ReadOptions options;
+  /** Of a read from the caches, which may include the page cache. */
+  std::optional<LoopReads::Attempt> attempt;
 };
 
 /** Times one call of a binding; its session must outlive it. */
@@ -40,8 +43,10 @@ Failure ReaderOf(napi_env env, int32_t handle, int32_t snapshot, int32_t cf, Rea
 /** @returns false: the answer is kCold */
 inline bool LookIn(int32_t tier, Reader* reader) {
   if (tier == kTierPersisted) reader->options.read_tier = rocksdb::kPersistedTier;
-  if (tier == kTierCached) reader->options.read_tier = rocksdb::kBlockCacheTier;
-  return tier != kTierCached || reader->engine->readsFromCache();
+  if (tier != kTierCached) return true;
+  reader->options.read_tier = rocksdb::kBlockCacheTier;
+  reader->attempt.emplace(reader->session->loopReads);
+  return reader->engine->readsFromCache();
 }
 
 }  // namespace karst

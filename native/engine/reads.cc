@@ -291,7 +291,7 @@ Failure ReadPage(RangeIterator& range, const PageLimits& limits, const std::atom
     if (!status.IsIncomplete()) return Failure::Of(status);
     // Too many hidden keys in one step, or something is in no cache.
     const bool isHot = limits.hiddenMax == 0;
-    const bool mayContinue = !isHot || (range.runs && HasSkippedTooMany(status));
+    const bool mayContinue = HasSkippedTooMany(status) && (!isHot || range.runs);
     std::string stoppedAt;
     if (!mayContinue || !it->GetProperty("rocksdb.iterator.internal-key", &stoppedAt).ok()) return finish(kCold);
     if (isCancelled()) return Failure::Of(Code::closed, "scan was cancelled");

@@ -48,7 +48,7 @@ void Place(Reader& reader, EngineSession::Cursor& cursor, int32_t flags, int32_t
 /**
  * scan(handle, snapshot, cf, flags, startBytes, endBytes, rowsMax, bytesMax, tailBytes, tier, cancelToken): start, end at
  * arena 0. Answer: a page (LAYOUT.md). Returns its length, -2 (spill) or -3: with tier 2, something was in no cache or too
- * many hidden keys were in the way. Tier 2 reads no disk.
+ * many hidden keys were in the way. Tier 2 never waits.
  */
 napi_value Scan(napi_env env, napi_callback_info info) {
   Args<11> args(env, info);

@@ -14,6 +14,8 @@
 
 #include "info_log_file.h"
 #include "manifest_log.h"
+#include "no_wait.h"
+#include "plain_files.h"
 #include "read_options.h"
 #include "rocks_version.h"
 #include "table_check.h"
@@ -26,7 +28,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
  public:
   /** For all engines without data keys. Never destroyed: RocksDB's threads may outlive static destructors. */
   static rocksdb::Env* Env() {
-    static rocksdb::Env* const env = rocksdb::NewCompositeEnv(std::make_shared<TableFiles>(rocksdb::FileSystem::Default())).release();
+    static rocksdb::Env* const env = rocksdb::NewCompositeEnv(std::make_shared<TableFiles>(PlainFiles())).release();
     return env;
   }
 
@@ -35,6 +37,9 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
 
   rocksdb::IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
                                         std::unique_ptr<rocksdb::FSRandomAccessFile>* file, rocksdb::IODebugContext* debug) override {
+    if (NoWaitScope::Current() != nullptr) {
+      return NoWaitScope::RunOrRefuse(NoWaitScope::Refusal::kTooCostly, [&] { return NewRandomAccessFile(path, options, file, debug); });
+    }
     rocksdb::IOStatus status = OpenToRead(path, options, file);
     if (status.ok()) status = CheckTableProperties(*target(), path, **file);
     if (!status.ok()) return status;
@@ -92,15 +97,15 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
     rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
                            rocksdb::IODebugContext* debug) const override {
       if (CacheTierScope::IsActive()) return NotCached();
-      TableReads::Count(bytes);
-      return target()->Read(offset, bytes, options, result, scratch, debug);
+      rocksdb::IOStatus status = target()->Read(offset, bytes, options, result, scratch, debug);
+      if (status.ok()) TableReads::Count(bytes);
+      return status;
     }
 
     rocksdb::IOStatus MultiRead(rocksdb::FSReadRequest* requests, size_t count, const rocksdb::IOOptions& options,
                                 rocksdb::IODebugContext* debug) override {
-      if (CacheTierScope::IsActive()) return NotCached();
-      for (size_t i = 0; i < count; i++) TableReads::Count(requests[i].len);
-      return target()->MultiRead(requests, count, options, debug);
+      // The base class calls Read above for each request. The wrapper would bypass it.
+      return FSRandomAccessFile::MultiRead(requests, count, options, debug);  // NOLINT(bugprone-parent-virtual-call)
     }
 
    private:
@@ -116,10 +121,12 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
     rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
                            rocksdb::IODebugContext* debug) const override {
       if (CacheTierScope::IsActive()) return NotCached();
-      TableReads::Count(bytes);
-      std::unique_ptr<rocksdb::FSRandomAccessFile> file;
-      const rocksdb::IOStatus status = files_->OpenToRead(path_, options_, &file);
-      return status.ok() ? file->Read(offset, bytes, options, result, scratch, debug) : status;
+      return NoWaitScope::RunOrRefuse(NoWaitScope::Refusal::kTooCostly, [&] {
+        TableReads::Count(bytes);
+        std::unique_ptr<rocksdb::FSRandomAccessFile> file;
+        const rocksdb::IOStatus status = files_->OpenToRead(path_, options_, &file);
+        return status.ok() ? file->Read(offset, bytes, options, result, scratch, debug) : status;
+      });
     }
 
    private:

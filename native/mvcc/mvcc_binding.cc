@@ -11,7 +11,7 @@ namespace {
 /**
  * recordsRead(handle, snapshot, requestBytes, tier): a request of src/mvcc/LAYOUT.md at arena 0, read at the snapshot, or at the
  * state of now. The answer stands behind it. Returns its length, -2 (spill) or -3: with tier 2, something was in no cache or it is
- * too much work for this thread. Tier 2 reads no disk.
+ * too much work for this thread. Tier 2 never waits.
  */
 napi_value RecordsRead(napi_env env, napi_callback_info info) {
   Args<4> args(env, info);

@@ -8,8 +8,6 @@ namespace karst {
 namespace {
 
 enum Part : uint32_t { kVersions = 1, kNewestValue = 2, kValueAt = 4 };
-/** Of one request: an answer has no room for more. Long values come only for who answers them. `limits.frameBytesMax` */
-constexpr size_t kPrefetchBytesMax = 16u << 20;
 constexpr uint8_t kNoRow = 0xff;
 
 /** The few versions of a key that can matter, whatever number there is. */
@@ -188,7 +186,7 @@ void Prefetch(RecordSource& source, NewestVersions& newest, const ReadRequest& r
     const std::string valueKey = ValueKey(source, read, versions);
     const bool hasValue = !valueKey.empty() && source.Get(kFamilyDefault, valueKey, &value);
     out.Add(read, isLocked ? &lock : nullptr, versions, valueKey, hasValue ? &value : nullptr);
-    if (out.used() > kPrefetchBytesMax) return source.Fail(rocksdb::Status::MemoryLimit("locks and values of more than 16 MiB at once"));
+    if (out.used() > kPrefetchBytesMax) return source.Fail(PrefetchTooLarge());
     if (source.isHot() && out.used() > source.engine().knobs().hotPrefetchBytes && i + 1 < request.count) return source.Fail(rocksdb::Status::Incomplete());
   }
   *answer = out.Finish();

@@ -187,7 +187,7 @@ void GetKeys(RecordSource& source, NewestVersions& newest, const ReadRequest& re
                        : found == KeyReader::kLocked ? Slice(lock)
                                                      : Slice(reader.commitTs(), kTimestampBytes);
     if (found != KeyReader::kNothing) bytes += key.size() + told.size();
-    if (keysRead > 0 && bytes > request.bytesMax) break;
+    if ((keysRead > 0 || request.Has(ReadRequest::kContinued)) && bytes > request.bytesMax) break;
     if (found == KeyReader::kValue) rows.AddRow(key, told, tellsCommitTs ? reader.commitTs() : nullptr);
     else if (found != KeyReader::kNothing) rows.AddError(key, told);
   }

@@ -109,6 +109,10 @@ Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, c
 void ScanRows(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer);
 void ScanNewer(RecordSource& source, const rocksdb::ReadOptions& options, const ReadRequest& request, const Sink& sink, int32_t* answer);
 void ReadChanges(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer);
+
+/** Of one request: an answer has no room for more. Long values come only for who answers them. `limits.frameBytesMax` */
+constexpr size_t kPrefetchBytesMax = 16u << 20;
+inline rocksdb::Status PrefetchTooLarge() { return rocksdb::Status::MemoryLimit("locks and values of more than 16 MiB at once"); }
 void Prefetch(RecordSource& source, NewestVersions& newest, const ReadRequest& request, const Sink& sink, int32_t* answer);
 
 }  // namespace karst

@@ -9,7 +9,11 @@ namespace karst {
 struct ReadRequest {
   enum Kind : uint8_t { kGet = 1, kScan = 2, kPrefetch = 3, kNewer = 4, kChanges = 5 };
   enum Isolation : uint8_t { kSnapshot = 0, kCommitted = 1, kCommittedCheckTs = 2 };
-  enum Flag : uint16_t { kReplicaRead = 1, kCommitTs = 2, kKeysOnly = 4, kReverse = 8, kOnce = 16 };
+  enum Flag : uint16_t { kReplicaRead = 1, kCommitTs = 2, kKeysOnly = 4, kReverse = 8, kOnce = 16, kContinued = 32 };
+  /** The positions of the fields that differ between the slices of a request (engine/key_batch.h). */
+  static constexpr size_t kFlagsAt = 2;
+  static constexpr size_t kBytesMaxAt = 4;
+  static constexpr size_t kCountAt = 16;
 
   uint8_t kind = 0;
   uint8_t isolation = 0;
@@ -29,6 +33,8 @@ struct ReadRequest {
   bool Has(Flag flag) const { return (flags & flag) != 0; }
   /** Views into `data`. @returns false: it is cut, or no request */
   bool Parse(const uint8_t* data, size_t size);
+  /** The same, but it leaves `resolved` and `committed` empty. */
+  bool ParseHeader(const Slice& request);
 };
 
 /** u32 length, bytes. @returns false: nothing whole is left */

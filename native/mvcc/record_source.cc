@@ -35,8 +35,18 @@ LiveLocks::Answer RecordSource::FindLocks(const std::string& low, const std::str
                                           std::vector<std::string>* keys) {
   if (options_.snapshot == nullptr) return LiveLocks::Answer::kUnknown;
   const LiveLocks::Answer answer = engine_.locks().Find(low, high, isDownwards, options_.snapshot->GetSequenceNumber(), max, keys);
-  if (answer == LiveLocks::Answer::kUnknown && !isHot_) engine_.FillLocks();
+  if (answer == LiveLocks::Answer::kUnknown && !isHot_) NoWaitScope::Suspended([this] { engine_.FillLocks(); });
   return answer;
+}
+
+bool RecordSource::StartSeek(const rocksdb::Slice& engineKey) const {
+  std::vector<FileRange> started;
+  const NoWaitScope scope(&started);
+  rocksdb::ReadOptions options = options_;
+  options.max_skippable_internal_keys = 1;
+  // Timestamps are stored inverted, so this is the position of the newest version.
+  NewVersionsIterator(engine_.db(), options, engine_.families()[kFamilyWrite])->Seek(engineKey.ToString().append(kTimestampBytes, '\0'));
+  return scope.hasRefused();
 }
 
 bool RecordSource::Spend(uint32_t steps) {
@@ -157,7 +167,7 @@ void Rows::Settle(bool isUpwards) {
     const rocksdb::Status status = it_->status();
     if (status.ok()) return;
     std::string at;
-    const bool mayContinue = status.IsIncomplete() && (!source_.isHot_ || HasSkippedTooMany(status));
+    const bool mayContinue = status.IsIncomplete() && HasSkippedTooMany(status);
     if (!mayContinue || !it_->GetProperty("rocksdb.iterator.internal-key", &at).ok()) {
       return source_.Fail(status);
     }

@@ -45,6 +45,8 @@ class RecordSource {
   bool GetLock(const rocksdb::Slice& engineKey, rocksdb::PinnableSlice* record);
   /** Keys in [low, high) that may be locked: LiveLocks. Where too little is known, reads off the JS thread see to it that the next one knows. */
   LiveLocks::Answer FindLocks(const std::string& low, const std::string& high, bool isDownwards, size_t max, std::vector<std::string>* keys);
+  /** Has the disk start on the blocks that a later seek to the key's versions will need. @returns whether the page cache lacked any */
+  bool StartSeek(const rocksdb::Slice& engineKey) const;
   /** One step is about what it takes to go from row to row. @returns false: the read is over */
   bool Spend(uint32_t steps);
   void Fail(const rocksdb::Status& status) {

@@ -26,6 +26,7 @@ export const programs = {
     usual: { path: 'bin/karst.mjs', args: ['bench'], setUp: ['--runtime'] },
     named: {
       'backup-model': { path: 'dist/bench/backup-model/main.js' },
+      'cold-reads': { path: 'dist/bench/cold-reads/main.js' },
       dashboard: { path: 'dist/bench/dashboard/screenshots.js', setUp: ['--browser'] },
       figures: { path: 'dist/bench/figures/main.js', setUp: ['--pinned'] },
       micro: { path: 'dist/bench/micro/main.js' },

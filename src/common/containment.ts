@@ -22,12 +22,12 @@ export const undetermined = (reason: string): ServerError => ({ kind: 'Undetermi
 // Hot path: measure changes with bench get, bench put.
 export function contain<T, E>(
   env: Pick<Env, 'log'>,
-  done: (result: Result<T, E>, extra?: number) => void,
+  done: (result: Result<T, E>, extra?: number, flag?: boolean) => void,
   errorOf: (reason: string) => E,
-): (result: Result<T, E>, extra?: number) => void {
-  return (result, extra) => {
+): (result: Result<T, E>, extra?: number, flag?: boolean) => void {
+  return (result, extra, flag) => {
     try {
-      done(result, extra)
+      done(result, extra, flag)
     } catch (thrown) {
       const error = errorOf(reportException(env, thrown))
       logging(env, done)(err(error))

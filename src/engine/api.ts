@@ -64,8 +64,12 @@ export interface ValuesPage {
 /** The result of a non-blocking read, or 'cold' if it would need the disk. */
 export type Hot<T> = T | 'cold'
 
-/** The callback of an asynchronous read. Error codes: io, corruption, closed. @param blocksRead  blocks read from files, if any */
-export type ReadDone<T> = (result: Result<T, StorageError>, blocksRead?: number) => void
+/**
+ * The callback of an asynchronous read. Error codes: io, corruption, closed.
+ * @param blocksRead  blocks read from files, if any
+ * @param wasResident  they were few and all in the page cache, so the `try…` form could have read them
+ */
+export type ReadDone<T> = (result: Result<T, StorageError>, blocksRead?: number, wasResident?: boolean) => void
 
 export interface PendingRead {
   /** Prevents `done` from running. Safe to call repeatedly, or after `done` has run. */
@@ -76,7 +80,7 @@ export interface PendingRead {
  * Each read has three forms:
  *
  * - `get`, `multiGet` and `scan` may block on the disk. They are for start-up, recovery and tests.
- * - `try…` uses only the memtables and caches, and skips a bounded number of deleted keys.
+ * - `try…` uses only the memtables, the caches and a few blocks of the page cache, and skips a bounded number of deleted keys.
  * - `…Later` runs on a read thread, and sees the state at the time of the call (or of the snapshot). `done` runs once, in a later turn.
  *   The call returns undefined if the read queue is full.
  *
@@ -140,6 +144,12 @@ export interface TableReads {
   readonly bytes: number
   readonly countOnLoop: number
   readonly bytesOnLoop: number
+  /** The reads that the page cache has served on the main thread, without blocking it. */
+  readonly residentOnLoop: number
+  /** The reads that did not wait, and found that the page cache lacked their block. `count` excludes them. */
+  readonly misses: number
+  /** The opened files whose file system does not support reads that do not wait. */
+  readonly filesWithoutNoWait: number
 }
 
 export interface EngineStats {
@@ -160,7 +170,7 @@ export interface EngineStats {
   readonly stalled: boolean
   /** Asynchronous reads that are queued, or whose callback has not run yet. */
   readonly readsWaiting: number
-  /** A number that identifies the oldest of those reads; undefined if there is none. */
+  /** A number that identifies the oldest of those reads, or its present slice; undefined if there is none. */
   readonly oldestRead?: number | undefined
   /** Range tombstones in the active memtables. They are bounded, because each read sorts them. */
   readonly rangeTombstones: number

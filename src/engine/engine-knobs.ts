@@ -26,6 +26,13 @@ export const engineKnobs = {
   /** The results of read threads that the event loop takes in one call. */
   deliveredReads: knob('engine.read.delivered-reads', { usual: 64, least: 1 }),
   deliveredBytes: knob('engine.read.delivered-bytes', { usual: mib, least: 1 }),
+  /** The blocks that the event loop takes from the page cache for one read, and in one iteration. */
+  loopReadBlocks: knob('engine.read.loop-blocks', { usual: 8, least: 0 }),
+  loopTurnBlocks: knob('engine.read.loop-blocks-per-turn', { usual: 64, least: 1 }),
+  /** A read thread reads this many keys of a batch, with all their blocks at the disk together, and then takes another read. */
+  sliceKeys: knob('engine.read.slice-keys', { usual: 32, least: 2 }),
+  /** A read that still misses a block in this pass then runs to its end, and waits for each block. */
+  readPasses: knob('engine.read.passes', { usual: 8, least: 1 }),
 
   /** A run of empty keys looks for a known range after this many steps, so scattered deleted rows cost neither a lock nor a seek. */
   runLookupSteps: knob('engine.empty-ranges.lookup-steps', { usual: 16, least: 0 }),

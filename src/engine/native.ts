@@ -4,7 +4,7 @@ import type { RegionId } from '../common/ids.js'
 import type { KnobValues } from '../common/knobs.js'
 import type { EngineCaches, engineKnobs } from './engine-knobs.js'
 
-/** Completed reads as a flat list, with four fields each: id, result, error and blocks read. */
+/** Completed reads as a flat list, with five fields each: id, result, error, blocks read, and 1 if those were resident. */
 export type ReadField = number | Uint8Array | Error | undefined
 
 /** The addon's functions, documented in native/. Handles and counts are numbers, and errors carry a `code`. */
@@ -122,7 +122,16 @@ export interface Addon {
   ): Uint8Array
   engineReadWake(engine: number): void
   engineReadCancel(engine: number, read: number): void
-  tableReads(): [count: number, bytes: number, countOnLoop: number, bytesOnLoop: number]
+  engineReadSlices(handle: number, read: number): number
+  tableReads(): [
+    count: number,
+    bytes: number,
+    countOnLoop: number,
+    bytesOnLoop: number,
+    residentOnLoop: number,
+    misses: number,
+    filesWithoutNoWait: number,
+  ]
   engineCalls(engine: number): number[]
   engineSnapshot(engine: number): number
   engineRelease(engine: number, snapshot: number): void

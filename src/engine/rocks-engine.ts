@@ -630,8 +630,8 @@ function callsOf([sumNs, maxNs, ...counts]: readonly number[], reads: number): E
 }
 
 export function tableReads(): TableReads {
-  const [count, bytes, countOnLoop, bytesOnLoop] = addon.tableReads()
-  return { count, bytes, countOnLoop, bytesOnLoop }
+  const [count, bytes, countOnLoop, bytesOnLoop, residentOnLoop, misses, filesWithoutNoWait] = addon.tableReads()
+  return { count, bytes, countOnLoop, bytesOnLoop, residentOnLoop, misses, filesWithoutNoWait }
 }
 
 export const takeCancelToken = (): number => addon.cancelToken()

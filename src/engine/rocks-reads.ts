@@ -30,6 +30,7 @@ const readMany = 1
 const readPage = 2
 const readRecords = 3
 const readManyForApply = 7
+const readIds = 2 ** 31
 /** The largest read result that is returned without a copy to a caller that only borrows it. */
 const borrowedBytesMax = 1 << 20
 /** The most deleted keys that one asynchronous page skips, which takes about 50 ms on a read thread. */
@@ -39,7 +40,12 @@ const scanFlags = ({ reverse, usesEmptyRanges }: ScanOptions): number =>
   (reverse === true ? scanReverse : 0) | (usesEmptyRanges === true ? scanEmptyRanges : 0)
 
 /** Completes an asynchronous read by decoding its result. `answer` is undefined if the key does not exist. */
-export type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined, blocksRead?: number) => void
+export type Settle = (
+  answer: Uint8Array | undefined,
+  error: StorageError | undefined,
+  blocksRead?: number,
+  wasResident?: boolean,
+) => void
 
 /** The fields of ColdRead in native/engine/read_pool.h. */
 export interface UpkeepRead {
@@ -74,9 +80,13 @@ export class RocksReads {
     return this.#pending.size
   }
 
-  /** The id of the oldest of them. */
+  /**
+   * Identifies the oldest of them, and changes with each slice that it finishes. Batches take turns, so one can take long
+   * on a good disk.
+   */
   get oldest(): number | undefined {
-    return this.#pending.oldestKey
+    const id = this.#pending.oldestKey
+    return id === undefined ? undefined : id + readIds * addon.engineReadSlices(this.#handle, id)
   }
 
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined {
@@ -113,8 +123,8 @@ export class RocksReads {
       snapshot,
       cf,
       [readOne, key.length, 0, 0, 0, 1, 0, nativeTail(tailBytes), 1],
-      (answer, error, blocks) => {
-        done(error === undefined ? ok(answer) : err(error), blocks)
+      (answer, error, blocks, wasResident) => {
+        done(error === undefined ? ok(answer) : err(error), blocks, wasResident)
       },
     )
   }
@@ -143,8 +153,8 @@ export class RocksReads {
         -1,
         1,
       ],
-      (answer, error, blocks) => {
-        done(error === undefined ? ok(decodeValues(answer!)) : err(error), blocks)
+      (answer, error, blocks, wasResident) => {
+        done(error === undefined ? ok(decodeValues(answer!)) : err(error), blocks, wasResident)
       },
     )
   }
@@ -170,8 +180,8 @@ export class RocksReads {
         nativeTail(options.valueTailBytes),
         hiddenKeysMax,
       ],
-      (answer, error, blocks) => {
-        done(error === undefined ? ok(decodePage(answer!)) : err(error), blocks)
+      (answer, error, blocks, wasResident) => {
+        done(error === undefined ? ok(decodePage(answer!)) : err(error), blocks, wasResident)
       },
     )
   }
@@ -196,8 +206,8 @@ export class RocksReads {
           snapshot,
           Cf.Write,
           [readRecords, request.length, 0, 0, 0, 1, 0, 0, 1],
-          (answer, error, blocks) => {
-            done(error === undefined ? ok(answer!) : err(error), blocks)
+          (answer, error, blocks, wasResident) => {
+            done(error === undefined ? ok(answer!) : err(error), blocks, wasResident)
           },
         )
       },
@@ -324,7 +334,7 @@ export class RocksReads {
 
   /** Delivers completed reads. The addon calls it in a later event-loop iteration than the one that started them. */
   onRead(fields: readonly ReadField[]): void {
-    for (let i = 0; i < fields.length; i += 4) {
+    for (let i = 0; i < fields.length; i += 5) {
       const id = fields[i] as number
       const settle = this.#pending.get(id)
       if (settle === undefined) continue
@@ -334,6 +344,7 @@ export class RocksReads {
         fields[i + 1] as Uint8Array | undefined,
         error && (storageError(error) as StorageError),
         fields[i + 3] as number,
+        fields[i + 4] === 1,
       )
     }
   }

@@ -346,8 +346,8 @@ export interface RegionView {
   countRead(bytes: number): void
   /** Runs a client's read on the caches. While the region's reads keep missing them, it may return `cold` without running it. */
   tryCaches<T>(read: () => Hot<T>): Hot<T>
-  /** Call it when a read thread has served a read. */
-  countColdRead(blocksRead: number | undefined): void
+  /** Call it when a read thread has served a read, with the arguments of its `ReadDone`. */
+  countColdRead(blocksRead: number | undefined, wasResident?: boolean): void
   /** Returns `visibleIndex` for a follower read. From then on the leader sends new commit indexes to followers without delay. */
   indexForReplica(): LogIndex
   readonly region: Region
@@ -421,8 +421,8 @@ export function readLater<T>(
   take: (value: T) => void,
   fail: (result: Result<never, ServerError>) => void,
 ): void {
-  const pending = start((result, blocks) => {
-    view.countColdRead(blocks)
+  const pending = start((result, blocks, wasResident) => {
+    view.countColdRead(blocks, wasResident)
     const ended = view.ended()
     if (ended !== undefined) fail(err(ended))
     else if (result.ok) take(result.value)

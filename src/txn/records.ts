@@ -145,8 +145,8 @@ export function readPacked<T>(
   const tryRead = (): Hot<Uint8Array> => records.tryRead(request)
   const found = decoded(isClientRead ? () => view.tryCaches(tryRead) : tryRead, read)
   if (found !== 'cold') return done(settle(view, found))
-  const pending = records.readLater(request, (output, blocks) => {
-    view.countColdRead(blocks)
+  const pending = records.readLater(request, (output, blocks, wasResident) => {
+    view.countColdRead(blocks, wasResident)
     const ended = view.ended(read.readTs)
     if (ended !== undefined) return done(err(ended))
     done(settle(view, output.ok ? (decoded(() => output.value, read) as Found<T>) : { thrown: output.error }))
@@ -162,8 +162,8 @@ export function readValues(
   bytesMax: number,
   done: (result: Result<ValuesPage, ServerError>) => void,
 ): void {
-  const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (output, blocks) => {
-    view.countColdRead(blocks)
+  const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (output, blocks, wasResident) => {
+    view.countColdRead(blocks, wasResident)
     const ended = view.ended()
     done(ended !== undefined ? err(ended) : settle(view, output.ok ? output : { thrown: output.error }))
   })

@@ -20,7 +20,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
-import { crashRocks, flushed, key, nextTurn, submitted, temporaryFolder, text } from './helpers.js'
+import { crashRocks, flushed, key, nextTurn, submitted, temporaryFolder, text, withoutPageCache } from './helpers.js'
 
 const everything: ScanOptions = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 100, bytesMax: 1 << 20 }
 const later = <T>(start: (done: ReadDone<T>) => PendingRead | undefined): Promise<Result<T, StorageError>> =>
@@ -118,7 +118,7 @@ async function asOfTheCall(t: Test, engine: Engine): Promise<void> {
 
 function rocks(): { engine: RocksEngine; end: () => Promise<void> } {
   const folder = temporaryFolder()
-  const engine = openRocksEngine({ path: join(folder.path, 'db') })
+  const engine = openRocksEngine({ path: join(folder.path, 'db'), knobs: withoutPageCache })
   return {
     engine,
     end: async () => {
@@ -142,7 +142,7 @@ async function reopened(path: string, write: (engine: RocksEngine) => void | Pro
   const first = openRocksEngine({ path })
   await write(first)
   await first.close()
-  return openRocksEngine({ path })
+  return openRocksEngine({ path, knobs: withoutPageCache })
 }
 
 t.test('an uncached read reports a cache miss until a read thread has loaded the block', async t => {
@@ -208,7 +208,7 @@ t.test('a read from the memtable is never a cache miss', async t => {
 
 t.test('a flush leaves the block cache to the rows that are read, if the engine is opened so', async t => {
   const folder = temporaryFolder()
-  const engine = openRocksEngine({ path: join(folder.path, 'db'), fillsCacheOnFlush: false })
+  const engine = openRocksEngine({ path: join(folder.path, 'db'), fillsCacheOnFlush: false, knobs: withoutPageCache })
   engine.write(put('a=1'))
   await flushed(engine)
   t.notOk(engine.tryGet(Cf.Default, key('a')) instanceof Uint8Array, 'the block is not cached')
@@ -317,7 +317,7 @@ t.test("reads for apply overtake the clients' reads", async t => {
   const read = (name: string, isForApply: boolean): void => {
     engine.multiGetLater(Cf.Default, PackedKeys.of([key('00000000')]), Infinity, () => order.push(name), isForApply)
   }
-  // The four read threads pause when 16 MiB of results wait for this thread, so half of these are still queued.
+  // The read threads pause when 16 MiB of results wait for this thread, so half of these are still queued.
   for (let i = 0; i < 48; i++) read('client', false)
   for (let i = 0; i < 8; i++) read('apply', true)
   while (order.length < 56) await nextTurn()

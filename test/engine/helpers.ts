@@ -10,10 +10,14 @@ import { addon } from '../../src/engine/native.js'
 import { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { EntryType } from '../../src/raft/types.js'
 import type { Entry, HardState } from '../../src/raft/types.js'
+import { fixedKnobs } from '../../src/sim/drawn-knobs.js'
 
 export const key = (text: string): Uint8Array => utf8(text)
 export const text = (bytes: Uint8Array | undefined): string | undefined =>
   bytes === undefined ? undefined : Buffer.from(bytes).toString()
+
+/** For tests in which 'cold' shows what the engine's own caches lack: the event loop then reads nothing from the page cache. */
+export const withoutPageCache = fixedKnobs({ 'engine.read.loop-blocks': 0 })
 
 export function temporaryFolder(): { path: string; remove: () => void } {
   const path = mkdtempSync(join(tmpdir(), 'karst-engine-'))

@@ -8,7 +8,7 @@ import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { fixedKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
-import { awaited, flushed, key, submitted, temporaryFolder, text } from './helpers.js'
+import { awaited, flushed, key, submitted, temporaryFolder, text, withoutPageCache } from './helpers.js'
 
 function open(t: Test, knobs: Parameters<typeof fixedKnobs>[0] = {}): RocksEngine {
   const folder = temporaryFolder()
@@ -94,7 +94,7 @@ void t.test('a put that is in flight when the journal starts is visible', async 
 
 void t.test('a scan that misses the cache remembers no row as deleted', async t => {
   const folder = temporaryFolder()
-  const options = { path: folder.path, memtableBytes: 64 << 20, knobs: fixedKnobs({}) }
+  const options = { path: folder.path, memtableBytes: 64 << 20, knobs: withoutPageCache }
   const first = openRocksEngine(options)
   first.write(new BatchWriter().put(Cf.Default, keyOf(1_000), key('v')).finish())
   await flushed(first)

@@ -19,7 +19,7 @@ import type { RegionSize } from '../../src/store/context/region-size.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { fixedKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
-import { flushed, ingested, key, submitted, temporaryFolder } from './helpers.js'
+import { flushed, ingested, key, submitted, temporaryFolder, withoutPageCache } from './helpers.js'
 import { at, rawKey, rawPuts, rowKey, rowsIn, ShapedEngine } from './shaped-engine.js'
 
 const [kib, mib, gib] = [2 ** 10, 2 ** 20, 2 ** 30]
@@ -84,7 +84,7 @@ for (const [cf, keyOf] of [
       }
     }
 
-    engine = await reopen()
+    engine = await reopen({ knobs: withoutPageCache })
     await idle(engine)
     // This caches the top levels, and the first partitions.
     engine.get(cf, keyOf(2))

@@ -19,7 +19,7 @@ import { parseRead } from '../../src/mvcc/read-text.js'
 import type { ScanRead } from '../../src/mvcc/read.js'
 import { bytesText } from '../../src/mvcc/text.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
-import { flushed, temporaryFolder } from '../engine/helpers.js'
+import { flushed, temporaryFolder, withoutPageCache } from '../engine/helpers.js'
 import { seededRandom } from '../raft/random.js'
 
 const nameOf = (index: number): Uint8Array => Buffer.from(`k${String(index).padStart(6, '0')}`)
@@ -90,7 +90,7 @@ async function withEngine(
   try {
     await run(engine, async () => {
       await engine.close()
-      return (engine = openRocksEngine({ path: folder.path }))
+      return (engine = openRocksEngine({ path: folder.path, knobs: withoutPageCache }))
     })
   } finally {
     await engine.close()

@@ -110,6 +110,10 @@ const sentences: Readonly<Record<string, string>> = {
   engine_table_read_bytes_total: 'Bytes read from table files, whether the page cache or the disk had them.',
   engine_table_reads_on_loop_total: 'Reads of table files that blocked the event loop after startup. It should stay 0.',
   engine_table_read_bytes_on_loop_total: 'Bytes of the table reads that blocked the event loop after startup.',
+  engine_page_cache_reads_on_loop_total: 'Blocks that the event loop read from the page cache, without waiting.',
+  engine_page_cache_misses_total: 'Blocks that a request did not find in the page cache, at a read that did not wait.',
+  engine_files_without_nowait_total:
+    'Table files whose file system refused RWF_NOWAIT. Above 0, uncached reads are slower.',
   engine_block_cache_bytes: 'Size of the RocksDB block cache contents.',
   engine_disk_bytes: 'Size of the RocksDB files on disk.',
   engine_memtable_bytes: 'Size of the RocksDB memtables, which are not flushed yet.',

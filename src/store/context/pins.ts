@@ -234,8 +234,8 @@ class PinnedState extends ContainedReader implements Pin {
   protected override later<T>(start: StartRead<T>, callback: ReadDone<T>): PendingRead | undefined {
     const done = containRead(this.env, callback)
     if (this.#snapshot !== undefined) {
-      return start(this.#snapshot, (result, blocks) => {
-        done(this.#refusal === undefined ? result : err(this.#failure), blocks)
+      return start(this.#snapshot, (result, blocks, wasResident) => {
+        done(this.#refusal === undefined ? result : err(this.#failure), blocks, wasResident)
       })
     }
     let isWanted = true

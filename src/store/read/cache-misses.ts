@@ -24,8 +24,11 @@ export const maySkipTry = (misses: number): boolean => misses > missLimits.inRow
  */
 export const missesAfterHit = (misses: number): number => Math.max(Math.min(misses, 0) - 1, -missLimits.hitsMax)
 
-/** The state after a read on a read thread. One that read no block would have been served from the caches. */
-export const missesAfter = (misses: number, blocksRead: number, tookMs: number): number =>
-  blocksRead === 0 || tookMs > missLimits.quickMs
+/**
+ * The state after a read on a read thread.
+ * @param blocksMissed  0 if a try could have served the read, from the engine's caches or from the page cache
+ */
+export const missesAfter = (misses: number, blocksMissed: number, tookMs: number): number =>
+  blocksMissed === 0 || tookMs > missLimits.quickMs
     ? Math.min(misses, 0)
     : Math.min(misses + 1, missLimits.inRow + missLimits.savedMax)

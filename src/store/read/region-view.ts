@@ -91,10 +91,10 @@ export class PeerView implements RegionView {
     return found
   }
 
-  countColdRead(blocksRead = 0): void {
+  countColdRead(blocksRead = 0, wasResident = false): void {
     this.trace?.addBlocks(blocksRead)
     const tookMs = this.#source.shared.ttlClock.nowMs() - this.nowMs
-    this.#peer.cacheMisses = missesAfter(this.#peer.cacheMisses, blocksRead, tookMs)
+    this.#peer.cacheMisses = missesAfter(this.#peer.cacheMisses, wasResident ? 0 : blocksRead, tookMs)
   }
 
   failed(regionId: RegionId, error: StorageError): ServerError {

@@ -142,6 +142,9 @@ function readMetrics(reads: TableReads | undefined, startup = reads): Readonly<R
     engine_table_read_bytes_total: reads.bytes,
     engine_table_reads_on_loop_total: reads.countOnLoop - startup.countOnLoop,
     engine_table_read_bytes_on_loop_total: reads.bytesOnLoop - startup.bytesOnLoop,
+    engine_page_cache_reads_on_loop_total: reads.residentOnLoop,
+    engine_page_cache_misses_total: reads.misses,
+    engine_files_without_nowait_total: reads.filesWithoutNoWait,
   }
 }
 

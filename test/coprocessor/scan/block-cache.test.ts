@@ -9,6 +9,7 @@ import { Cf } from '../../../src/engine/api.js'
 import { packedRows } from '../../../src/mvcc/packed-read.js'
 import type { ReadAt } from '../../../src/mvcc/read.js'
 import { waitFor } from '../../../src/verify/waiting.js'
+import { withoutPageCache } from '../../engine/helpers.js'
 import { rocksdbIsAtLeast } from '../../engine/rocksdb-version.js'
 import { rowKey, rowV2 } from '../tidb-rows.js'
 import { latest, ScanBed } from './kit.js'
@@ -26,7 +27,7 @@ const tableScan: TableScan = {
 
 /** A compaction writes the rows to a file, and caches none of its blocks. */
 async function coldTable(t: Test): Promise<ScanBed> {
-  const bed = new ScanBed()
+  const bed = new ScanBed({ knobs: withoutPageCache })
   t.teardown(() => bed.close())
   bed.put(Array.from({ length: rowCount }, (_, at) => [rowKey(1, at), rowV2({ 1: at, 2: 'x'.repeat(100) })]))
   bed.engine.compact(Cf.Write, emptyBytes, emptyBytes)

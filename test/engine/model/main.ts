@@ -1,12 +1,14 @@
-/** npm run test:model -- [--from N] [--seeds M] [--keep-going] [--no-shrink] [--encrypted] [--plan FILE] */
+/** npm run test:model -- [--from N] [--seeds M] [--keep-going] [--no-shrink] [--encrypted] [--disk flaky|refusing] [--plan FILE] */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { runOnModelledDisk } from '../../../bench/harness/modelled-disk.js'
+import { tableReads } from '../../../src/engine/rocks-engine.js'
 import { planOf } from './generate.js'
 import { runPlan } from './run.js'
 import type { Counts } from './run.js'
 import { describeFailure, shrink } from './shrink.js'
-import { encryptedPlan } from './steps.js'
+import { encryptedPlan, uncachedPlan } from './steps.js'
 import type { Plan } from './steps.js'
 
 const { values: flags } = parseArgs({
@@ -17,6 +19,7 @@ const { values: flags } = parseArgs({
     'keep-going': { type: 'boolean' },
     'no-shrink': { type: 'boolean' },
     encrypted: { type: 'boolean' },
+    disk: { type: 'string' },
   },
 })
 
@@ -36,7 +39,8 @@ async function runSeeds(from: number, seeds: number): Promise<boolean> {
   let end = from + seeds
   process.once('SIGINT', () => (end = 0))
   for (let seed = from; seed < end && (failed === 0 || flags['keep-going']); seed++) {
-    const plan = flags.encrypted ? encryptedPlan(planOf(seed)) : planOf(seed)
+    const drawn = flags.disk === undefined ? planOf(seed) : uncachedPlan(planOf(seed))
+    const plan = flags.encrypted ? encryptedPlan(drawn) : drawn
     const failure = await runPlan(plan, counts)
     if (failure === undefined) {
       passed++
@@ -47,6 +51,10 @@ async function runSeeds(from: number, seeds: number): Promise<boolean> {
       console.log([`seed ${seed} failed: ${failure.message}`, ...(failure.knobs ?? [])].join('\n  '))
     else console.log(describeFailure(seed, await shrink({ plan, failure }, runPlan, shrinkMsMax)))
   }
+  const { residentOnLoop, misses, filesWithoutNoWait } = tableReads()
+  counts['blocks read on the loop'] = residentOnLoop
+  counts['page cache misses'] = misses
+  counts['files without RWF_NOWAIT'] = filesWithoutNoWait
   const { user, system } = process.cpuUsage()
   const done = Object.entries(counts).map(([name, count]) => `${count} ${name}`)
   console.log(
@@ -60,4 +68,10 @@ if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || from < 0 || s
   console.error('--from and --seeds are whole numbers whose sum is at most 2^32, such as --from 5000 --seeds 200')
   process.exit(2)
 }
+if (flags.disk !== undefined && flags.disk !== 'flaky' && flags.disk !== 'refusing') {
+  console.error('--disk is flaky or refusing')
+  process.exit(2)
+}
+if (flags.disk !== undefined && process.env['KARST_DISK_FAULT'] === undefined)
+  process.exit(runOnModelledDisk(process.argv.slice(1), { fault: flags.disk, stdio: 'inherit' }).status ?? 1)
 process.exitCode = (await (flags.plan === undefined ? runSeeds(from, seeds) : replay(flags.plan))) ? 0 : 1

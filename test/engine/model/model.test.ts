@@ -1,5 +1,7 @@
 // Two real engines with different compaction and GC schedules read as a simple model does. `npm run test:model` runs more seeds.
+import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { runOnModelledDisk } from '../../../bench/harness/modelled-disk.js'
 import { rounds } from '../../long.js'
 import { seed as firstSeed } from '../../seed.js'
 import { planOf } from './generate.js'
@@ -22,6 +24,21 @@ t.test('so do they with encryption', async t => {
   for (let seed = firstSeed; seed < firstSeed + rounds(3, 100); seed++)
     t.equal(await runPlan(encryptedPlan(planOf(seed))), undefined, `seed ${seed}`)
 })
+
+for (const [fault, flags, evidence] of [
+  ['flaky', [], /[1-9]\d* page cache misses/],
+  ['flaky', ['--encrypted'], /[1-9]\d* page cache misses/],
+  ['refusing', [], / 0 blocks read on the loop, 0 page cache misses, [1-9]\d* files without/],
+] as const) {
+  void t.test(`so do they on a ${[fault, 'disk', ...flags].join(' ')}`, t => {
+    const main = fileURLToPath(new URL('./main.js', import.meta.url))
+    const seeds = ['--from', String(firstSeed), '--seeds', String(rounds(2, 50)), '--no-shrink']
+    const { status, stdout, stderr } = runOnModelledDisk([main, '--disk', fault, ...seeds, ...flags], { fault })
+    t.equal(status, 0, stdout + stderr)
+    t.match(stdout, evidence)
+    t.end()
+  })
+}
 
 t.test('a failure shrinks to the steps that cause it', async t => {
   const run = ({ steps }: Plan): Promise<Failure | undefined> => {

@@ -15,6 +15,7 @@ import type { RocksSnapshot } from '../../mvcc/column-scan.js'
 import { awaited } from '../helpers.js'
 import { find } from './model.js'
 import type { Found, Rows } from './model.js'
+import { checkRawForms } from './raw-forms.js'
 import { keyOf, keysPerRegion, rangeOf, tsOf } from './steps.js'
 
 /** A region's state at an index of its log. */
@@ -95,6 +96,7 @@ export async function checkReads(replica: ReplicaReader, ts: number, random: Ran
     )
     if (wanted.length > 0) await check('a get', wanted, async () => rowsIn(await send(records, request, random)))
   }
+  await checkRawForms(snapshot, rangeOf(region), random)
   for (const isReverse of [false, true]) {
     const from = random.below(2) * random.below(keysPerRegion)
     const to = keysPerRegion - random.below(2) * random.below(keysPerRegion - from)
@@ -140,6 +142,6 @@ async function send(records: RecordReader, read: GetRead | ScanRead, random: Ran
   const { request, decode } = packedRows(read)
   const hot = random.below(4) === 0 ? 'cold' : records.tryRead(request())
   if (hot !== 'cold') return decode(hot)
-  if (random.below(4) > 0) return decode(records.read(request()))
+  if (random.below(2) > 0) return decode(records.read(request()))
   return decode(await awaited<Uint8Array>(done => records.readLater(request(), done)))
 }

@@ -73,6 +73,8 @@ export interface EngineShape {
   readonly memtableBytes: number
   /** Its files are encrypted. After each flush step it changes its key, and rewrites them. */
   readonly isEncrypted?: boolean
+  /** Its block cache holds next to nothing, so that almost every read reaches the table files. */
+  readonly isUncached?: boolean
 }
 
 export interface Plan {
@@ -82,13 +84,16 @@ export interface Plan {
   readonly knobs?: number
 }
 
-export const encryptedPlan = ({ engines: [first, second], ...rest }: Plan): Plan => ({
+const withShape = ({ engines: [first, second], ...rest }: Plan, shape: Partial<EngineShape>): Plan => ({
   engines: [
-    { ...first, isEncrypted: true },
-    { ...second, isEncrypted: true },
+    { ...first, ...shape },
+    { ...second, ...shape },
   ],
   ...rest,
 })
+
+export const encryptedPlan = (plan: Plan): Plan => withShape(plan, { isEncrypted: true })
+export const uncachedPlan = (plan: Plan): Plan => withShape(plan, { isUncached: true })
 
 /** Steps count time in milliseconds, so that the engine's estimates of garbage, which ignore the logical part, tell them apart. */
 export const tsOf = (ms: number): Ts => composeTs(ms, 0)

@@ -81,7 +81,7 @@ export class Store {
   #open(): RocksEngine {
     const engine = openRocksEngine({
       ...this.#options,
-      blockCacheBytes: 1 << 20,
+      blockCacheBytes: this.#options.isUncached === true ? 4 << 10 : 1 << 20,
       // Two of the three memtable sizes come with parallel compactions.
       backgroundJobs: this.#options.memtableBytes > 1 << 20 ? 2 : 4,
       keys: this.#keys,

@@ -17,7 +17,7 @@ import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { mustLoadConfig } from '../../../src/config/load.js'
 import { storeSchema, storeSettings } from '../../../src/config/store-schema.js'
 import { latest } from '../../coprocessor/scan/kit.js'
-import { flushed, temporaryFolder, text } from '../../engine/helpers.js'
+import { flushed, temporaryFolder, text, withoutPageCache } from '../../engine/helpers.js'
 
 const keyOf = (name: string) => encodeBytes(utf8(name))
 const record = (type: WriteType, value?: string) =>
@@ -27,7 +27,7 @@ async function readsWithout(t: Test, setting: string | undefined) {
   const folder = temporaryFolder()
   const keys = setting === undefined ? {} : { [setting]: 'false' }
   const { caches } = storeSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))
-  const engine = openRocksEngine({ path: folder.path, caches, blockCacheBytes: 1_024 })
+  const engine = openRocksEngine({ path: folder.path, caches, blockCacheBytes: 1_024, knobs: withoutPageCache })
   t.teardown(async () => {
     await engine.close()
     folder.remove()

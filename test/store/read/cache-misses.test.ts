@@ -57,6 +57,13 @@ t.test('a read that was cached after all ends the skipping', async t => {
   t.equal(skips(), 0)
 })
 
+t.test('so does a read that the page cache has served', async t => {
+  const { viewOf, miss, skips } = setUp()
+  miss(100)
+  viewOf(1).countColdRead(2, true)
+  t.equal(skips(), 0)
+})
+
 t.test('so does a slow read', async t => {
   const { stores, viewOf, miss, skips } = setUp()
   const skipsAfter = (ms: number): number => {
