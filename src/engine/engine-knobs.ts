@@ -89,7 +89,7 @@ export const engineKnobs = {
   smallIngestBytes: knob('engine.ingest.batch-bytes', { usual: 128 * kib, least: 0, scope: 'cluster' }),
 
   /** A table's blocks of rows, and the partitions of its filter and index. A partition ends only with a block. */
-  blockBytes: knob('engine.table.block-bytes', { usual: 16 * kib, least: 64 }),
+  blockBytes: knob('engine.table.block-bytes', { usual: 8 * kib, least: 64 }),
   partitionBytes: knob('engine.table.partition-bytes', { usual: 4 * kib, least: 16 }),
 }
 

@@ -23,7 +23,7 @@ const busySplitShare = 4
  */
 const restartedWritesPerRun = 1_024
 const regionsPerRun = 256
-/** A put counts as freeing space if it is small and its key's older value is large. Sizes are known only in blocks of 16 KiB. */
+/** A put counts as freeing space if it is small and its key's older value is large. Sizes are known only in blocks of up to 16 KiB. */
 const smallValueBytesMax = 16 << 10
 const largeValueBytesMin = 64 << 10
 /** Only many smaller rows are worth a compaction, so it is enough to look up one delete in this many for them. */
