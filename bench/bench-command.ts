@@ -44,6 +44,7 @@ const allOptions = (): Option[] => [
   option('--regions <n>', 'number of regions', parse.regions, 1),
   option('--keep', 'keep the loaded store in --dir, or reuse the one that is there'),
   option('--open-loop', 'send at a fixed rate above the capacity'),
+  option('--deadlines', 'give the calls of client-go deadlines'),
   option('--parallel <n>', 'run this many rows at once, on separate clusters', parse.parallel),
   option('--random-order', 'load the keys in random order, with values of 1 KiB by default'),
   option('--store-cpu <share>', 'limit each store to this fraction of a core', parse.storeCpu),

@@ -36,7 +36,7 @@ export const takes = (scenario: Scenario, flag: string): boolean => scenario.tak
 
 /** A scenario that does not take one of these refuses it. It ignores the other options that it does not take. */
 const special = [
-  ...'keep short open-loop parallel profile cache-mib with-tls with-node warm-up-ops svg'.split(' '),
+  ...'keep short open-loop deadlines parallel profile cache-mib with-tls with-node warm-up-ops svg'.split(' '),
   ...'simulate stores nodes charges'.split(' '),
 ]
 

@@ -6,7 +6,7 @@ import { geoClients, geoRows } from './geo/rows.js'
 import type { Bench } from './harness/bench.js'
 import type { BenchOptions } from './harness/options.js'
 import { missingForTikv } from './harness/tools.js'
-import { besideTikvRows, overloadRows } from './overload/rows.js'
+import { besideTikvRows, deadlineRows, overloadRows } from './overload/rows.js'
 import { fewRegions, spreadParts } from './regions/parts.js'
 import { methodOf } from './scale-out/method.js'
 import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/rows.js'
@@ -377,6 +377,19 @@ const stress: readonly Scenario[] = [
     defaults: { seconds: 30, rounds: 1, warmUp: 5, records: 20_000, scanRows: 1_000 },
     check: checkOpenLoop,
     load: async () => (await import('./overload/run.js')).runOpenLoop,
+  },
+  {
+    name: 'overload --open-loop --deadlines',
+    when: (_names, { deadlines }) => deadlines === true,
+    about:
+      'client-go with context.WithTimeout at four times the capacity of slowed stores, beside a loader without deadlines',
+    help: judged,
+    parts: deadlineRows,
+    takes: 'open-loop deadlines seconds rounds warm-up records value-bytes store-cpu',
+    refuses: ['pd', 'rate', 'vs'],
+    defaults: { seconds: 12, rounds: 3, warmUp: 5, records: 20_000 },
+    check: ({ records }) => [atLeast('overload', 'records', records, 3)],
+    load: async () => (await import('./overload/deadlines.js')).runDeadlines,
   },
   overloadBesideTikv,
   {

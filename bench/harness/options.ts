@@ -33,6 +33,7 @@ export interface BenchOptions {
   readonly short?: true
   readonly randomOrder?: true
   readonly openLoop?: true
+  readonly deadlines?: true
   /** How many rows of the open loop run at once. */
   readonly parallel?: number
   /** Share of a core. */

@@ -70,9 +70,9 @@ export class Loader {
   readonly #program: LineProgram
 
   /** @param goProgram  undefined: karst's client */
-  constructor(bench: Bench, plan: Omit<LoadPlan, Common>, goProgram?: string) {
+  constructor(bench: Bench, plan: Omit<LoadPlan, Common> & { readonly timeoutMs?: number }, goProgram?: string) {
     const { records, valueBytes, scanRows } = bench.options
-    const whole: LoadPlan = { ...plan, records, valueBytes, scanRows, timeoutMs, slotMs }
+    const whole: LoadPlan = { timeoutMs, ...plan, records, valueBytes, scanRows, slotMs }
     const args = goProgram === undefined ? [...process.execArgv, ...gcFlags, typescriptProgram] : []
     this.#program = new LineProgram(bench, goProgram ?? process.execPath, [...args, JSON.stringify(whole)])
   }

@@ -44,6 +44,8 @@ export interface Round {
   readonly flood: Account
   /** The load of the second keyspace, which API V1 lacks. */
   readonly neighbour?: Account | undefined
+  /** With `--deadlines`: the closed loop without deadlines. */
+  readonly loaded?: Account
   /** Beside TiKV: the stores' CPU time after the lead-in; the peak memory of PD and the stores, and their files after the round. */
   readonly usage?: { readonly cpuSeconds: number; readonly memoryMib: number; readonly diskMib: number }
   /** Beside TiKV: the regions whose leader has changed. */

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:http2'
 import type { Bench } from '../harness/bench.js'
 import { machineTicks, pinToCores, type CpuCaps } from '../scale-out/cpu-caps.js'
-import { KarstCluster, patientElections, unsplit } from '../systems/karst-cluster.js'
+import { KarstCluster, patientElections, unsplit, type ClusterPlan } from '../systems/karst-cluster.js'
 import { keyOf } from '../workloads/workloads.js'
 import { Loader, type Account } from './loader.js'
 import { factors, rateOf, type Capacity, type ClientName, type Round } from './measures.js'
@@ -102,9 +102,13 @@ export async function startRig(bench: Bench, { row, clients, caps, goProgram, fi
 }
 
 /** Splitting and moving hot regions would change the capacity during a round. */
-export async function startOverloaded(bench: Bench): Promise<KarstCluster> {
+export async function startOverloaded(
+  bench: Bench,
+  environment: ClusterPlan['environment'] = () => ({}),
+): Promise<KarstCluster> {
   const cluster = await KarstCluster.start(bench, {
     checkout: bench.options.vs,
+    environment,
     hasGrpc: true,
     settings: [patientElections, unsplit],
   })

@@ -17,5 +17,12 @@ export const besideTikvRows = [
   { name: 'put', about: 'raw puts', inFlight: 256, storeCpu: 0.04 },
 ] as const
 
+/** With deadlines. All three stores lead a region, and a call may take three requests, so the shares are smaller. */
+export const deadlineRows = [
+  { name: 'get', about: 'raw gets', inFlight: 128, storeCpu: 0.001 },
+  { name: 'put', about: 'raw puts', inFlight: 128, storeCpu: 0.001 },
+  { name: 'txn', about: 'transactions that read and write two keys', inFlight: 48, storeCpu: 0.001 },
+] as const
+
 /** The time limit of a call, and the unit of time in an account. */
 export const [timeoutMs, slotMs] = [3_000, 100]
