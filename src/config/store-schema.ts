@@ -80,6 +80,14 @@ const serverFields: readonly Field[] = [
       'a free port. Empty: disabled.',
   },
   {
+    key: 'server.grpc-fail-on-overload',
+    kind: 'boolean',
+    default: false,
+    doc:
+      'Under overload, fail the excess reads and raw writes of TiKV clients, instead of making them retry. For programs with ' +
+      'deadlines, and not for TiDB or bulk loads.',
+  },
+  {
     key: 'server.enable-standard-grpc',
     kind: 'boolean',
     default: true,
@@ -610,6 +618,7 @@ export interface StoreSettings {
   readonly logCacheBytes: number
   readonly raftQueueBytes: number
   readonly grpcMemory: GrpcMemory
+  readonly grpcFailsOnOverload: boolean
   readonly watchBytes: number
   readonly cdc: CdcSettings
   readonly raft: StoreConfig
@@ -653,6 +662,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'),
     raftQueueBytes: values.number('server.raft-queue-memory'),
+    grpcFailsOnOverload: values.boolean('server.grpc-fail-on-overload'),
     grpcMemory: {
       requestBytesMax: values.number('server.grpc-request-memory'),
       responseBytesMax: values.number('server.grpc-response-memory'),

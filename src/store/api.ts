@@ -188,6 +188,8 @@ export interface RegionStore {
   /** The limit that makes it busy, in words for a client. */
   readonly busyReason?: string | undefined
   leads(regionId: RegionId): boolean
+  /** For a request that is redirected without a handler. @returns the peer id of the leader that NotLeader would name now, or 0 */
+  redirect(regionId: RegionId): number
   /** Registers an observer, and immediately calls its `onLeading` for the regions that this store leads. */
   observe(observer: RegionObserver): void
   /** Lets the leases end at timestamps. Call it before the store handles any message. */

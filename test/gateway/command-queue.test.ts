@@ -56,6 +56,7 @@ const batchOf = (commands: readonly object[]): Buffer =>
 const admissionOf = (enqueue: (request: WaitingRequest) => void, overloadedKeyspace = -1): EarlyAdmission => ({
   isBacklogged: () => true,
   leads: regionId => regionId === 7,
+  redirect: () => 0,
   isOld: () => false,
   isOverloaded: ({ share }) => share === overloadedKeyspace,
   report: () => undefined,

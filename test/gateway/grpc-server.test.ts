@@ -223,6 +223,13 @@ t.test("a Go client's bandwidth probes are paced while it receives little, and e
   t.same(await Promise.all([probe, probe, probe, probe].map(ping)), [probe, probe, probe, probe], 'several at a time')
 })
 
+t.test("the server reports a health check with its client's address", async t => {
+  const remotes: string[] = []
+  const { client } = await start(t, { onHealthCheck: remote => remotes.push(remote) })
+  t.match(await client.call('/grpc.health.v1.Health/Check', framed(Buffer.of())), { code: Status.OK })
+  t.match(remotes, [/^127.0.0.1:\d+$/])
+})
+
 t.test('calls are forwarded to registered stores only', async t => {
   const [target, outsider] = [await start(t), await start(t)]
   const { client, seen } = await start(t, { forwardTo: () => Promise.resolve([target.address]) })

@@ -138,6 +138,9 @@ export class FakeStore implements RegionStore {
   /** Asked before the region is looked at. */
   gate: (context: RequestContext) => ServerError | undefined = () => undefined
 
+  redirect(): number {
+    return 0
+  }
   leads(): boolean {
     return true
   }

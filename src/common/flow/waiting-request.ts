@@ -42,6 +42,8 @@ export interface WaitingRequest {
   readonly isTransactional?: boolean
   /** Only for `EarlyAdmission`: whether its transaction has been served before. That is decided on arrival, before it is held. */
   readonly isStarted?: boolean
+  /** Only for `EarlyAdmission`: its caller is known to have a deadline. */
+  readonly hasDeadline?: boolean
   readonly hints: { read(withGroup: boolean): ReadHints } | undefined
   readonly run: () => void
   readonly refuse: (refusal: Refusal) => void
@@ -76,6 +78,8 @@ export interface EarlyAdmission {
   /** Whether requests are waiting or some share is overloaded, so that a new one has to be enqueued. */
   isBacklogged(isScan: boolean): boolean
   leads(regionId: RegionId): boolean
+  /** @returns the peer id of the region's leader on another store, or 0 */
+  redirect(regionId: RegionId): number
   /** Records the request's timestamp. @returns whether its transaction is clearly older than others */
   isOld(request: DatedRequest): boolean
   enqueue(request: WaitingRequest, isScan: boolean): Placement

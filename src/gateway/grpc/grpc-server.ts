@@ -34,6 +34,8 @@ export interface GrpcServerOptions extends StreamLimits {
   readonly forwardTo?: (() => Promise<readonly string[]>) | undefined
   /** The TLS settings for forwarded calls. Absent: plaintext. */
   readonly tls?: ForwarderTls | undefined
+  /** Receives the address of each client that checks the whole server's health. */
+  readonly onHealthCheck?: (remote: string) => void
 }
 
 /** A gRPC server. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
@@ -62,12 +64,14 @@ export class GrpcServer extends MethodTable {
     this.add<HealthService>(
       'grpc.health.v1.Health',
       {
-        Check: ({ service }) =>
-          service === '' || this.hasService(service)
+        Check: ({ service }, { remote }) => {
+          if (service === '') options.onHealthCheck?.(remote)
+          return service === '' || this.hasService(service)
             ? Promise.resolve({ status: ServingStatus.SERVING })
             : Promise.reject(
                 new CallError(Status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`),
-              ),
+              )
+        },
       },
       {},
     )

@@ -2,7 +2,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import type { LaneBounds } from '../../common/flow/admission/lane-bounds.js'
 import { limits } from '../../common/flow/limits.js'
-import { encodeResponses, undeclaredResponse, visitCommands } from './batch-message.js'
+import { encodedResponse, encodeResponses, undeclaredResponse, visitCommands } from './batch-message.js'
 import type { CommandId, CommandResponse, CommandVisitor, UnparsedCommand } from './batch-message.js'
 import type { BatchedRequest, TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
@@ -16,10 +16,13 @@ import { methodDenial } from '../tenant-rules.js'
 import { requestBytesMaxOf } from './large-requests.js'
 import { CommandQueue } from './command-queue.js'
 import type { CommandOwner, QueuePorts } from './command-queue.js'
-import type { FastPath } from './fast-path.js'
+import { DelayedRefusals } from './delayed-refusals.js'
+import type { Done, FastPath } from './fast-path.js'
 import { CommandHints } from './load-hints.js'
+import { Redirects } from './redirects.js'
 import { RefusalBatch } from './refusal-batch.js'
 import { inRegionError } from './store-calls.js'
+import type { WithRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
 
@@ -97,6 +100,10 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
   readonly admitted = new Window()
   readonly #refusals = new RefusalBatch()
   #refusalTimer: Timer | undefined
+  readonly #delayed: DelayedRefusals
+  readonly #redirects: Redirects | undefined
+  /** The commands that `#redirects` has recognized. They are sent with the next responses. */
+  readonly #redirected = new RefusalBatch()
   /** The input that is being delivered, and the same as a plain array, whose views are much cheaper than those of a Buffer. */
   #chunk: Uint8Array | undefined
   #plain: Uint8Array = emptyBytes
@@ -120,6 +127,8 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     this.#commands = commands
     this.#fastPath = fastPath
     this.#queue = queue && new CommandQueue(env.clock, queue, stream, this)
+    this.#redirects = queue && new Redirects(regionId => queue.admission.redirect(regionId))
+    this.#delayed = new DelayedRefusals(env, () => this.#flush())
     this.#stream = stream
   }
 
@@ -141,7 +150,14 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
   }
 
   onCommand(bytes: Uint8Array, start: number, end: number, id: CommandId): void {
-    if (typeof id === 'number' && !this.isCongested && this.#queue?.refusesAgain(bytes, start, end, id) === true) return
+    if (typeof id === 'number' && !this.isCongested) {
+      const redirect = this.#redirects?.find(bytes, start, end)
+      if (redirect !== undefined) {
+        this.#redirected.add(id, redirect)
+        return this.#flushSoon()
+      }
+      if (this.#queue?.refusesAgain(bytes, start, end, id) === true) return
+    }
     const arrivedAtMs = this.#arrivedAtMs
     if (this.#waiting.length > 0 || this.#isFull())
       this.#waiting.push({ id, arrivedAtMs, bytes: bytes.subarray(start, end) })
@@ -157,6 +173,7 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     for (const { claim } of this.#completed.splice(0)) claim.end()
     this.#queue?.close()
     this.#refusalTimer?.cancel()
+    this.#delayed.close()
   }
 
   #isOver(): boolean {
@@ -166,12 +183,11 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     return this.#direct.isFull || this.isCongested || this.#queue?.isFull === true
   }
   get isCongested(): boolean {
-    return this.#completed.length + this.#refusals.length >= commandsMax
+    return this.#completed.length + this.#refusals.length + this.#redirected.length >= commandsMax
   }
   get #isIdle(): boolean {
-    return (
-      this.#direct.commands + this.admitted.commands + this.#refusals.length === 0 && this.#queue?.isHolding !== true
-    )
+    const refused = this.#refusals.length + this.#redirected.length + this.#delayed.length
+    return this.#direct.commands + this.admitted.commands + refused === 0 && this.#queue?.isHolding !== true
   }
 
   /** The memory of waiting commands, including the input chunk that they are views of, and of responses queued behind an unread one. */
@@ -195,7 +211,7 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
       this.#stream.release()
     }
     this.#stream.setPaused(this.#isFull())
-    this.#stream.retain(this.#waitingBytes)
+    this.#stream.retain(this.#waitingBytes + this.#delayed.bytes)
     if (this.#isHalfClosed && this.#isIdle) this.#stream.finish()
   }
 
@@ -215,12 +231,20 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     if (!this.#isOver()) this.#run(command, lane)
   }
 
-  onRefused({ id, bytes }: UnparsedCommand, response: Uint8Array): void {
+  onRefused({ id, bytes }: UnparsedCommand, response: Uint8Array, isDelayed: boolean): void {
     this.admitted.bytes -= countedBytes(bytes)
-    this.#complete({ window: this.admitted, id, response, claim: noClaim })
+    if (!isDelayed || typeof id !== 'number' || !this.#delay(id, response))
+      return this.#complete({ window: this.admitted, id, response, claim: noClaim })
+    this.admitted.commands--
+    this.#flushSoon()
   }
 
-  onRefusedEarly(id: number, response: Uint8Array): void {
+  #delay(id: number, response: Uint8Array): boolean {
+    return !this.#isOver() && this.#delayed.add(id, response, this.#arrivedAtMs)
+  }
+
+  onRefusedEarly(id: number, response: Uint8Array, isDelayed: boolean): void {
+    if (isDelayed && this.#delay(id, response)) return
     const refusals = this.#refusals
     refusals.add(id, response)
     if (refusals.length === 1) this.#refusalTimer ??= this.#env.setTimer(refusalBatch.ms, this.#onRefusalsDue)
@@ -246,7 +270,8 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
       hints: new CommandHints(bytes),
     }
     caller.hints.isAdmitted = lane !== undefined
-    const done = (response: CommandResponse | undefined): void => {
+    const done: Done = (response, leaderId) => {
+      if (leaderId !== undefined && response instanceof Uint8Array) this.#redirects?.remember(bytes, leaderId, response)
       if (response === undefined) {
         return void this.#respond(bytes, caller).then(done, (error: unknown) => {
           done(this.#failure(bytes, error))
@@ -285,8 +310,17 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     const { identity } = this.#stream
     const denial = identity && methodDenial(identity, path)
     if (denial !== undefined) return { [cmd]: inRegionError(denial) }
-    const command = this.#commands[name as keyof Commands] as (request: unknown, caller: Caller) => Promise<object>
-    return { [cmd]: await command(request[cmd], caller) }
+    const command = this.#commands[name as keyof Commands] as (
+      request: unknown,
+      caller: Caller,
+    ) => Promise<WithRegionError>
+    const response = await command(request[cmd], caller)
+    const { regionError } = response
+    const leaderId = regionError?.notLeader?.leader?.id
+    // A batched coprocessor request has a response for each of its tasks.
+    if (leaderId !== undefined && cmd !== 'Coprocessor')
+      this.#redirects?.remember(bytes, Number(leaderId), Uint8Array.from(encodedResponse({ [cmd]: { regionError } })))
+    return { [cmd]: response }
   }
 
   #complete(completed: Completed): void {
@@ -322,6 +356,10 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
       }
       this.#isWriting = !this.#stream.writeNow(bytes, this.#onWritten)
     }
+    if (!this.#isOver() && !this.#isWriting && this.#redirected.length > 0)
+      this.#isWriting = !this.#stream.writeNow(this.#redirected.take(), this.#onWritten)
+    const due = this.#isOver() || this.#isWriting ? undefined : this.#delayed.takeDue()
+    if (due !== undefined) this.#isWriting = !this.#stream.writeNow(due, this.#onWritten)
     const refusalsMin = this.#refusalTimer === undefined ? 1 : refusalBatch.commands
     if (!this.#isOver() && !this.#isWriting && this.#refusals.length >= refusalsMin)
       this.#isWriting = !this.#stream.writeNow(this.#refusals.take(), this.#onWritten)

@@ -88,6 +88,8 @@ export class CommandHead {
   isRetry = false
   /** Its context has other hints than `isRetry` (load-hints.ts). */
   hasHints = false
+  /** After a refusal, its client would try another replica at once. */
+  hasAlternative = false
   /** A hash of the hints that can put requests of one keyspace into different shares. */
   shareHash = 0
   /** The result of `#readNumber`. */
@@ -152,7 +154,7 @@ export class CommandHead {
 
   #readContext(bytes: Uint8Array, start: number, end: number): boolean {
     this.regionId = this.keyspace = this.requestedMs = this.shareHash = 0
-    this.isRetry = this.hasHints = false
+    this.isRetry = this.hasHints = this.hasAlternative = false
     this.needsLeader = true
     let isV2 = false
     let at = start
@@ -183,6 +185,7 @@ export class CommandHead {
     if (tag === keyspaceIdTag) this.keyspace = Math.min(this.#value, keyspaceMax + 1)
     else if (tag === replicaReadTag || tag === staleReadTag) this.needsLeader = false
     else if (tag === priorityTag || tag === busyThresholdTag) this.hasHints = true
+    if (tag === busyThresholdTag || !this.needsLeader) this.hasAlternative = true
     if (tag === priorityTag) this.shareHash = mixed(this.shareHash, this.#value)
   }
 

@@ -11,17 +11,19 @@
  */
 import type { Clock } from '../../common/env.js'
 import { LaneBounds } from '../../common/flow/admission/lane-bounds.js'
-import type { EarlyAdmission, Refusal } from '../../common/flow/waiting-request.js'
+import { admissionLimits } from '../../common/flow/admission/limits.js'
+import type { EarlyAdmission, Refusal, WaitingRequest } from '../../common/flow/waiting-request.js'
 import type { RegionId } from '../../common/ids.js'
 import { BatchedRequest } from '../../kvproto/generated/field-numbers.js'
 import type { CallContext } from '../grpc/call.js'
 import type { UnparsedCommand } from './batch-message.js'
 import { CommandHead } from './command-head.js'
+import type { ExpiredDeadlines } from './expired-deadlines.js'
 import { delimited } from './fast-reader.js'
 import { HeldCommands } from './held-commands.js'
 import type { BlockMemory } from './held-commands.js'
-import { CommandHints, plainHints } from './load-hints.js'
-import { earlyRefusalOf, RefusalResponses } from './refusal-responses.js'
+import { CommandHints, plainHints, withoutRetry } from './load-hints.js'
+import { earlyRefusalOf, failureOf, RefusalResponses } from './refusal-responses.js'
 import type { RunningRequests } from './running-requests.js'
 import { timeoutMsOf } from './store-calls.js'
 
@@ -29,6 +31,9 @@ import { timeoutMsOf } from './store-calls.js'
 export interface QueuePorts {
   readonly admission: EarlyAdmission
   readonly running: RunningRequests
+  readonly deadlines?: ExpiredDeadlines | undefined
+  /** The excess of an overload fails, so no caller waits until its deadline expires (expired-deadlines.ts). */
+  readonly failsOnOverload?: boolean | undefined
   /** All keys of a port with the V1 view count for this keyspace. */
   readonly v1Keyspace: number | undefined
 }
@@ -43,8 +48,9 @@ export interface CommandOwner {
   onQueued(command: UnparsedCommand): void
   /** Runs the command, and then calls `lane.onFinished`. */
   onAdmitted(command: UnparsedCommand, lane: LaneBounds): void
-  onRefused(command: UnparsedCommand, response: Uint8Array): void
-  onRefusedEarly(id: number, response: Uint8Array): void
+  /** @param isDelayed  see expired-deadlines.ts */
+  onRefused(command: UnparsedCommand, response: Uint8Array, isDelayed: boolean): void
+  onRefusedEarly(id: number, response: Uint8Array, isDelayed: boolean): void
 }
 
 /** The waiting commands of one stream that have the same kind, share and priority. */
@@ -55,7 +61,15 @@ interface CommandLane {
   readonly refusal: Uint8Array
   /** Its commands belong to transactions that have been served before. */
   readonly isStarted: boolean
+  /** Its commands are raw, or the first reads of transactions. So a late or final refusal leaves no lock behind. */
+  readonly isLockFree: boolean
+  /** The final refusal, if it gets that under overload. */
+  readonly failure: Uint8Array | undefined
 }
+
+/** A lack of memory without an overload fails no call. */
+const failureIn = ({ bounds, failure }: CommandLane): Uint8Array | undefined =>
+  bounds.isOverloaded ? failure : undefined
 
 /** The commands that a lane moves into the admission queue in one turn. */
 const turnCommands = 16
@@ -89,6 +103,11 @@ export class CommandQueue implements BlockMemory {
   /** Some raw command has had hints, so its keyspace does not tell its lane. client-go's never do. */
   #hasRawHints = false
   #hasTransactions = false
+  /** Whether the client's deadlines are expiring (expired-deadlines.ts), and the input for which that was checked. */
+  #hasDeadlines = false
+  #checkedAtMs = -Infinity
+  /** Some command could have gone to another replica after a refusal, as TiDB's can. */
+  #needsPromptRefusals = false
 
   constructor(clock: Clock, ports: QueuePorts, call: CallContext, owner: CommandOwner) {
     this.#clock = clock
@@ -148,6 +167,7 @@ export class CommandQueue implements BlockMemory {
     if (!(mustWait || admission.isBacklogged(true)) || end - start > commandBytesMax) return false
     const head = this.#head
     if (!head.read(bytes, start, end) || !(mustWait || head.isScan) || !this.#accepts(head)) return false
+    this.#checkDeadlines(head, arrivedAtMs)
     const key = this.#laneKeyOf(head, arrivedAtMs)
     const lane = (key === this.#lastKey ? this.#lastLane : undefined) ?? this.#openLane(key, head, arrivedAtMs)
     if (lane === undefined) return false
@@ -165,6 +185,17 @@ export class CommandQueue implements BlockMemory {
         this.#fullLanes.push({ tag: bytes[start]!, keyspace: head.keyspace, lane })
     }
     return true
+  }
+
+  #checkDeadlines(head: CommandHead, arrivedAtMs: number): void {
+    if (head.hasAlternative || timeoutMsOf(head.requestedMs) < admissionLimits.deadlines.attemptMsMin)
+      this.#needsPromptRefusals = true
+    if (arrivedAtMs !== this.#checkedAtMs) {
+      this.#checkedAtMs = arrivedAtMs
+      this.#hasDeadlines = this.#ports.deadlines?.has(this.#call.remote, arrivedAtMs) === true
+    }
+    if (this.#needsPromptRefusals) this.#hasDeadlines = false
+    if (this.#hasDeadlines) head.isRetry = false
   }
 
   /** `#head` must be that of the command. */
@@ -210,7 +241,10 @@ export class CommandQueue implements BlockMemory {
       if (lanes.size >= lanesMax) return undefined
       const held = new HeldCommands(this)
       const bounds = new LaneBounds(this.#clock, held, row)
-      lanes.set(key, (lane = { held, bounds, refusal: earlyRefusalOf(row), isStarted: (key & 1) === 1 }))
+      const isStarted = (key & 1) === 1
+      const isLockFree = row.api === 'raw' || !(isStarted || row.writes)
+      const failure = isLockFree && this.#ports.failsOnOverload === true ? failureOf(row) : undefined
+      lanes.set(key, (lane = { held, bounds, refusal: earlyRefusalOf(row), isStarted, isLockFree, failure }))
     }
     if (this.#lastLane !== undefined) this.#report(this.#lastLane)
     lane.bounds.measure(nowMs)
@@ -231,7 +265,19 @@ export class CommandQueue implements BlockMemory {
 
   #refuseEarly(lane: CommandLane, id: number): void {
     lane.bounds.refused++
-    this.#owner.onRefusedEarly(id, lane.refusal)
+    this.#owner.onRefusedEarly(id, failureIn(lane) ?? lane.refusal, this.#delays(lane))
+  }
+
+  #delays({ isLockFree, failure, bounds }: CommandLane): boolean {
+    return this.#hasDeadlines && isLockFree && failure === undefined && bounds.isOverloaded
+  }
+
+  /** `#head` must be that of the command. */
+  #hintsOf({ bytes }: UnparsedCommand): WaitingRequest['hints'] {
+    const { hasHints, isRetry } = this.#head
+    if (!hasHints) return isRetry && !this.#hasDeadlines ? plainHints.retry : plainHints.first
+    const hints = new CommandHints(bytes)
+    return this.#hasDeadlines ? withoutRetry(hints) : hints
   }
 
   /** A running command counts for much more memory than a held one. So if that is scarce, commands stay held instead of being refused. */
@@ -294,7 +340,8 @@ export class CommandQueue implements BlockMemory {
       remote: call.remote,
       identity: call.identity,
       isKvproto: true,
-      hints: head.hasHints ? new CommandHints(command.bytes) : head.isRetry ? plainHints.retry : plainHints.first,
+      hasDeadline: lane.failure !== undefined,
+      hints: this.#hintsOf(command),
       call,
       bytes: command.bytes.length,
       run: (): void => {
@@ -305,12 +352,13 @@ export class CommandQueue implements BlockMemory {
       },
       refuse: ({ error }: Refusal): void => {
         running.leave(request)
-        this.#owner.onRefused(command, this.#refusals.of(row, error))
+        this.#checkOverload(lane)
+        this.#owner.onRefused(command, failureIn(lane) ?? this.#refusals.of(row, error), this.#delays(lane))
         if (lane.bounds.onLeft()) this.advance()
       },
     }
     this.#owner.onQueued(command)
-    if (!running.enter(request)) return this.#owner.onRefused(command, lane.refusal)
+    if (!running.enter(request)) return this.#owner.onRefused(command, lane.refusal, false)
     lane.bounds.queued++
     const isFirst = lane.bounds.placement === undefined
     lane.bounds.placement = admission.enqueue(request, head.isScan)

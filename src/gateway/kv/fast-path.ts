@@ -3,17 +3,18 @@
  * and encodes a successful result directly, with no decoded message and no promise, so a cached read is done before
  * `run` returns.
  *
- * The store runs each command once. Unless it succeeds or admission refuses it, the general path takes over with that result
- * in place of its own first request, and does all error translation, paging and retrying. So the fast path must send
+ * The store runs each command once. Unless it succeeds or gets a region error, the general path takes over with that result
+ * in place of its own first request, and translates the other errors, pages and retries. So the fast path must send
  * exactly the request that the general path would send first.
  *
  * It has no checks of its own. It calls those of the general path (request-checks.ts), and leaves it any command that they refuse.
  */
+import { isRegionError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import { limits } from '../../common/flow/limits.js'
 import type { Coprocessor, CoprocessorRequest } from '../../coprocessor/api.js'
 import type { RpcHandler } from '../../transport/api.js'
-import type { Requests, Responses } from '../../wire/messages.js'
+import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import { BatchedRequest } from '../../kvproto/generated/field-numbers.js'
 import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
 import { CallError, logBug } from '../grpc/call.js'
@@ -39,17 +40,20 @@ import {
 import { scanRequestOf } from './fast-scan.js'
 import { isPointCommand, pointRequestOf, snapshotAt } from './point-requests.js'
 import type { ParsedContext, PointRequest } from './point-requests.js'
-import { RefusalResponses } from './refusal-responses.js'
+import { RefusalResponses, RegionErrorResponses } from './refusal-responses.js'
 import { Refused } from './region-errors.js'
 import { checkCommand } from './request-checks.js'
 import type { RunningRequests } from './running-requests.js'
-import { elapsedNs, rpcOf } from './store-calls.js'
+import { elapsedNs, retryMsOf, rpcOf } from './store-calls.js'
 import type { StoreCalls, StoreCallsOptions } from './store-calls.js'
 import { TxnRequest } from './txn-requests.js'
 import type { StoredKey } from './txn-requests.js'
 
-/** Receives a command's response, or undefined if the general path has to make it. */
-export type Done = (response: CommandResponse | undefined) => void
+/**
+ * Receives a command's response, or undefined if the general path has to make it.
+ * @param leaderId  the peer that it names, if it is a NotLeader
+ */
+export type Done = (response: CommandResponse | undefined, leaderId?: number) => void
 
 type Name =
   'RawGet' | 'RawPut' | 'RawScan' | 'KvGet' | 'KvPrewrite' | 'KvCommit' | 'KvBatchRollback' | 'KvPessimisticLock'
@@ -82,12 +86,16 @@ const encodeRawGet: Encode<'RawGet'> = ({ value }, caller) =>
   fits(caller, value?.length ?? 0) ? rawRead(value) : undefined
 const encodeRawPut: Encode<'RawPut'> = () => rawWritten
 
+const leaderIdOf = (error: ServerError): number | undefined =>
+  error.kind === 'NotLeader' ? error.leader?.peerId : undefined
+
 export class FastPath {
   readonly #options: StoreCallsOptions
   readonly #calls: StoreCalls
   readonly #running: RunningRequests
   readonly #coprocessor: CallRuns | undefined
   readonly #refusals = new RefusalResponses()
+  readonly #regionErrors: RegionErrorResponses
 
   constructor(
     options: StoreCallsOptions & { readonly coprocessor?: Coprocessor },
@@ -95,6 +103,7 @@ export class FastPath {
     running: RunningRequests,
   ) {
     this.#coprocessor = options.coprocessor && new CallRuns(options.coprocessor)
+    this.#regionErrors = new RegionErrorResponses(options.v1Keys)
     this.#options = options
     this.#calls = calls
     this.#running = running
@@ -116,9 +125,9 @@ export class FastPath {
         if (!result.ok && result.error.kind === 'Undetermined') return done({})
         const response = result.ok
           ? (call.encode as Encode<Name>)(result.value, caller)
-          : this.#overloaded(bytes, result.error)
+          : this.#refused(bytes, call.request.context, result.error)
         if (response === undefined) this.#calls.handOver(caller, call.name, result)
-        done(response)
+        done(response, result.ok ? undefined : leaderIdOf(result.error))
       },
       rpcOf(caller),
     )
@@ -130,16 +139,17 @@ export class FastPath {
       this.#running.leave(caller)
       const response = result.ok
         ? parsed.encode(result.value, request.codec, caller)
-        : this.#overloaded(bytes, result.error)
+        : this.#refused(bytes, request.context, result.error)
       if (response === undefined) handedOver.set(caller, result)
-      done(response)
+      done(response, result.ok ? undefined : leaderIdOf(result.error))
     })
   }
 
-  /** The response to a command that admission has refused. */
-  #overloaded(bytes: Uint8Array, error: ServerError): Uint8Array | undefined {
-    if (error.kind !== 'ServerIsBusy' || error.estimatedWaitMs === undefined) return undefined
-    return this.#refusals.of(rows[new FastReader(bytes).small() >>> 3]!, error)
+  /** The response with a region error, unless the general path would try again, later or in parts. */
+  #refused(bytes: Uint8Array, { regionId }: RequestContext, error: ServerError): Uint8Array | undefined {
+    if (!isRegionError(error) || retryMsOf(error) < Infinity || error.kind === 'RaftEntryTooLarge') return undefined
+    const row = rows[new FastReader(bytes).small() >>> 3]!
+    return error.kind === 'ServerIsBusy' ? this.#refusals.of(row, error) : this.#regionErrors.of(row, regionId, error)
   }
 
   /** A bug in the parser is logged. Nothing has run by then, so the general path can still serve the command. */

@@ -36,6 +36,10 @@ const retryHints: ReadHints = { ...noHints, isRetry: true }
 /** For a context that is known to have no hint but `is_retry_request`. */
 export const plainHints = { first: { read: (): ReadHints => noHints }, retry: { read: (): ReadHints => retryHints } }
 
+export const withoutRetry = (hints: CommandHints): Pick<LoadHints, 'read'> => ({
+  read: withGroup => Object.assign(hints.read(withGroup), { isRetry: false }),
+})
+
 export class CommandHints implements LoadHints {
   isAdmitted = false
   hasStarted = false

@@ -8,7 +8,7 @@ const idBytesMax = 8
 class Group {
   count = 0
   /** Their ids as varints, up to `#idBytes`. */
-  #ids = Buffer.allocUnsafe(1 << 10)
+  #ids = Buffer.allocUnsafe(1 << 8)
   #idBytes = 0
 
   constructor(readonly response: Uint8Array) {}
@@ -35,7 +35,7 @@ class Group {
 // Hot path: measure changes with bench overload --open-loop --client light.
 export class RefusalBatch {
   length = 0
-  /** At most one for each kind of command. */
+  /** One for each distinct response, of which a stream has few. */
   readonly #groups: Group[] = []
 
   add(id: number, response: Uint8Array): void {

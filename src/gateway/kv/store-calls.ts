@@ -61,6 +61,12 @@ export interface StoreCallsOptions {
 export const timeoutMsOf = (requestedMs: number): number =>
   requestedMs === 0 ? timeoutMsDefault : Math.min(requestedMs, timeoutMsMax)
 
+/** The pause before the gateway repeats a request; Infinity if it does not. One that admission has refused has had its wait. */
+export function retryMsOf(error: ServerError): number {
+  if (error.kind === 'ServerIsBusy' && error.estimatedWaitMs === undefined) return Math.max(1, error.backoffMs)
+  return error.kind === 'MaxTimestampNotSynced' ? stepMs : Infinity
+}
+
 /** The handler context of a gRPC request. */
 export const rpcOf = ({ remote, arrivedAtMs, call, hints }: Caller): RpcHandlerContext => ({
   remote,
@@ -171,13 +177,7 @@ export class StoreCalls {
         return result.value
       }
       const { error } = result
-      // A request that admission has refused has had its wait.
-      const waitMs =
-        error.kind === 'ServerIsBusy' && error.estimatedWaitMs === undefined
-          ? Math.max(1, error.backoffMs)
-          : error.kind === 'MaxTimestampNotSynced'
-            ? stepMs
-            : Infinity
+      const waitMs = retryMsOf(error)
       if (this.#nowMs + waitMs > busyUntilMs) throw new Refused(error)
       await this.pause(waitMs)
       if (caller.call?.isEnded === true && hints?.hasStarted !== true && priority !== 'finishing')

@@ -12,6 +12,7 @@ import { ResponseBudget } from '../grpc/response-budget.js'
 import { addImportService } from '../import/import-service.js'
 import type { ImportPorts } from '../import/staging.js'
 import { batchBytesMax } from './batch-commands.js'
+import { ExpiredDeadlines } from './expired-deadlines.js'
 import { StoreCalls } from './store-calls.js'
 import { addTikvService } from './tikv-service.js'
 import type { TikvServiceOptions } from './tikv-service.js'
@@ -35,13 +36,15 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const { env, storeAddresses = () => Promise.resolve([]) } = options
   const { requestBytesMax, responseBytesMax } = options.memory ?? defaultGrpcMemory
   const calls = new StoreCalls(options)
+  const deadlines = new ExpiredDeadlines(env.clock)
   const server = new GrpcServer(env, {
     responses: new ResponseBudget(env, responseBytesMax, responseBytesMax / 8),
     oversizedBytesMax: (batchBytesMax * 4) / 3,
     forwardTo: storeAddresses,
     tls: options.tls,
+    onHealthCheck: remote => deadlines.onHealthCheck(remote),
   })
-  addTikvService(server, calls, options, requestBytesMax)
+  addTikvService(server, calls, { ...options, deadlines }, requestBytesMax)
   if (options.imports !== undefined) addImportService(server, env, calls, options.imports)
   addBackupService(server, options)
   if (options.feed !== undefined) addFeedService(server, options, options.feed)

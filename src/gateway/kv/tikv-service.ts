@@ -15,6 +15,7 @@ import { withLargeBatches } from './large-batches.js'
 import { commandOf } from '../methods.js'
 import { lockWaitCommands } from './lock-waits.js'
 import { mvccCommands } from './mvcc-commands.js'
+import type { ExpiredDeadlines } from './expired-deadlines.js'
 import { FastPath } from './fast-path.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
@@ -39,6 +40,9 @@ export interface TikvServiceOptions extends StoreCallsOptions {
   readonly coprocessor?: Coprocessor
   /** The admission that `handlers` go through. If absent, every command is parsed before it waits. */
   readonly admission?: EarlyAdmission | undefined
+  readonly deadlines?: ExpiredDeadlines
+  /** See `QueuePorts`. */
+  readonly failsOnOverload?: boolean
   /** If absent, the port does not serve BR's raw puts of schema keys. */
   readonly imports?: SchemaPutPorts
 }
@@ -58,11 +62,11 @@ export function addTikvService(
   const mapped = options.v1Keys === undefined ? all : v1Commands(all, options.v1Keys)
   const running = new RunningRequests(requestBytesMax)
   const checked = checkedCommands(mapped, calls)
-  const { env, imports } = options
+  const { env, imports, deadlines, failsOnOverload } = options
   const schemaPuts = imports && { RawBatchPut: withSchemaPuts(checked.RawBatchPut, env, calls, imports) }
   const commands = bounded({ ...checked, ...schemaPuts }, running)
   const v1Keyspace = options.v1Keys && keyspaceShareOf(options.v1Keys.raw(emptyBytes))
-  const queue = options.admission && { admission: options.admission, running, v1Keyspace }
+  const queue = options.admission && { admission: options.admission, running, v1Keyspace, deadlines, failsOnOverload }
   const BatchCommands = batchCommands(env, commands, new FastPath(options, calls, running), queue)
   methods.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands })
 }

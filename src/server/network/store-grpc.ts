@@ -195,6 +195,7 @@ export class StoreGrpc {
             destroyRange,
             storeAddresses,
             v1Keys,
+            failsOnOverload: this.#host.settings.grpcFailsOnOverload,
             memory: this.#host.settings.grpcMemory,
             ...(tls && {
               tls: {

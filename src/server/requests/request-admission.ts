@@ -35,6 +35,7 @@ import { QueuedLocks } from './queued-locks.js'
 export interface AdmissionPorts {
   readonly control?: () => ResourceControl
   readonly leads?: (regionId: RegionId) => boolean
+  readonly redirect?: (regionId: RegionId) => number
   /** See `admissionLimits.warmUp`. */
   readonly startsCold?: boolean
 }
@@ -230,6 +231,10 @@ export class RequestAdmission implements EarlyAdmission {
 
   leads(regionId: RegionId): boolean {
     return this.#ports.leads?.(regionId) !== false
+  }
+
+  redirect(regionId: RegionId): number {
+    return this.#ports.redirect?.(regionId) ?? 0
   }
 
   isOld(request: DatedRequest): boolean {

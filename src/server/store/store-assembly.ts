@@ -91,6 +91,7 @@ export class StoreAssembly {
     this.admission = new RequestAdmission(containedEnv(place.env), {
       control: () => this.cluster.resourceControl,
       leads: regionId => this.store?.leads(regionId) === true,
+      redirect: regionId => this.store?.redirect(regionId) ?? 0,
       startsCold: true,
     })
     this.#endpoint = storeEndpoint({

@@ -199,6 +199,7 @@ export class StoreHost {
     return {
       isBacklogged: isScan => admission.isBacklogged(isScan),
       leads: regionId => admission.leads(regionId),
+      redirect: regionId => admission.redirect(regionId),
       isOld: request => admission.isOld(request),
       isOverloaded: placement => admission.isOverloaded(placement),
       report: (placement, counts) => {

@@ -156,6 +156,13 @@ class Store implements StoreApi {
     return this.#shared.peers.get(id)?.isLeader === true
   }
 
+  redirect(id: RegionId): number {
+    const peer = this.#shared.peers.get(id)
+    if (peer === undefined || peer.isLeader) return 0
+    this.#shared.elections.prioritize(peer)
+    return peer.node.lead
+  }
+
   write(context: RequestContext, range: RequestRange, records: Uint8Array, done: WriteDone, options = noOptions): void {
     this.#parts.writes.write(context, range, records, done, options)
   }

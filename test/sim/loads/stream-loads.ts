@@ -1,7 +1,7 @@
 /** Loads of client-go's BatchCommands streams. */
 import { each, longestMs, none } from './load.js'
 import type { Figures, Loads } from './load.js'
-import { Client, commit, context, encoded, get, key, prewrite, put, putOf, Store } from './stream-store.js'
+import { Client, commit, context, encoded, get, key, prewrite, put, putOf, redirected, Store } from './stream-store.js'
 import type { Call } from './stream-store.js'
 
 const isInTime = ({ startMs, endMs, limitMs }: Call): boolean => endMs - startMs < limitMs
@@ -25,7 +25,61 @@ const floods = {
   },
 }
 
+/** A store that the host `a` checks each second from the third on, as client-go does while its deadlines expire. */
+function checkedStore(): Store {
+  const store = new Store({ cpuMs: 1 })
+  for (let atMs = 3_000; atMs <= 12_000; atMs += 1_000)
+    store.scheduler.at(atMs, () => store.deadlines.onHealthCheck('a:9'))
+  return store
+}
+const txnGetOf = (fields: object): Buffer =>
+  encoded({ Get: { context: { ...context, ...fields }, key, version: 9_000n << 18n } })
+const withDeadlines = {
+  gets: get,
+  puts: put,
+  "a transaction's reads": txnGetOf({}),
+  'reads with a request source': txnGetOf({ requestSource: Buffer.from('leader_external') }),
+}
+/** The stream and the command of a client that gets its refusals at once. */
+const promptlyRefused = {
+  'another host': ['b:1', get],
+  'a prewrite, which may hold locks': ['a:1', prewrite({})],
+  'a read with a busy threshold': ['a:1', txnGetOf({ busyThresholdMs: 1_000 })],
+  'a read with a short time limit': ['a:1', txnGetOf({ maxExecutionDurationMs: 10_000n })],
+} as const
+
 export const streamLoads: Loads = {
+  ...each('expiring deadlines at 4 times the capacity in', withDeadlines, command => {
+    const store = checkedStore()
+    const client = new Client(store, 'a:1')
+    client.readMs = 0.1
+    client.offer(command, 4_000, [0, 3_000])
+    const flood = client.offer(redirected(command), 4_000, [3_000, 9_000])
+    const afterwards = client.offer(redirected(command), 700, [9_000, 12_000])
+    const loader = new Client(store, 'a:2').offer(command, 20, [0, 9_000], Infinity)
+    store.run()
+    const served = flood.filter(call => isInTime(call) && call.endMs >= 7_000 && call.endMs < 9_000)
+    return {
+      'in time ÷ capacity': [served.length / 2_000, '>', 0.55],
+      'late calls 1 s after the load has fallen': none(
+        afterwards.filter(call => call.startMs >= 10_000 && !isInTime(call)).length,
+      ),
+      'calls that get no response': none(flood.filter(call => call.endMs === Infinity && call.refusals === 0).length),
+      'longest call of a loader on that host, ms': [longestMs(loader), '<', 15_000],
+    }
+  }),
+
+  ...each('expiring deadlines do not delay the refusals of', promptlyRefused, ([remote, command]) => {
+    const store = checkedStore()
+    const flood = new Client(store, remote).offer(command, 4_000, [0, 5_000])
+    let unanswered = 0
+    store.scheduler.at(6_500, () => {
+      unanswered = flood.filter(call => call.endMs === Infinity && call.refusals === 0).length
+    })
+    store.run()
+    return { 'calls without a response': none(unanswered) }
+  }),
+
   ...each('4 times the capacity in', floods, ({ command, capacity, store: costs }) => {
     const store = new Store(costs)
     const client = new Client(store)

@@ -3,6 +3,7 @@ import { storeId } from '../../../src/common/ids.js'
 import { ok } from '../../../src/common/result.js'
 import type { EncodedHandler, MessageReceiver, MessageStream } from '../../../src/gateway/grpc/call.js'
 import type { MethodTable } from '../../../src/gateway/grpc/method-table.js'
+import { ExpiredDeadlines } from '../../../src/gateway/kv/expired-deadlines.js'
 import { FastReader } from '../../../src/gateway/kv/fast-reader.js'
 import { StoreCalls } from '../../../src/gateway/kv/store-calls.js'
 import { addTikvService } from '../../../src/gateway/kv/tikv-service.js'
@@ -22,6 +23,13 @@ export function encoded(command: Record<string, { context: object; [field: strin
   const retry = { [name]: { ...fields, context: { ...fields.context, isRetryRequest: true } } }
   retries.set(first, requests.encode({ requests: [retry] }))
   return first
+}
+
+/** client-go marks a call as a retry also when it has only been to the followers. */
+export function redirected(command: Buffer): Buffer {
+  const retry = retries.get(command)!
+  retries.set(retry, retry)
+  return retry
 }
 
 export const context = { regionId: 7n, regionEpoch: { version: 3n }, peer: { id: 8n, storeId: 1n }, apiVersion: 2 }
@@ -47,6 +55,7 @@ export interface Call {
 /** A request takes `cpuMs` of the event loop. A put then takes `pipelineMs`, one at a time, and `replicationMs`. */
 export class Store extends Machine {
   readonly admission: RequestAdmission
+  readonly deadlines = new ExpiredDeadlines(this.env.clock)
   service!: EncodedHandler
   cpuMs: number
   replicationMs: number
@@ -60,7 +69,13 @@ export class Store extends Machine {
     const { env, admission, scheduler } = this
     this.cpuMs = cpuMs
     this.replicationMs = replicationMs
-    const result = ok({ errors: [], minCommitTs: 0n, onePcCommitTs: 0n }) as never
+    const result = ok({
+      errors: [],
+      rows: { length: 0, bytes: Buffer.of() },
+      keysRead: 1,
+      minCommitTs: 0n,
+      onePcCommitTs: 0n,
+    }) as never
     let freeAtMs = 0
     const handlerOf = (name: RpcName): RpcHandler<RpcName> =>
       admission.admitted(name, (_request, respond) => {
@@ -69,11 +84,12 @@ export class Store extends Machine {
         freeAtMs = Math.max(freeAtMs, scheduler.now) + pipelineMs
         env.setTimer(freeAtMs - scheduler.now + this.replicationMs, () => respond(result))
       })
-    const names = ['RawGet', 'RawPut', 'KvPrewrite', 'KvCommit'] as const
+    const names = ['RawGet', 'RawPut', 'KvGet', 'KvPrewrite', 'KvCommit'] as const
     const handlers = Object.fromEntries(names.map(name => [name, handlerOf(name)]))
     const options = {
       env,
       admission,
+      deadlines: this.deadlines,
       handlers,
       storeId: () => storeId(1),
       clusterId: () => 0n,

@@ -84,6 +84,19 @@ export const admissionLimits = {
     /** While its commands wait less than this, pausing their stream delays them less than client-go's shortest back-off would. */
     pausedWaitMsMax: 1_000,
   },
+
+  // Programs with deadlines (gateway/kv/expired-deadlines.ts)
+
+  deadlines: {
+    /** A host counts as one for this long after a health check. client-go checks at least once a second while deadlines expire. */
+    rememberedMs: 3_000,
+    /** Its refusals are sent this late, which is longer than most deadlines, and far below client-go's own limit for an attempt. */
+    refusalDelayMs: 5_000,
+    /** That limit. A request with a shorter one is to be tried on another replica, and is refused at once. */
+    attemptMsMin: 20_000,
+    /** The refusals that one stream delays. Further ones are sent at once. */
+    delayedMax: 1 << 19,
+  },
 } as const
 
 const { overloadedWaitMs, growthFactor, periodMs, calmPeriodsMin, relapse, lane } = admissionLimits

@@ -102,8 +102,9 @@ function patienceMsOf(history: History, request: WaitingRequest, hasCallLimit: b
   // A client that sends its call's limit narrows its window itself. Earlier ones send only an attempt's limit for a transaction's
   // requests, and retry each refusal. For both, the store steps in only when requests are about to fail.
   if (!request.isKvproto) return timeoutMs * (hasCallLimit || request.isTransactional === true ? 0.75 : 0.25)
-  // A transaction that is started late may end undetermined, so it has no more patience on a cold store.
-  const isCold = request.isStarted !== undefined && request.startMs === 0 && history.isWarmingUp()
+  // A transaction that is started late may end undetermined, so it has no more patience on a cold store. Nor has a call with a deadline.
+  const mayWait = request.isStarted !== undefined && request.startMs === 0 && request.hasDeadline !== true
+  const isCold = mayWait && history.isWarmingUp()
   return Math.min(timeoutMs / 4, isCold ? warmUp.patienceMs : kvprotoPatienceMs)
 }
 
