@@ -20,7 +20,7 @@ import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import type { RegionView } from '../../../src/store/api.js'
 import { Pins } from '../../../src/store/context/pins.js'
 import { readPacked, readRecords, serveRows, serveScan } from '../../../src/txn/records.js'
-import { temporaryFolder } from '../../engine/helpers.js'
+import { temporaryFolder, withoutPageCache } from '../../engine/helpers.js'
 import { TestEnv } from '../../world.js'
 
 const key = Buffer.from('k')
@@ -84,11 +84,11 @@ const found = { ok: true, value: { rows: { length: 1 }, errors: [], keysRead: 2 
 
 t.test('from caches at once, from the disk later, and the same', async t => {
   const folder = temporaryFolder()
-  const first = openRocksEngine({ path: folder.path })
+  const first = openRocksEngine({ path: folder.path, knobs: withoutPageCache })
   first.write(put(record))
   t.match(await ask(viewOf(first).view, get), ['at once', found])
   await first.close()
-  const engine = openRocksEngine({ path: folder.path })
+  const engine = openRocksEngine({ path: folder.path, knobs: withoutPageCache })
   const { view, failures } = viewOf(engine)
   t.match(await ask(view, get), ['later', found])
   t.match(await ask(view, get), ['at once', found])
@@ -105,10 +105,10 @@ t.test('from caches at once, from the disk later, and the same', async t => {
 
 t.test('a read that skips the caches reports the blocks that it has read', async t => {
   const folder = temporaryFolder()
-  const first = openRocksEngine({ path: folder.path })
+  const first = openRocksEngine({ path: folder.path, knobs: withoutPageCache })
   first.write(put(record))
   await first.close()
-  const engine = openRocksEngine({ path: folder.path })
+  const engine = openRocksEngine({ path: folder.path, knobs: withoutPageCache })
   const hasReadBlocks: boolean[] = []
   const view: RegionView = {
     ...viewOf(engine).view,
