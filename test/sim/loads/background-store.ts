@@ -75,6 +75,7 @@ export class BackgroundStore extends Store {
       deps: this.deps,
       budget: new BackgroundBudget(clock, foreground),
       backlog: { level: 0 },
+      log: { firstCached: () => 1 },
       neighbours: { rttMs: () => 0, farthestMs: 0 },
       guarded: (run: () => void) => run(),
       later: (ms: number, run: () => void) => env.setTimer(ms, run),
@@ -115,7 +116,8 @@ export class BackgroundStore extends Store {
       this.#work('catchUp', 1 / 4)
       return entries
     }
-    const peer = { runsRaft: true, peerRef: () => ({ storeId: 3 }), node: { matchOf: () => 1, resumeAppends: send } }
+    const node = { matchOf: () => 1, progressOf: () => ({ next: 1 }), resumeAppends: send }
+    const peer = { runsRaft: true, peerRef: () => ({ storeId: 3 }), node }
     send()
   }
 
