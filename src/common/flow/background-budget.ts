@@ -50,6 +50,8 @@ const behind = { afterMs: 10_000, breakMs: 2_000 }
 const debtMs = { free: 4, max: 250 }
 /** The floor: every job may take a step this long after its last one. */
 const waitMsMax = 1_000
+/** A store may reject writes only in short spells. The writes between them create garbage, so deletes must resume as soon as they do. */
+const overloadPollMs = 10
 /** An allowance for the sockets' work on a job's bytes, which runs outside its code and cannot be timed. */
 const transportMsPerByte = 1 / 2 ** 20
 /** Time on another thread takes a core from clients, but not their event loop. A long step has mostly waited for the disk. */
@@ -100,12 +102,12 @@ export class BackgroundBudget {
     return (this.#isLoopContended() || this.isOverloaded) && this.#signal.load !== 'idle'
   }
 
-  /** The time until the job may take its next step. */
+  /** The time until the job should check again; 0 if it may take its next step. */
   waitMs(job: Job): number {
     const account = this.#accounts.get(job)
     if (account === undefined || job === 'urgent') return 0
     const floorMs = Math.max(0, account.lastMs + waitMsMax - this.#clock.monotonicMs())
-    if (jobs[job].deletes && this.isOverloaded) return floorMs
+    if (jobs[job].deletes && this.isOverloaded) return Math.min(floorMs, overloadPollMs)
     this.#repay()
     if (account.debtMs <= debtMs.free || !this.#limits(job)) return 0
     // The job gets at least this share. It gets more once another has repaid its debt.

@@ -97,6 +97,17 @@ export const backgroundLoads: Loads = {
     }
   },
 
+  // The writes that such a store accepts between its rejections still create garbage.
+  'sweeps and GC, on a store that rejects writes for half of the time': async () => {
+    const found = await rates(['sweep', 'gc'], 8, store =>
+      Object.defineProperty(store, 'isOverloaded', { get: () => store.scheduler.now % 100 < 50 }),
+    )
+    return {
+      'sweep, of its full rate': [found.sweep / fullRates.sweep, '>', 0.3],
+      'gc, of its full rate': [found.gc / fullRates.gc, '>', 0.3],
+    }
+  },
+
   'all jobs, of which a quorum needs two': async () => {
     const found = await rates(allJobs, 64, store => Object.assign(store, { isUrgent: true, costFactor: 0.1 }))
     return {
