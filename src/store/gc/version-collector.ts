@@ -6,6 +6,7 @@ import { afterKey } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { Knobs, KnobValues } from '../../common/knobs.js'
+import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine, Row, ScanOptions, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -182,15 +183,16 @@ export class VersionCollector {
     const replica = this.#shared.stableReplicaAt(task.key)
     if (replica === undefined) return this.#fetch(others)
     const { visibleIndex } = replica
+    const collect = (result: Result<ScanPage, StorageError>): void => {
+      const writer = new BatchWriter()
+      // After a change the rows are out of date, but they are now in the cache for the next try.
+      if (this.#shared.stableReplicaAt(task.key) !== replica || replica.appliedIndex !== visibleIndex)
+        this.#postpone(task)
+      else if (result.ok) readOf(this.#shared, replica.region.regionId, () => this.#add(writer, task, result.value))
+      this.#delete(writer, () => this.#fetch(others))
+    }
     const pending = this.#shared.engine.scanLater(this.#olderThanHorizon(task), result => {
-      this.#shared.guarded(() => {
-        const writer = new BatchWriter()
-        // After a change the rows are out of date, but they are now in the cache for the next try.
-        if (this.#shared.stableReplicaAt(task.key) !== replica || replica.appliedIndex !== visibleIndex)
-          this.#postpone(task)
-        else if (result.ok) readOf(this.#shared, replica.region.regionId, () => this.#add(writer, task, result.value))
-        this.#delete(writer, () => this.#fetch(others))
-      })
+      this.#shared.guarded(() => this.#shared.budget.run('gc', () => collect(result)))
     })
     if (pending === undefined) this.#fetch(others)
   }

@@ -1,8 +1,10 @@
 import t from 'tap'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
 import type { Load } from '../../../src/common/flow/background-budget.js'
 import { RateBorrower } from '../../../src/common/flow/shared-rate.js'
 import { TokenBucket } from '../../../src/common/flow/token-bucket.js'
+import { ok } from '../../../src/common/result.js'
 import { ExportPacer } from '../../../src/backup/export/export-pacer.js'
 import { ForegroundLoad } from '../../../src/store/context/foreground-load.js'
 import { VersionCollector } from '../../../src/store/gc/version-collector.js'
@@ -73,6 +75,31 @@ await t.test('GC starts no compactions on an overloaded store', async t => {
     return count
   })
   t.same(started, [1, 0])
+})
+
+await t.test('GC is charged for the keys that it reads from the disk', async t => {
+  let nowMs = 0
+  const budget = new BackgroundBudget({ monotonicMs: () => nowMs }, { load: 'serving', isOverloaded: false })
+  const reads: ((result: object) => void)[] = []
+  const engine = {
+    setHorizon: () => {},
+    takeGarbage: () => [emptyBytes],
+    tryScan: () => 'cold',
+    scanLater: (_options: object, done: (result: object) => void) => reads.push(done),
+  }
+  const rows = {
+    versionsAt: () => ({}),
+    garbageOf: () => {
+      nowMs += 14
+      return []
+    },
+  }
+  const replica = { region: { regionId: 1 }, appliedIndex: 1, visibleIndex: 1 }
+  const horizon = { safePoint: { ts: 1n, durable: 1n }, pins: { end: () => {} } }
+  const store = { stableReplicaAt: () => replica, guarded: (run: () => void) => run(), later: () => {} }
+  new VersionCollector({ engine, budget, ...horizon, ...store } as never, rows as never).run()
+  reads[0]!(ok({ rows: [], more: false }))
+  t.equal(budget.waitMs('gc'), 40)
 })
 
 await t.test("catch-up keeps a store's grant after a repair, but not its urgency", async t => {
