@@ -25,10 +25,6 @@ const knobs = {
 
 type Shared = Pick<StoreShared, 'budget' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'ttlClock'>
 
-export interface SweeperPorts {
-  readonly markDirty: (peer: Peer) => void
-}
-
 interface Sweep {
   readonly peer: Peer
   readonly region: Region
@@ -56,7 +52,7 @@ export class ExpirySweeper {
   readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #rows: ExpiringRows
-  readonly #ports: SweeperPorts
+  readonly #markDirty: (peer: Peer) => void
   /** For each local leader, the wall time up to which its expired rows have been swept. */
   readonly #sweptMs = new WeakMap<Peer, number>()
   #round: Iterator<Peer> | undefined
@@ -67,11 +63,11 @@ export class ExpirySweeper {
   #rowsSwept = 0
   #bytesSwept = 0
 
-  constructor(shared: Shared, rows: ExpiringRows, ports: SweeperPorts) {
+  constructor(shared: Shared, rows: ExpiringRows, markDirty: (peer: Peer) => void) {
     this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
     this.#rows = rows
-    this.#ports = ports
+    this.#markDirty = markDirty
   }
 
   metrics(): Readonly<Record<string, number>> {
@@ -229,7 +225,7 @@ export class ExpirySweeper {
       },
     })
     if (!isProposed) return this.#end(sweep)
-    this.#ports.markDirty(peer)
+    this.#markDirty(peer)
   }
 
   /** Schedules the next page after a pause, which leaves most of the time to other work. */

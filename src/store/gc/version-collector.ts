@@ -31,14 +31,14 @@ export interface CollectorPorts {
   readonly safePoint: { readonly ts: Ts; readonly durable: Ts }
   readonly pins: Pick<Pins, 'oldestReadTs' | 'end'>
   readonly applier: Pick<Applier, 'write'>
-  /** The replica that holds the key. Undefined while a Raft snapshot, an ingest or a replay may bring older versions. */
-  stableReplicaAt(key: Uint8Array): Replica | undefined
   onReadFailed(regionId: RegionId, error: StorageError): void
   guarded(run: () => void): void
   later(delayMs: number, run: () => void): void
 }
 
 type Replica = Pick<ReplicaState, 'region' | 'appliedIndex' | 'visibleIndex'>
+/** The replica that holds the key. Undefined while a Raft snapshot, an ingest or a replay may bring older versions. */
+type StableReplicaAt = (key: Uint8Array) => Replica | undefined
 
 /** A key to collect. */
 interface Task {
@@ -69,6 +69,7 @@ export class VersionCollector {
   readonly #limits: KnobValues<typeof knobs>
   readonly #shared: CollectorPorts
   readonly #rows: VersionedRows
+  readonly #stableReplicaAt: StableReplicaAt
   #horizon = tsZero
   /** The next task is the last. */
   #tasks: Task[] = []
@@ -78,10 +79,11 @@ export class VersionCollector {
   #unflushed = 0
   #versions = 0
 
-  constructor(shared: CollectorPorts, rows: VersionedRows, knobsOfNode?: Knobs) {
+  constructor(shared: CollectorPorts, rows: VersionedRows, stableReplicaAt: StableReplicaAt, knobsOfNode?: Knobs) {
     this.#limits = knobValues(knobs, knobsOfNode)
     this.#shared = shared
     this.#rows = rows
+    this.#stableReplicaAt = stableReplicaAt
   }
 
   metrics(): Readonly<Record<string, number>> {
@@ -163,7 +165,7 @@ export class VersionCollector {
     const writer = new BatchWriter()
     const cold: Task[] = []
     for (const task of this.#tasks.splice(-this.#limits.keys).reverse()) {
-      const replica = this.#shared.stableReplicaAt(task.key)
+      const replica = this.#stableReplicaAt(task.key)
       if (replica === undefined) continue
       if (replica.visibleIndex !== replica.appliedIndex) this.#postpone(task)
       else
@@ -180,14 +182,13 @@ export class VersionCollector {
   #fetch(tasks: readonly Task[]): void {
     const [task, ...others] = tasks
     if (task === undefined) return this.#later(storeLimits.gcPauseMs)
-    const replica = this.#shared.stableReplicaAt(task.key)
+    const replica = this.#stableReplicaAt(task.key)
     if (replica === undefined) return this.#fetch(others)
     const { visibleIndex } = replica
     const collect = (result: Result<ScanPage, StorageError>): void => {
       const writer = new BatchWriter()
       // After a change the rows are out of date, but they are now in the cache for the next try.
-      if (this.#shared.stableReplicaAt(task.key) !== replica || replica.appliedIndex !== visibleIndex)
-        this.#postpone(task)
+      if (this.#stableReplicaAt(task.key) !== replica || replica.appliedIndex !== visibleIndex) this.#postpone(task)
       else if (result.ok) readOf(this.#shared, replica.region.regionId, () => this.#add(writer, task, result.value))
       this.#delete(writer, () => this.#fetch(others))
     }

@@ -19,10 +19,10 @@ import type { LoadSplits } from '../split/load-splits.js'
 import type { Turn } from '../loop/turn.js'
 import { ReadAhead } from './read-ahead.js'
 import type { HeldBytes } from './read-ahead.js'
+import type { ViewOf } from './region-view.js'
 
 type Shared = PeerLookup & Pick<StoreShared, 'config' | 'counters' | 'env' | 'horizons' | 'isStopped'>
 type Done = (result: Result<RegionView, ServerError>) => void
-type ViewOf = (peer: Peer, context: RequestContext) => RegionView
 type Proof = 'lease' | 'round' | 'readIndex'
 
 const unconfirmed = ({ regionId }: RequestContext): ServerError => ({

@@ -19,6 +19,8 @@ export interface ViewSource {
   readonly failed: (regionId: RegionId, error: StorageError) => ServerError
 }
 
+export type ViewOf = (peer: Peer, context: RequestContext) => RegionView
+
 /** One request's view of a replica. */
 // Hot path: measure changes with bench get.
 export class PeerView implements RegionView {

@@ -8,10 +8,10 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { RegionView } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { LoadSplits } from '../split/load-splits.js'
-import type { Peer } from '../replica/peer.js'
 import { replicaFor } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Turn } from '../loop/turn.js'
+import type { ViewOf } from './region-view.js'
 
 type Shared = Pick<StoreShared, 'counters' | 'deps' | 'elections' | 'env' | 'peers' | 'table' | 'timetable'>
 
@@ -22,14 +22,9 @@ export class ReplicaReads {
   readonly #shared: Shared
   readonly #turn: Turn
   readonly #loads: LoadSplits
-  readonly #viewOf: (peer: Peer, context: RequestContext) => RegionView
+  readonly #viewOf: ViewOf
 
-  constructor(
-    shared: Shared,
-    turn: Turn,
-    loads: LoadSplits,
-    viewOf: (peer: Peer, context: RequestContext) => RegionView,
-  ) {
+  constructor(shared: Shared, turn: Turn, loads: LoadSplits, viewOf: ViewOf) {
     this.#shared = shared
     this.#turn = turn
     this.#loads = loads

@@ -10,7 +10,6 @@ import { KeptEntries } from '../raft-log/kept-entries.js'
 import { LogNeeds } from '../raft-log/log-needs.js'
 import { Reclaimer } from '../gc/reclaimer.js'
 import { VersionCollector } from '../gc/version-collector.js'
-import type { CollectorPorts } from '../gc/version-collector.js'
 import { ApplyWatch } from '../health/apply-watch.js'
 import { CheckPoints } from '../health/check-points.js'
 import { DiskWatch } from '../health/disk-watch.js'
@@ -170,8 +169,9 @@ export class StoreParts {
       quarantine,
       lacksFile: peer => ingests.apply.lacksFile(peer),
     })
-    this.sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, { markDirty })
-    this.versions = deps.versions && new VersionCollector(this.#collectorPorts(), deps.versions, deps.env.knobs)
+    this.sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, markDirty)
+    this.versions =
+      deps.versions && new VersionCollector(shared, deps.versions, key => this.#stableReplicaAt(key), deps.env.knobs)
   }
 
   #peerContext(): PeerContext {
@@ -195,25 +195,11 @@ export class StoreParts {
     }
   }
 
-  #collectorPorts(): CollectorPorts {
-    const { engine, budget, config, safePoint, pins, applier, onReadFailed, table, peers } = this.shared
-    return {
-      engine,
-      budget,
-      config,
-      safePoint,
-      pins,
-      applier,
-      onReadFailed,
-      guarded: run => this.shared.guarded(run),
-      later: (delayMs, run) => this.shared.later(delayMs, run),
-      stableReplicaAt: key => {
-        const region = table.at(key)
-        const peer = region && peers.get(region.regionId)
-        if (peer === undefined || !peer.hasRowsInPlace || this.ingests.apply.isIngesting(peer)) return undefined
-        return peer.state?.ingests.gcPauseTs === undefined ? peer.state : undefined
-      },
-    }
+  #stableReplicaAt(key: Uint8Array): Peer['state'] {
+    const region = this.shared.table.at(key)
+    const peer = region && this.shared.peers.get(region.regionId)
+    if (peer === undefined || !peer.hasRowsInPlace || this.ingests.apply.isIngesting(peer)) return undefined
+    return peer.state?.ingests.gcPauseTs === undefined ? peer.state : undefined
   }
 
   #turnEvents(): TurnEvents {

@@ -73,11 +73,6 @@ export class Process {
       safePoint,
       pins: { oldestReadTs: undefined, end: () => {} },
       applier: { write },
-      stableReplicaAt: key => {
-        const replica = host.replicas.find((_, region) => compareBytes(key, rangeOf(region).end) < 0)
-        // The collector needs the region only to report a failed read.
-        return replica?.isIngesting === false ? (Object.assign(replica, { region: {} }) as never) : undefined
-      },
       onReadFailed: (_, error) => onError(error),
       guarded,
       later: (_, run) => {
@@ -85,7 +80,11 @@ export class Process {
         this.#onCollectorIdle()
       },
     }
-    this.#collector = new VersionCollector(ports, rules)
+    this.#collector = new VersionCollector(ports, rules, key => {
+      const replica = host.replicas.find((_, region) => compareBytes(key, rangeOf(region).end) < 0)
+      // The collector needs the region only to report a failed read.
+      return replica?.isIngesting === false ? (Object.assign(replica, { region: {} }) as never) : undefined
+    })
   }
 
   /** Notices the end of a collector's run, whose last call is `tidy`. */

@@ -177,17 +177,17 @@ export class BackgroundStore extends Store {
     const ttlClock = { isConfirmed: true, nowMs: () => 0 }
     const shared = Object.assign({ engine, ttlClock, peers: new Map([[1, peer]]) }, this.#shared)
     const rows = { start: emptyBytes, end: Uint8Array.of(1), isExpired: () => this.#work('sweep', 1) }
-    new ExpirySweeper(shared, rows as never, { markDirty: () => {} }).run()
+    new ExpirySweeper(shared, rows as never, () => {}).run()
   }
 
   gc(): void {
     const engine = { takeGarbage: () => (this.garbage >= 1 ? [emptyBytes] : []), setHorizon: () => {}, tidy: () => {} }
-    const stableReplicaAt = (): void => {
+    const stableReplicaAt = (): undefined => {
       this.garbage--
       this.#work('gc', 1)
     }
-    const ports = { engine, stableReplicaAt, safePoint: { ts: 1n, durable: 1n }, pins: { end: () => {} } }
-    const collector = new VersionCollector(Object.assign(ports, this.#shared) as never, {} as never)
+    const ports = { engine, safePoint: { ts: 1n, durable: 1n }, pins: { end: () => {} } }
+    const collector = new VersionCollector(Object.assign(ports, this.#shared) as never, {} as never, stableReplicaAt)
     const check = (): void => {
       collector.run()
       this.env.setTimer(this.config.gcCheckMs, check)

@@ -52,6 +52,15 @@ await t.test('a job repays its time at a quarter, and may take a step a second w
   t.equal(budget.waitMs('gc'), 0)
 })
 
+await t.test('a pause of the process within a step delays the job for at most a second', async t => {
+  let nowMs = 0
+  const budget = new BackgroundBudget({ monotonicMs: () => nowMs }, { load: 'serving', isOverloaded: false })
+  budget.run('gc', () => (nowMs += 600_000))
+  nowMs += 1_000
+  budget.run('gc', () => (nowMs += 1))
+  t.equal(budget.waitMs('gc'), 0)
+})
+
 await t.test('at a light load, a job yields to heavy requests, and not to its own work', async t => {
   const waitMs = (requestsMs: number): number => {
     let [nowMs, activeMs] = [0, 0]
@@ -71,7 +80,8 @@ await t.test('GC starts no compactions on an overloaded store', async t => {
     const engine = { setHorizon: () => {}, takeGarbage: () => [], tidy: () => count++ }
     const budget = new BackgroundBudget({ monotonicMs: () => 0 }, { load: 'serving', isOverloaded })
     const horizon = { safePoint: { ts: 1n, durable: 1n }, pins: { end: () => {} } }
-    new VersionCollector({ engine, budget, config: { gcCheckMs: 0 }, ...horizon } as never, {} as never).run()
+    const ports = { engine, budget, config: { gcCheckMs: 0 }, ...horizon }
+    new VersionCollector(ports as never, {} as never, () => undefined).run()
     return count
   })
   t.same(started, [1, 0])
@@ -96,8 +106,8 @@ await t.test('GC is charged for the keys that it reads from the disk', async t =
   }
   const replica = { region: { regionId: 1 }, appliedIndex: 1, visibleIndex: 1 }
   const horizon = { safePoint: { ts: 1n, durable: 1n }, pins: { end: () => {} } }
-  const store = { stableReplicaAt: () => replica, guarded: (run: () => void) => run(), later: () => {} }
-  new VersionCollector({ engine, budget, ...horizon, ...store } as never, rows as never).run()
+  const store = { guarded: (run: () => void) => run(), later: () => {} }
+  new VersionCollector({ engine, budget, ...horizon, ...store } as never, rows as never, () => replica as never).run()
   reads[0]!(ok({ rows: [], more: false }))
   t.equal(budget.waitMs('gc'), 40)
 })
