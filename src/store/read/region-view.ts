@@ -4,7 +4,7 @@ import type { Region } from '../../common/cluster/region.js'
 import type { RequestTrace } from '../../common/metrics/request-trace.js'
 import type { Result } from '../../common/result.js'
 import type { TrafficMeter } from '../../common/cluster/traffic.js'
-import type { EngineReader, Hot } from '../../engine/api.js'
+import type { Engine, EngineReader, Hot } from '../../engine/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { Pin, PinRequest, RegionView, TtlClock } from '../api.js'
 import type { Peer } from '../replica/peer.js'
@@ -14,7 +14,12 @@ import type { Pins } from '../context/pins.js'
 /** The store's state that all region views share. */
 export interface ViewSource {
   readonly reader: EngineReader
-  readonly shared: { readonly pins: Pins; readonly traffic: TrafficMeter; readonly ttlClock: TtlClock }
+  readonly shared: {
+    readonly pins: Pins
+    readonly traffic: TrafficMeter
+    readonly ttlClock: TtlClock
+    readonly engine: Pick<Engine, 'stats'>
+  }
   readonly markDirty: (peer: Peer) => void
   readonly failed: (regionId: RegionId, error: StorageError) => ServerError
 }
@@ -28,16 +33,18 @@ export class PeerView implements RegionView {
   readonly #peer: Peer
   readonly #era: number
   readonly #timeoutMs: number
+  readonly #isExplained: boolean
   readonly region: Region
   readonly term: Term
   readonly nowMs: number
   readonly trace: RequestTrace | undefined
 
-  constructor(source: ViewSource, peer: Peer, { timeoutMs, trace }: RequestContext, nowMs: number) {
+  constructor(source: ViewSource, peer: Peer, { timeoutMs, trace, extras }: RequestContext, nowMs: number) {
     this.#source = source
     this.#peer = peer
     this.#era = source.shared.pins.era
     this.#timeoutMs = timeoutMs
+    this.#isExplained = extras?.explain === true
     this.region = peer.region!
     this.term = peer.node.term
     this.nowMs = nowMs
@@ -88,8 +95,17 @@ export class PeerView implements RegionView {
       peer.cacheMisses--
       return 'cold'
     }
-    const found = read()
+    const found = this.#isExplained ? this.#countingBlocks(read) : read()
     if (found !== 'cold') peer.cacheMisses = missesAfterHit(peer.cacheMisses)
+    return found
+  }
+
+  /** Adds the blocks that the event loop takes from the page cache to the trace. That is too slow for every request. */
+  #countingBlocks<T>(read: () => T): T {
+    const blocks = (): number => this.#source.shared.engine.stats().tableReads?.residentOnLoop ?? 0
+    const before = blocks()
+    const found = read()
+    this.trace?.addBlocks(blocks() - before)
     return found
   }
 
