@@ -73,8 +73,10 @@ interface Ports<Peer> {
 export class CompactionBacklog<Peer> {
   readonly #ports: Ports<Peer>
   readonly #debt = new WriteDebt()
-  /** The store's share of the free disk space. */
+  /** The store's share of the free space on the tables' volume. */
   freeBytes = Infinity
+  /** A compaction that reads a damaged file fails, so garbage may stay however long writes wait. */
+  hasDamagedFiles = false
   #tableBytes = 0
   #level = 0
   #applyLevel = 0
@@ -138,7 +140,7 @@ export class CompactionBacklog<Peer> {
   /** The debt cannot bound garbage: RocksDB's estimate for each byte falls as a level outgrows its target. */
   #garbageLevel({ overlappingTableBytes = 0, topTableBytes = 0 }: Sample): number {
     const { usedShare, rampShare, perRowByteMin, bytesMin } = backlogLimits.garbage
-    if (this.freeBytes === Infinity) return 0
+    if (this.freeBytes === Infinity || this.hasDamagedFiles) return 0
     // The next compaction of level 0 writes its output before it deletes its input.
     const garbageBytes = overlappingTableBytes + Math.min(overlappingTableBytes, topTableBytes)
     const [rowBytes, spaceBytes] = [this.#tableBytes - overlappingTableBytes, this.#tableBytes + this.freeBytes]

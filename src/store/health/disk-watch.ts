@@ -127,6 +127,10 @@ export class DiskWatch {
     const freeBytes = (this.#own?.raftLog?.availableBytes ?? this.#freeBytes) - this.#reserveBytes
     return { freeBytes: Math.max(0, freeBytes), stores: this.#own?.storesOnDisk ?? 1 }
   }
+  /** The store's share of the data volume's free space, whatever is left on the Raft log's volume. Infinity if it is unknown. */
+  get dataShareBytes(): number {
+    return Math.min(this.#own?.share?.availableBytes ?? Infinity, this.#freeBytes)
+  }
   /** The store's share of the data volume's free space above the reserve. */
   get spareBytes(): number {
     return Math.max(0, this.#freeBytes - this.#reserveBytes) / (this.#own?.storesOnDisk ?? 1)

@@ -48,6 +48,11 @@ export class Quarantine {
     this.#ports = ports
   }
 
+  /** Whether the engine still has a damaged file. */
+  get hasFiles(): boolean {
+    return this.#files.length > 0
+  }
+
   metrics(): Readonly<Record<string, number>> {
     this.#forgetHealed()
     const damaged = this.#damaged.size

@@ -140,7 +140,8 @@ export class StoreTimers {
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
     engine.limitDebt?.(shared.config.compactionBytesMax || Infinity)
-    shared.backlog.freeBytes = disk.reported.availableBytes
+    shared.backlog.freeBytes = disk.dataShareBytes
+    shared.backlog.hasDamagedFiles = quarantine.hasFiles
     shared.backlog.update(stats)
     this.#logGc.limitMemtables(stats.memtableBytes, disk.spareBytes)
     shared.foreground.sample(now)

@@ -116,6 +116,26 @@ t.test('a drop on a short disk does not slow writes, although it leaves large up
   t.end()
 })
 
+t.test('a full volume of the Raft log does not slow applying, which alone can free it', t => {
+  const stores = new Stores(3, { reserveDiskBytes: 256 * mib })
+  overwrite(stores, 1, 200, 20)
+  const machine = stores.on(1)
+  machine.diskSpace = { ...machine.diskSpace!, raftLog: { capacityBytes: 10 * gib, availableBytes: 0 } }
+  stores.world.runFor(11_000)
+  t.equal(backlogOf(stores), 0)
+  t.end()
+})
+
+t.test('garbage slows nothing while a damaged file may keep compactions from freeing it', t => {
+  const stores = new Stores(3)
+  overwrite(stores, 1, 50, 20)
+  const found = [{ cf: Cf.Raft, file: '000007.sst', smallest: utf8('a'), largest: utf8('b'), reason: 'bad checksum' }]
+  stores.on(1).engine!.damages = () => found.splice(0)
+  stores.world.runFor(2_200)
+  t.equal(backlogOf(stores), 0)
+  t.end()
+})
+
 t.test('however much is overwritten, the leader rejects no write for it', t => {
   const stores = new Stores(3)
   stores.lead(1, 1)
