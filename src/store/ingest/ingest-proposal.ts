@@ -14,6 +14,7 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
 import { overtakeAll } from '../replica/propose/write-watch.js'
 import { epochNotMatch, leaderFor } from '../context/requests.js'
+import type { PeerLookup } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Done, PreparedIngest, ProposeOptions, Visit, WalkDone } from '../ingest-api.js'
 import { encodeIngest } from '../replica/apply/ingest-entry.js'
@@ -24,10 +25,8 @@ import type { Level0Room } from './level0-room.js'
 import { busy, compactionHold, ingestLimits, invalid } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
-type Shared = Pick<
-  StoreShared,
-  'backlog' | 'config' | 'deps' | 'elections' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'safePoint' | 'table'
->
+type Shared = PeerLookup &
+  Pick<StoreShared, 'backlog' | 'config' | 'engine' | 'env' | 'guarded' | 'later' | 'safePoint'>
 
 export interface ProposalPorts {
   readonly shared: Shared

@@ -11,23 +11,12 @@ import { encodeSplit } from '../replica/apply/entry.js'
 import type { Peer } from '../replica/peer.js'
 import { findBorders } from '../context/region-size.js'
 import { epochNotMatch, leaderFor } from '../context/requests.js'
+import type { PeerLookup } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Turn } from '../loop/turn.js'
 
-type Shared = Pick<
-  StoreShared,
-  | 'deps'
-  | 'elections'
-  | 'engine'
-  | 'env'
-  | 'guarded'
-  | 'horizons'
-  | 'log'
-  | 'observers'
-  | 'onReadFailed'
-  | 'peers'
-  | 'table'
->
+type Shared = PeerLookup &
+  Pick<StoreShared, 'engine' | 'env' | 'guarded' | 'horizons' | 'log' | 'observers' | 'onReadFailed'>
 
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
 
