@@ -1,6 +1,6 @@
 /** Turns a file into rows of a table. It needs no cluster. */
 import type { Column } from '../../client/table/schema.js'
-import { isJsonObject, parseJson, TextFormError } from '../../client/table/text-forms.js'
+import { isJsonObject, JsonSyntaxError, parseJson, TextFormError } from '../../client/table/text-forms.js'
 import { describe } from '../../client/table/values.js'
 import type { Value } from '../../client/table/values.js'
 import { pastedTextHint } from '../../runtime/files/text-file.js'
@@ -99,6 +99,7 @@ function jsonRow(shape: Shape, spellings: Spellings, { number: line, text }: Lin
     data = parseJson(text.trim())
   } catch (error) {
     if (!(error instanceof TextFormError)) throw error
+    if (!(error instanceof JsonSyntaxError)) throw new BadRow({ line }, error.message)
     const hint = text.includes('\0') ? '. If the file is UTF-16, pass --encoding utf-16le' : pastedTextHint(text)
     throw new BadRow({ line }, `${error.message}${hint || `. ${advice}`}`)
   }
@@ -114,6 +115,7 @@ function jsonRow(shape: Shape, spellings: Spellings, { number: line, text }: Lin
 }
 
 const isBlank = (cell: Cell | null): boolean => cell !== null && cell.text.trim() === ''
+const isBareBlank = (cell: Cell | null): boolean => cell?.isBare === true && isBlank(cell)
 
 /** Reads the records that follow a header. */
 class CellReader {
@@ -141,18 +143,22 @@ class CellReader {
     const isPadded = (cell: Cell | null): boolean => cell!.isBare && /^ +\S/.test(cell!.text) && !shape.find(cell!.text)
     if (cells.length > 1 && cells.slice(1).every(isPadded))
       throw new BadRow(header!, 'spaces follow the delimiters, and would become part of the text: pass --trim')
-    // Skipping a first row as if it were a header would lose it.
-    if (header !== undefined && options.columns !== undefined && !(orBad(() => this.rowOf(header)) instanceof BadRow))
+    // Skipping a first row as if it were a header would lose it. A marked title is no row, and unescaping depends on it.
+    const mayBeRow = options.columns !== undefined && !titles?.some(title => isMarked(shape, title))
+    if (header !== undefined && mayBeRow && !(orBad(() => this.rowOf(header)) instanceof BadRow))
       throw new BadRow(
         header,
         'the header is also a valid row: pass --no-header, with --skip-lines 1 if it is a header',
       )
   }
 
-  /** Spreadsheets write rows without values. Only a key of text can be blank, and is then in quotes. */
+  /** Spreadsheets write rows without values. Only a key of text can be blank, and then has quotes or spaces. */
   isEmptyRow({ cells }: CellRecord): boolean {
     if (!cells.every(isBlank)) return false
-    return cells.every(cell => cell!.isBare) || this.shape.primaryKey.some(({ type }) => type !== 'text')
+    const { primaryKey } = this.shape
+    if (primaryKey.some(({ type }) => type !== 'text')) return true
+    const lacksKey = this.#fields.some((field, at) => field && primaryKey.includes(field.column) && !cells[at]?.text)
+    return cells.every(isBareBlank) && (lacksKey || cells.length < this.#width)
   }
 
   /** @throws BadRow */
@@ -161,6 +167,9 @@ class CellReader {
       const { column } = this.#fields.slice(cells.length).find(Boolean)!
       throw new BadRow({ line, column: column.name }, `the row ends after ${cells.length} of ${this.#width} cells`)
     }
+    // An editor leaves such lines behind, but PostgreSQL writes a key of spaces in the same way.
+    if (cells.every(isBareBlank))
+      throw new BadRow({ line }, 'the row has only spaces: put its key in quotes, or pass --trim to skip it')
     const row: Row = {}
     for (const { name } of this.shape.columns) row[name] = null
     const isAllQuoted = this.#quotesTitles && cells.every(cell => !cell!.isBare)

@@ -1,5 +1,6 @@
-import { existsSync, statSync } from 'node:fs'
-import { open, rename, rm } from 'node:fs/promises'
+import { randomBytes } from 'node:crypto'
+import { existsSync, fstatSync, statSync, writeFileSync } from 'node:fs'
+import { link, open, realpath, rename, rm } from 'node:fs/promises'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { CommandError, usageError } from '../../runtime/process/command-error.js'
@@ -37,7 +38,7 @@ async function exportTable(name: string, path: string | undefined = '-', options
   if (path !== '-' && existsSync(path)) {
     if (!statSync(path).isFile())
       throw usageError(`${path} is not a regular file: leave it out, and redirect the output`)
-    if (!options.force) throw usageError(`${path} exists: pass --force to overwrite it`)
+    if (!options.force) throw existsError(path)
   }
   const { csvWriter, jsonLinesWriter } = await import('./file-writers.js')
   await onTable(name, options, async (table, shape, client) => {
@@ -57,30 +58,61 @@ async function exportTable(name: string, path: string | undefined = '-', options
       }
     }
     if (path === '-') {
-      for await (const text of texts()) if (!(await writeSlowly(safeLines(text, process.stdout)))) break
+      for await (const text of texts()) if (!(await print(text))) break
       return
     }
     await withProgress(
       () => rows,
-      () => writeWhole(path, texts()),
+      () => writeWhole(path, texts(), { replaces: options.force === true }),
     )
     if (options.json) printJson({ ok: true, rows, ts: snapshot.ts })
     else printLine(`exported ${rowsText(rows)}`)
   })
 }
 
+const existsError = (path: string): CommandError => usageError(`${path} exists: pass --force to overwrite it`)
+
+function notWritten(name: string, error: unknown): unknown {
+  const { syscall, message } = error as NodeJS.ErrnoException
+  return syscall === undefined ? error : new CommandError('FileNotWritten', `${name} cannot be written: ${message}`)
+}
+
+/** @returns false if the reader has closed the output */
+async function print(text: string): Promise<boolean> {
+  const { stdout } = process
+  if (!fstatSync(stdout.fd).isFile()) return await writeSlowly(safeLines(text, stdout))
+  try {
+    // `stdout.write` reports success if a full disk takes only a part of the text.
+    writeFileSync(stdout.fd, text)
+    return true
+  } catch (error) {
+    throw notWritten('standard output', error)
+  }
+}
+
 /** The file gets its name only when it is complete, so nobody takes an interrupted export for the whole table. */
-async function writeWhole(path: string, texts: AsyncIterable<string>): Promise<void> {
-  const partial = `${path}.${process.pid}.partial`
+export async function writeWhole(
+  path: string,
+  texts: AsyncIterable<string>,
+  { replaces }: { readonly replaces: boolean },
+): Promise<void> {
+  const target = await realpath(path).catch(() => path)
+  // Processes in different containers can have the same pid.
+  const partial = `${target}.${randomBytes(4).toString('hex')}.partial`
   try {
     // A file that is replaced must not become readable by more users.
-    await using file = await open(partial, 'wx', statSync(path, { throwIfNoEntry: false })?.mode)
+    await using file = await open(partial, 'wx', statSync(target, { throwIfNoEntry: false })?.mode)
     for await (const text of texts) await file.appendFile(text)
     await file.sync()
-    await rename(partial, path)
+    if (replaces) return await rename(partial, target)
+    // Unlike a rename, a link fails if the file was created during the export. Some file systems have no links.
+    await link(partial, target).catch(async (error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === 'EEXIST' || existsSync(target)) throw existsError(path)
+      await rename(partial, target)
+    })
   } catch (error) {
+    throw notWritten(path, error)
+  } finally {
     await rm(partial, { force: true }).catch(() => {})
-    const { syscall, message } = error as NodeJS.ErrnoException
-    throw syscall === undefined ? error : new CommandError('FileNotWritten', `${path} cannot be written: ${message}`)
   }
 }

@@ -5,6 +5,7 @@ import { InvalidArgumentError, LimitExceededError } from '../../client/errors.js
 import { checkDefinition } from '../../client/table/catalog.js'
 import type { TableDefinition } from '../../client/table/schema.js'
 import { openTable } from '../../client/table/table.js'
+import { parseJson } from '../../client/table/text-forms.js'
 import { isRecord } from '../../client/table/values.js'
 import { Warnings } from '../../client/warnings.js'
 import { nameOfFile, readText } from '../../runtime/files/text-file.js'
@@ -44,7 +45,7 @@ export function addImport(table: Command): void {
     .description('load rows from JSON Lines or CSV; the file - is standard input')
     .option('--create <definition>', 'create the table from this JSON file, unless it exists')
     .option('--check', `write nothing, and list up to ${badRowsMax} bad rows`)
-    .option('--replace', 'overwrite rows that have the same primary key and other values')
+    .option('--replace', 'overwrite rows that have the same primary key; columns that the file lacks become null')
     .addOption(
       new Option(
         '--format <format>',
@@ -84,12 +85,11 @@ async function importFile(name: string, path: string, options: ImportOptions): P
 /** @param name  replaces the one in the file @throws CommandError, TextFileError */
 function readDefinition(path: string, name: string): TableDefinition {
   try {
-    const given: unknown = JSON.parse(readText(path))
+    const given: unknown = parseJson(readText(path))
     const definition = (isRecord(given) ? { ...given, name } : given) as TableDefinition
     checkDefinition(definition, new Warnings())
     return definition
   } catch (error) {
-    if (error instanceof SyntaxError) throw usageError(`${path} is not JSON: ${error.message}`)
     const isInvalid = error instanceof InvalidArgumentError || error instanceof LimitExceededError
     throw isInvalid ? usageError(`${path}: ${error.message}`) : error
   }

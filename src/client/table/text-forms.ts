@@ -27,6 +27,8 @@ export class TextFormError extends InvalidArgumentError {
   }
 }
 
+export class JsonSyntaxError extends TextFormError {}
+
 export function textOf(type: ColumnType, value: NonNullable<Value>): string {
   if (type === 'json') return JSON.stringify(value)
   if (type === 'bytes') return `\\x${Buffer.from(value as Uint8Array).toString('hex')}`
@@ -68,14 +70,37 @@ class LongNumber {
 /** A double holds every number that has at most 15 digits and no exponent. */
 const longNumber = /[\d.]{16}|\d[eE][-+]?\d/
 
-/** Like `JSON.parse`, but it keeps the digits of long numbers for `valueOfJson`. @throws TextFormError */
+/** Like `JSON.parse`, but it keeps the digits of long numbers for `valueOfJson`, and refuses a repeated name. @throws TextFormError */
 export function parseJson(text: string): unknown {
   const keepDigits = (_name: string, value: unknown, context?: { readonly source?: string }): unknown =>
     typeof value === 'number' && longNumber.test(context!.source!) ? new LongNumber(context!.source!) : value
   try {
-    return withinDepth((): unknown => JSON.parse(text, longNumber.test(text) ? keepDigits : undefined))
+    const data = withinDepth((): unknown => JSON.parse(text, longNumber.test(text) ? keepDigits : undefined))
+    refuseRepeatedNames(text)
+    return data
   } catch (error) {
-    throw error instanceof SyntaxError ? new TextFormError(`this is not JSON: ${error.message}`) : error
+    throw error instanceof SyntaxError ? new JsonSyntaxError(`this is not JSON: ${error.message}`) : error
+  }
+}
+
+/** `JSON.parse` keeps only the last value of a name that an object repeats. @param json  must be valid */
+function refuseRepeatedNames(json: string): void {
+  const openObjects: Set<string>[] = []
+  let lastString = ''
+  for (let at = 0; at < json.length; at++) {
+    const sign = json[at]
+    if (sign === '"') {
+      const start = at++
+      while (json[at] !== '"') at += json[at] === '\\' ? 2 : 1
+      lastString = json.slice(start + 1, at)
+    } else if (sign === '{') openObjects.push(new Set())
+    else if (sign === '}') openObjects.pop()
+    else if (sign === ':') {
+      const name = lastString.includes('\\') ? (JSON.parse(`"${lastString}"`) as string) : lastString
+      const names = openObjects.at(-1)!
+      if (names.has(name)) throw new TextFormError(`an object has the name ${describe(name)} twice: remove one`)
+      names.add(name)
+    }
   }
 }
 

@@ -1,7 +1,8 @@
-import { spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import t from 'tap'
 import { bytes, double, integer, listTables, openTable, startCluster, text, txnKeys } from '../../../src/index.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
@@ -81,6 +82,14 @@ void t.test('every type goes through each format and back', async t => {
     readdirSync(scratch).filter(name => name.endsWith('.partial')),
     [],
   )
+})
+
+void t.test('an export fails if the file of its standard output takes only a part of the last rows', async t => {
+  const long = await openTable(client, { name: 'long', columns: users.columns, primaryKey: ['id'] })
+  await client.transact(txn => long.insert(txn, { id: 1, email: 'e'.repeat(5_000) }))
+  const command = [process.execPath, program, 'table', 'export', 'long', ...flags]
+  const run = promisify(execFile)('sh', ['-c', 'ulimit -f 2; exec "$@" > "$0"', join(scratch, 'cut'), ...command])
+  await t.rejects(run, { code: 1, stderr: /standard output cannot be written: EFBIG/ })
 })
 
 void t.test('get, scan, set and delete', async t => {

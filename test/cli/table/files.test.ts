@@ -1,5 +1,5 @@
 /** Files to rows and back, without a cluster. */
-import { writeFileSync } from 'node:fs'
+import { lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { BadRow } from '../../../src/cli/table/bad-row.js'
@@ -8,6 +8,7 @@ import type { FileOptions } from '../../../src/cli/table/file-rows.js'
 import { csvWriter, jsonLinesWriter } from '../../../src/cli/table/file-writers.js'
 import { Shape } from '../../../src/cli/table/shape.js'
 import type { Row } from '../../../src/cli/table/shape.js'
+import { writeWhole } from '../../../src/cli/table/table-export.js'
 import { fc } from '../../fast-check.js'
 import { folder } from '../kit.js'
 
@@ -104,6 +105,7 @@ void t.test('a bad or ambiguous file gets a message with its line, its column an
     [`${head}1,,,2026-01-02 03:04:05.678901+00`, /^f:2: column seenAt: .*--allow-rounding/],
     ['\n{"id":1,"score":9007199254740993}', /^f:2: column score: .*rounded/, { format: 'jsonl' }],
     ['{"id":1,"nam":"a"}', /^f:1: table people has no column "nam"/, { format: 'jsonl' }],
+    ['{"id":1,"name":"a","id":2}', /^f:1: an object has the name "id" twice: remove one$/, { format: 'jsonl' }],
     ['[{"id":1}]', /^f:1: the line is not an object/, { format: 'jsonl' }],
   ]
   for (const [file, message, options] of cases) {
@@ -140,4 +142,39 @@ void t.test('formulas stay text, and only a marked column is unescaped', async t
     `id,name [karst-escaped],score,seenAt\n-1,'=1+1,,\n-1,' @a,,\n-1,''-1,,\n-1,'a,,\n-1,"a;=1",,\n`,
   )
   t.strictSame(await read("id,name\n-1,'=1+1\n"), [named("'=1+1")])
+})
+
+const words = new Shape({ name: 'words', columns: { word: 'text', note: 'text?' }, primaryKey: ['word'] })
+
+void t.test('--columns renames the columns of an export, and still unescapes them', async t => {
+  const file = "a [karst-escaped],b [karst-escaped]\n'=1,x\n"
+  t.strictSame(await read(file, { columns: ['word', 'note'] }, words), [{ word: '=1', note: 'x' }])
+})
+
+void t.test('a key of spaces, which PostgreSQL does not quote, is not dropped as an empty row', async t => {
+  const file = 'word,note\n  \n,\n, \n ,\n" ",\n'
+  t.match(await read(file, {}, words), [/^f:5: the row has only spaces: .*--trim/, { word: ' ', note: null }])
+  t.strictSame(await read(file, { trim: true }, words), [{ word: ' ', note: null }])
+})
+
+void t.test('an export replaces a file only with --force, and only when it is complete', async t => {
+  const scratch = folder(t)
+  const [target, link] = [join(scratch, 'target'), join(scratch, 'link')]
+  async function* texts(halfWay?: () => void): AsyncGenerator<string> {
+    yield 'a'
+    halfWay?.()
+    yield 'b'
+  }
+  const createTarget = (): void => writeFileSync(target, 'other')
+  await t.rejects(writeWhole(target, texts(createTarget), { replaces: false }), { message: /exists: pass --force/ })
+  const fail = (): never => {
+    throw new Error('the scan failed')
+  }
+  await t.rejects(writeWhole(target, texts(fail), { replaces: true }), { message: 'the scan failed' })
+  t.equal(readFileSync(target, 'utf8'), 'other')
+  symlinkSync(target, link)
+  await writeWhole(link, texts(), { replaces: true })
+  t.equal(readFileSync(target, 'utf8'), 'ab')
+  t.ok(lstatSync(link).isSymbolicLink())
+  t.strictSame(readdirSync(scratch).sort(), ['link', 'target'])
 })

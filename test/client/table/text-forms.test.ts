@@ -43,6 +43,11 @@ void t.test("PostgreSQL's spellings, and those of other programs", async t => {
     ['timestamp', '0044-03-15 00:19:32+00:19:32 BC', '0044-03-15T00:00:00.000Z BC'],
     ['timestamp', '-000043-03-15T00:00:00.000000Z', '0044-03-15T00:00:00.000Z BC'],
     ['timestamp', '12345-01-01 01:00:00+01', '12345-01-01T00:00:00.000Z'],
+    [
+      'json',
+      String.raw`{"a":{"a":"\"a\":{","b":[{"a":1}]},"b":"b"}`,
+      String.raw`{"a":{"a":"\"a\":{","b":[{"a":1}]},"b":"b"}`,
+    ],
     ['json', '{"b": 1.50, "__proto__": [1000000000000000000000000000000]}', '{"b":1.5,"__proto__":[1e+30]}'],
   ]
   for (const [type, text, form] of cases) t.equal(textOf(type, valueOfText(type, text)!), form, text)
@@ -74,6 +79,7 @@ void t.test('a text that no value represents exactly is refused', async t => {
     ['timestamp', '294276-01-01 00:00:00+00', /100 million days/],
     ['timestamp', 'infinity', /not a timestamp/],
     ['json', '{"id": 1152921504606846976}', /rounded to 1152921504606847000/],
+    ['json', String.raw`[{"a": {"b": "\\"}, "\u0061" : 2}]`, /has the name "a" twice/],
     ['json', '['.repeat(100_000) + ']'.repeat(100_000), /nested too deeply/],
   ]
   for (const [type, text, message] of cases) t.throws(() => valueOfText(type, text), { message }, text.slice(0, 40))
