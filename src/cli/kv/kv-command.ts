@@ -13,6 +13,7 @@ import type { KvOptions, RangeOptions } from './kv-keys.js'
 import { addBatchGet, addScan } from './kv-rows.js'
 import { addTxn } from './kv-txn.js'
 import { addWatch } from './kv-watch.js'
+import { leftOfKeys, leftOfPrefix, printDeleted } from './typed-leftovers.js'
 import { parseTypedKey } from './typed-spelling.js'
 
 const help = `
@@ -144,9 +145,12 @@ function addDelete(kv: Command): void {
     .description('delete a key; succeeds if the key does not exist')
     .action(async (key: string, options: KvOptions) => {
       const bytes = keyOf(key, options)
-      await withKeys(options, keys => keys.delete([bytes], false))
-      if (options.json) printJson({ ok: true, key })
-      else printLine('ok')
+      const left = await withKeys(options, async keys => {
+        const found = await leftOfKeys(keys, [key], options)
+        await keys.delete([bytes], false)
+        return found
+      })
+      printDeleted(options, 'ok', { key }, left)
     })
 }
 
@@ -212,9 +216,12 @@ function addBatches(kv: Command): void {
     .description('delete several keys')
     .action(async (keys: string[], options: KvOptions) => {
       const doomed = keys.map(key => keyOf(key, options))
-      await withKeys(options, all => all.delete(doomed, true))
-      if (options.json) printJson({ ok: true, keys: keys.length })
-      else printLine(`ok, ${keys.length} keys`)
+      const left = await withKeys(options, async all => {
+        const found = await leftOfKeys(all, keys, options)
+        await all.delete(doomed, true)
+        return found
+      })
+      printDeleted(options, `ok, ${keys.length} keys`, { keys: keys.length }, left)
     })
 }
 
@@ -238,9 +245,13 @@ function addDeleteRange(kv: Command): void {
     .action(async (options: DeleteRangeOptions) => {
       checkDeleteBounds(options)
       const range = rangeOf(options)
-      await withKeys(options, keys => keys.deleteRange(range, options.all ?? options.includeInternal ?? false))
-      if (options.json) printJson({ ok: true })
-      else printLine('ok')
+      const left = await withKeys(options, async keys => {
+        // Read first, so that a failed read does not hide a deletion that has succeeded.
+        const found = await leftOfPrefix(keys, options)
+        await keys.deleteRange(range, options.all ?? options.includeInternal ?? false)
+        return found
+      })
+      printDeleted(options, 'ok', {}, left)
     })
 }
 

@@ -14,7 +14,7 @@ import { keyArgument } from '../bytes-text.js'
 import { withClient } from '../connection.js'
 import { hasV1Ttl } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
-import { parseTypedKey, typedRange } from './typed-spelling.js'
+import { parseTypedKey, typedRange, typedRangeOfPrefix } from './typed-spelling.js'
 
 export interface KvOptions extends KeyOptions {
   readonly pd: readonly string[]
@@ -73,6 +73,13 @@ export function rangeOf(options: RangeOptions): Range {
     return { ...(start !== undefined && { start: key(start) }), ...(end !== undefined && { end: key(end) }) }
   if (start !== undefined || end !== undefined) throw usageError('--prefix cannot be combined with --start or --end')
   return options.typed ? typedRange(key(prefix)) : { prefix: key(prefix) }
+}
+
+/** The typed keys that a scan finds by a prefix of text. They begin with a control character, so they precede the plain keys. */
+export function typedRangesOf(options: RangeOptions): Range[] {
+  const { prefix = '' } = options
+  const isText = !isHex(options) && !options.typed && /^\P{Cc}/u.test(prefix) && !/^x'/i.test(prefix)
+  return isText ? [typedRangeOfPrefix(prefix)] : []
 }
 
 export async function onCluster<T>(options: KvOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {

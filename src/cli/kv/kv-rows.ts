@@ -6,9 +6,9 @@ import { bytesJson, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
 import { dataModes, scopeText } from '../key-modes.js'
 import { jsonText, padded, printNote, widthOf, writeSlowly } from '../output.js'
-import { isHex, keyOf, rangeOf, withKeys } from './kv-keys.js'
-import type { KvOptions, Range, RangeOptions } from './kv-keys.js'
-import { showTypedKey, typedRangeOfPrefix } from './typed-spelling.js'
+import { isHex, keyOf, rangeOf, typedRangesOf, withKeys } from './kv-keys.js'
+import type { KvOptions, RangeOptions } from './kv-keys.js'
+import { showTypedKey } from './typed-spelling.js'
 
 /** Maximum number of keys in one request. Their values are in memory at the same time. */
 const batchKeysMax = 16
@@ -38,13 +38,6 @@ async function printJsonRows(produce: (add: (row: object) => Promise<boolean>) =
       .replace(/^\{(?=")/, ',')
       .replace(/^\{/, '')}\n`,
   )
-}
-
-/** A prefix of text also finds typed keys. They begin with a control character, so they come before the keys that have it literally. */
-function typedRangesOf(options: RangeOptions): Range[] {
-  const { prefix = '' } = options
-  const isText = !isHex(options) && !options.typed && /^\P{Cc}/u.test(prefix) && !/^x'/i.test(prefix)
-  return isText ? [typedRangeOfPrefix(prefix)] : []
 }
 
 export function addScan(kv: Command): void {

@@ -199,4 +199,20 @@ void t.test('kv scan finds and shows typed keys, and --typed reads them back', a
   t.match(await kv('get', 'session(c)', '--typed'), { code: 2, err: /not a typed key/ })
   await kv('del-range', '--prefix', 'session("c")', '--typed')
   t.strictSame(await scan('session'), keys.toSpliced(1, 1))
+
+  const leftNote = /^karst: typed keys were not deleted, such as session\("a, .*--typed --prefix 'session\(\)'\n$/
+  t.match(await kv('del-range', '--prefix', 'session'), { code: 0, err: leftNote })
+  t.strictSame(JSON.parse((await kv('del-range', '--prefix', 'sessions', '--json')).out), {
+    ok: true,
+    typedKeyLeft: keys[3],
+  })
+  t.match(await kv('del-range', '--prefix', 'session("c\\u0000")'), { err: /--typed --prefix 'session\("c\\u0000"\)'/ })
+  t.match(await kv('del', keys[0]!), { code: 0, err: /not deleted.*add --typed/ })
+  t.match(await kv('batch-del', 'other', keys[0]!), { code: 0, err: /not deleted.*add --typed/ })
+  t.strictSame(await scan('session'), [keys[0], keys[2], keys[3]])
+  const quiet = { code: 0, out: 'ok\n', err: '' }
+  t.strictSame(await kv('del', keys[1]!), quiet)
+  t.strictSame(await kv('del-range', '--prefix', 'session/'), quiet)
+  t.strictSame(await kv('del-range', '--typed', '--prefix', 'session()'), quiet)
+  t.strictSame(await scan('session'), [keys[3]])
 })
