@@ -337,8 +337,10 @@ t.test("forwarded gRPC calls wait for a slow look-up, and follow the store's nam
   const forward = (): Promise<void> => {
     const stream = {
       hasResponded: false,
+      isEnded: false,
       end: () => {
-        ends++
+        if (!stream.isEnded) ends++
+        stream.isEnded = true
       },
       respond: () => {
         stream.hasResponded = true
@@ -369,4 +371,15 @@ t.test("forwarded gRPC calls wait for a slow look-up, and follow the store's nam
   host.respond(second)
   host.world.runFor(60_000)
   t.equal(host.lookUps.length, 0, 'an idle session is not checked')
+
+  // No Hello would reveal that the address of a removed name now belongs to another machine.
+  await forward()
+  await host.wait(() => responses === 3)
+  streams[2]!.session!.destroy()
+  await host.wait(() => ends === 3)
+  await forward()
+  await host.wait(() => host.lookUps.length > 0)
+  host.fail('ENOTFOUND')
+  await host.wait(() => ends === 4 || responses === 4)
+  t.equal(reached.length, 3, 'a name that is not known is not dialled at its earlier address')
 })

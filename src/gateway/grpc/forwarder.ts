@@ -80,7 +80,7 @@ export class Forwarder {
   constructor(env: Env, lookUp: () => Promise<readonly string[]>, keepAliveMs: number, tls?: ForwarderTls) {
     this.#tls = tls
     this.#env = env
-    this.#names = new NameResolver(env)
+    this.#names = new NameResolver(env, { forgetsUnknownNames: true })
     this.#lookUp = lookUp
     this.#keepAliveMs = keepAliveMs
   }

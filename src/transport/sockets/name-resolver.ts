@@ -6,19 +6,9 @@ import type { Result } from '../../common/result.js'
 import { setDeadline } from '../deadline.js'
 import { transportLimits } from '../limits.js'
 
-/** Finds all addresses of a host name. Calls `done` once, and asynchronously. */
-export type LookUp = (
-  host: string,
-  done: (error: NodeJS.ErrnoException | null, addresses: readonly LookupAddress[]) => void,
-) => void
-
 /** The addresses of a name, or why there are none. */
 export type Resolution = Result<readonly LookupAddress[], string>
 type Waiter = (resolution: Resolution) => void
-
-const systemLookUp: LookUp = (host, done) => {
-  dns.lookup(host, { all: true, hints: dns.ADDRCONFIG }, done)
-}
 
 /** The most names, and the most avoided addresses, that are remembered. The oldest entry is dropped. */
 const rememberedMax = 4_096
@@ -48,20 +38,23 @@ function remember<T>(map: Map<string, T>, key: string, value: T): void {
  *
  * A look-up blocks a thread of libuv's pool and cannot be cancelled. libuv gives look-ups at most half of the pool, so file I/O goes
  * on, but the other look-ups queue. So all dials to a name share one look-up, and its result is kept even if they have all given up.
- * A dial whose look-up is slow or fails uses the last result. That is safe, because the dialler checks whom it reaches.
+ * A dial whose look-up is slow or fails uses the last result. That is safe if the dialler checks whom it reaches.
  */
 export class NameResolver {
   readonly #env: Env
-  readonly #lookUp: LookUp
+  readonly #forgetsUnknownNames: boolean
   readonly #pending = new Map<string, Set<Waiter>>()
   readonly #known = new Map<string, KnownName>()
   /** For each `host:port`, the IP address at which a dial last failed. */
   readonly #avoided = new Map<string, string>()
 
-  /** The Env may still be under construction, so it is only stored here. */
-  constructor(env: Env, lookUp = systemLookUp) {
+  /**
+   * The Env may still be under construction, so it is only stored here.
+   * @param forgetsUnknownNames  for a dialler that cannot check whom it reaches. A removed name's address may belong to another machine.
+   */
+  constructor(env: Env, { forgetsUnknownNames = false } = {}) {
     this.#env = env
-    this.#lookUp = lookUp
+    this.#forgetsUnknownNames = forgetsUnknownNames
   }
 
   /** Calls `done` once, and asynchronously. @returns a function that cancels this */
@@ -106,7 +99,7 @@ export class NameResolver {
   #start(host: string, waiters: Set<Waiter>): void {
     const startMs = this.#env.clock.monotonicMs()
     this.#pending.set(host, waiters)
-    this.#lookUp(host, (error, addresses) => {
+    dns.lookup(host, { all: true, hints: dns.ADDRCONFIG }, (error, addresses) => {
       this.#pending.delete(host)
       const tookMs = Math.round(this.#env.clock.monotonicMs() - startMs)
       const resolution = error === null ? this.#onFound(host, addresses, tookMs) : this.#onError(host, error)
@@ -123,9 +116,10 @@ export class NameResolver {
     return ok(addresses)
   }
 
-  /** Known addresses outlive any error. With `myhostname` after `dns` in nsswitch.conf, failed name servers give ENOTFOUND too. */
+  /** Known addresses outlive errors. With `myhostname` after `dns` in nsswitch.conf, failed name servers give ENOTFOUND too. */
   #onError(host: string, { code = '', message }: NodeJS.ErrnoException): Resolution {
     const reason = `cannot resolve ${host}: ${code in errorTexts ? `${errorTexts[code]} (${code})` : message}`
+    if (code === 'ENOTFOUND' && this.#forgetsUnknownNames) this.#known.delete(host)
     const last = this.#known.get(host)
     if (last === undefined) return err(reason)
     if (last.hasFailed !== true)
