@@ -14,6 +14,7 @@ import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import type { Caller, MessageReceiver, MessageStream } from '../../src/gateway/grpc/call.js'
 import type { BatchCommandsResponse, BatchedResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
+import { CoprocessorService } from '../../src/coprocessor/service.js'
 import { RpcEndpoint } from '../../src/server/network/rpc-endpoint.js'
 import type { RpcHandler } from '../../src/transport/api.js'
 import { servedBy } from '../../src/wire/requests.js'
@@ -122,12 +123,14 @@ t.test('each kind of command waits in its keyspace, and its refusal has its own 
 })
 
 t.test('a store that has not started redirects each kind of command', async t => {
-  const { Coprocessor: _, ...others } = queued
+  const settings = { workers: 1, tasksMax: 1, taskMemoryBytesMax: 1 << 20, cacheBytes: 0 }
+  const coprocessor = new CoprocessorService({ env: testEnv().env, settings, reads: () => undefined })
+  t.teardown(() => coprocessor.close())
   const ranges = [{ startKey: rawKey }]
-  const commands = Object.entries({ ...others, RawBatchScan: { context, ranges, eachLimit: 1 }, ScanLock: { context } })
+  const commands = Object.entries({ ...queued, RawBatchScan: { context, ranges, eachLimit: 1 }, ScanLock: { context } })
   const { handlers } = new RpcEndpoint(servedBy('store'))
   const batch = commands.map(([name, command]) => ({ [name]: command }))
-  const { responses } = await send(t, batch, admit, { handlers })
+  const { responses } = await send(t, batch, admit, { handlers, coprocessor })
   for (const [at, [name]] of commands.entries())
     t.match(responses[at], { [name]: { regionError: { notLeader: { regionId: 7n, leader: undefined } } } }, name)
 })
