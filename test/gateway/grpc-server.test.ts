@@ -225,7 +225,7 @@ t.test("a Go client's bandwidth probes are paced while it receives little, and e
 
 t.test("the server reports a health check with its client's address", async t => {
   const remotes: string[] = []
-  const { client } = await start(t, { onHealthCheck: remote => remotes.push(remote) })
+  const { client } = await start(t, { onHealthCheck: ({ remote }) => remotes.push(remote) })
   t.match(await client.call('/grpc.health.v1.Health/Check', framed(Buffer.of())), { code: Status.OK })
   t.match(remotes, [/^127.0.0.1:\d+$/])
 })

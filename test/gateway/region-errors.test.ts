@@ -5,9 +5,11 @@ import type { RegionError } from '../../src/common/errors.js'
 import { storeId } from '../../src/common/ids.js'
 import type { PeerId, RegionId } from '../../src/common/ids.js'
 import { err, ok } from '../../src/common/result.js'
+import { Identity } from '../../src/common/roles.js'
 import type { EncodedHandler, MessageReceiver, MessageStream } from '../../src/gateway/grpc/call.js'
 import type { MethodTable } from '../../src/gateway/grpc/method-table.js'
 import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
+import { ExpiredDeadlines } from '../../src/gateway/kv/expired-deadlines.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { addTikvService } from '../../src/gateway/kv/tikv-service.js'
 import type { TikvServiceOptions } from '../../src/gateway/kv/tikv-service.js'
@@ -45,6 +47,9 @@ const notLeader = (peerId: number): RegionError => ({
 class Stream extends Machine {
   error: RegionError | undefined
   handled = 0
+  readonly deadlines = new ExpiredDeadlines(this.env.clock)
+  /** The leader that the store follows, if `error` names none. */
+  leaderId = 0
   /** The requests that the general path has sent. */
   general = 0
   readonly #responses: BatchedResponse[] = []
@@ -53,8 +58,8 @@ class Stream extends Machine {
 
   constructor(more: Partial<TikvServiceOptions> = {}) {
     super('region errors', 'store')
-    const { env } = this
-    const redirect = (): number => (this.error?.kind === 'NotLeader' ? (this.error.leader?.peerId ?? 0) : 0)
+    const { env, deadlines } = this
+    const redirect = (): number => (this.error?.kind === 'NotLeader' ? (this.error.leader?.peerId ?? 0) : this.leaderId)
     const admission = new RequestAdmission(env, { leads: () => this.error === undefined, redirect, startsCold: true })
     const handler: RpcHandler<RpcName> = (_request, respond) => {
       this.handled++
@@ -64,7 +69,7 @@ class Stream extends Machine {
     const served = ['RawGet', 'RawPut', 'RawDelete', 'RawBatchGet', 'KvGet', 'KvPrewrite', 'KvCommit'] as const
     const handlers = Object.fromEntries(served.map(name => [name, admission.admitted(name, handler)]))
     const ids = { storeId: () => storeId(1), clusterId: () => 5n }
-    const options = { env, admission, handlers, ...ids, destroyRange: () => Promise.resolve(), ...more }
+    const options = { env, admission, deadlines, handlers, ...ids, destroyRange: () => Promise.resolve(), ...more }
     const calls = new StoreCalls(options)
     const send = calls.send.bind(calls)
     calls.send = (...args) => {
@@ -106,6 +111,14 @@ class Stream extends Machine {
     return this.#responses[id]![name]!.regionError
   }
 
+  get unanswered(): number {
+    return this.#sent - Object.keys(this.#responses).length
+  }
+
+  burst(atMs: number, commands: number): void {
+    this.#post(atMs, Array(commands).fill({ RawGet: commandsOf().RawGet }))
+  }
+
   /** Sends four times the capacity for that long. @returns the responses of the last second */
   flood(name: Name, ms: number): BatchedResponse[] {
     for (let atMs = 0; atMs < ms; atMs += 10) this.#post(atMs, Array(40).fill({ [name]: commandsOf()[name] }))
@@ -127,6 +140,47 @@ t.test('a repeated NotLeader needs no handler, and follows the leader at once', 
   t.ok((await stream.send('RawGet', otherStore))?.storeNotMatch, 'another context is checked')
   stream.error = undefined
   t.equal(await stream.send('RawGet'), undefined, 'the store leads')
+})
+
+// A follower passes on the NotLeader of a former leader, from which it has requested a read index.
+t.test("a replica read's NotLeader is not repeated", async t => {
+  const stream = new Stream()
+  for (const mode of [{ replicaRead: true }, { staleRead: true }])
+    for (const name of ['Get', 'BatchGet', 'RawBatchGet'] as const) {
+      const context = { ...usualContext, ...mode }
+      stream.error = notLeader((stream.leaderId = 9))
+      t.ok((await stream.send(name, context))?.notLeader)
+      stream.error = { kind: 'ReadIndexNotReady', regionId, reason: 'the handler has run' }
+      t.ok((await stream.send(name, context))?.readIndexNotReady, name)
+    }
+})
+
+t.test('delayed refusals are sent after 5 s, however many are due in one long iteration', async t => {
+  const stream = new Stream()
+  const { env, node } = stream
+  for (let atMs = 0; atMs < 5_000; atMs += 50) stream.burst(atMs, 200)
+  stream.run(4_500)
+  stream.deadlines.onHealthCheck({ remote: 'a:9' })
+  stream.burst(0, 8_000)
+  const keepBusy = (): void => {
+    node.charge(200)
+    env.setTimer(0, keepBusy)
+  }
+  stream.run(4_000)
+  t.ok(stream.unanswered >= 7_000, `${stream.unanswered} are delayed`)
+  env.post(0, keepBusy)
+  stream.run(2_000)
+  t.equal(stream.unanswered, 0)
+})
+
+t.test('a health check counts for 3 s, for its own host and certificate', async t => {
+  const deadlines = new ExpiredDeadlines({ ...new Stream().env.clock, monotonicMs: () => 0 })
+  const clientOf = (remote: string, name: string) => ({ remote, identity: new Identity(name, 'read-only', () => {}) })
+  deadlines.onHealthCheck(clientOf('a:9', 'shop'))
+  t.ok(deadlines.has(clientOf('a:1', 'shop'), 2_900))
+  t.notOk(deadlines.has(clientOf('a:1', 'shop'), 3_100))
+  t.notOk(deadlines.has(clientOf('b:1', 'shop'), 0))
+  t.notOk(deadlines.has(clientOf('a:1', 'bank'), 0), 'another client behind the same NAT')
 })
 
 for (const v1Keys of [undefined, new V1Keys('1')]) {

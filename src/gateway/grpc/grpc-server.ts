@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/flow/limits.js'
+import type { Client } from '../../common/flow/quota.js'
 import { identityOf } from '../../common/roles.js'
 import { ServingStatus } from '../../kvproto/generated/grpc.js'
 import type { HealthService } from '../../kvproto/generated/grpc.js'
@@ -34,8 +35,8 @@ export interface GrpcServerOptions extends StreamLimits {
   readonly forwardTo?: (() => Promise<readonly string[]>) | undefined
   /** The TLS settings for forwarded calls. Absent: plaintext. */
   readonly tls?: ForwarderTls | undefined
-  /** Receives the address of each client that checks the whole server's health. */
-  readonly onHealthCheck?: (remote: string) => void
+  /** Receives each client that checks the whole server's health. */
+  readonly onHealthCheck?: (client: Client) => void
 }
 
 /** A gRPC server. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
@@ -64,8 +65,8 @@ export class GrpcServer extends MethodTable {
     this.add<HealthService>(
       'grpc.health.v1.Health',
       {
-        Check: ({ service }, { remote }) => {
-          if (service === '') options.onHealthCheck?.(remote)
+        Check: ({ service }, { remote, call }) => {
+          if (service === '') options.onHealthCheck?.({ remote, identity: call?.identity })
           return service === '' || this.hasService(service)
             ? Promise.resolve({ status: ServingStatus.SERVING })
             : Promise.reject(

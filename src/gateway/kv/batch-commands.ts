@@ -4,6 +4,7 @@ import type { LaneBounds } from '../../common/flow/admission/lane-bounds.js'
 import { limits } from '../../common/flow/limits.js'
 import { encodedResponse, encodeResponses, undeclaredResponse, visitCommands } from './batch-message.js'
 import type { CommandId, CommandResponse, CommandVisitor, UnparsedCommand } from './batch-message.js'
+import type { Context } from '../../kvproto/generated/kvrpcpb.js'
 import type { BatchedRequest, TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
 import { decoded, messageOverheadBytes, Status, statusOf } from '../grpc/call.js'
@@ -43,6 +44,13 @@ const chunkBytesMax = 128 << 10
 
 /** A large request may run for long, and must not stop the stream's other commands. The store's limit on running requests counts it. */
 const countedBytes = ({ length }: Uint8Array): number => (length > limits.frameBytesMax ? 0 : length)
+
+interface WithContext {
+  readonly context?: Pick<Context, 'replicaRead' | 'staleRead'> | undefined
+}
+
+/** A replica read gets a NotLeader only during a leader change. The same follower serves the next one, so that must not be repeated. */
+const needsLeader = ({ context }: WithContext): boolean => context?.replicaRead !== true && context?.staleRead !== true
 
 export const batchCommands = (
   env: Env,
@@ -318,7 +326,7 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     const { regionError } = response
     const leaderId = regionError?.notLeader?.leader?.id
     // A batched coprocessor request has a response for each of its tasks.
-    if (leaderId !== undefined && cmd !== 'Coprocessor')
+    if (leaderId !== undefined && cmd !== 'Coprocessor' && needsLeader(request[cmd] as WithContext))
       this.#redirects?.remember(bytes, Number(leaderId), Uint8Array.from(encodedResponse({ [cmd]: { regionError } })))
     return { [cmd]: response }
   }
@@ -358,8 +366,8 @@ class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
     }
     if (!this.#isOver() && !this.#isWriting && this.#redirected.length > 0)
       this.#isWriting = !this.#stream.writeNow(this.#redirected.take(), this.#onWritten)
-    const due = this.#isOver() || this.#isWriting ? undefined : this.#delayed.takeDue()
-    if (due !== undefined) this.#isWriting = !this.#stream.writeNow(due, this.#onWritten)
+    while (!this.#isOver() && !this.#isWriting && this.#delayed.hasDue)
+      this.#isWriting = !this.#stream.writeNow(this.#delayed.take(), this.#onWritten)
     const refusalsMin = this.#refusalTimer === undefined ? 1 : refusalBatch.commands
     if (!this.#isOver() && !this.#isWriting && this.#refusals.length >= refusalsMin)
       this.#isWriting = !this.#stream.writeNow(this.#refusals.take(), this.#onWritten)

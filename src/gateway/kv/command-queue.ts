@@ -192,7 +192,7 @@ export class CommandQueue implements BlockMemory {
       this.#needsPromptRefusals = true
     if (arrivedAtMs !== this.#checkedAtMs) {
       this.#checkedAtMs = arrivedAtMs
-      this.#hasDeadlines = this.#ports.deadlines?.has(this.#call.remote, arrivedAtMs) === true
+      this.#hasDeadlines = this.#ports.deadlines?.has(this.#call, arrivedAtMs) === true
     }
     if (this.#needsPromptRefusals) this.#hasDeadlines = false
     if (this.#hasDeadlines) head.isRetry = false

@@ -16,7 +16,7 @@ export class DelayedRefusals {
   readonly #batches: { readonly atMs: number; readonly batch: RefusalBatch }[] = []
   #timer: Timer | undefined
 
-  /** @param onDue  is called when `takeDue` has a message */
+  /** @param onDue  is called when `hasDue` becomes true */
   constructor(env: Env, onDue: () => void) {
     this.#env = env
     this.#onDue = onDue
@@ -37,18 +37,24 @@ export class DelayedRefusals {
     return true
   }
 
-  /** @returns the next BatchCommandsResponse whose time has come */
-  takeDue(): Uint8Array | undefined {
-    if (this.length === 0 || this.#timer !== undefined) return undefined
+  get hasDue(): boolean {
+    return this.length > 0 && this.#timer === undefined
+  }
+
+  /** Call it while `hasDue`. A flood fills many batches in one event-loop iteration. @returns a BatchCommandsResponse */
+  take(): Uint8Array {
     const { batch } = this.#batches.shift()!
     this.length -= batch.length
-    if (this.length > 0) this.#wait()
+    if (this.length > 0 && this.#leftMs > 0) this.#wait()
     return batch.take()
   }
 
+  get #leftMs(): number {
+    return this.#batches[0]!.atMs + refusalDelayMs - this.#env.clock.monotonicMs()
+  }
+
   #wait(): void {
-    const leftMs = this.#batches[0]!.atMs + refusalDelayMs - this.#env.clock.monotonicMs()
-    this.#timer = this.#env.setTimer(Math.max(0, leftMs), () => {
+    this.#timer = this.#env.setTimer(Math.max(0, this.#leftMs), () => {
       this.#timer = undefined
       this.#onDue()
     })

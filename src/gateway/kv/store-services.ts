@@ -42,7 +42,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
     oversizedBytesMax: (batchBytesMax * 4) / 3,
     forwardTo: storeAddresses,
     tls: options.tls,
-    onHealthCheck: remote => deadlines.onHealthCheck(remote),
+    onHealthCheck: client => deadlines.onHealthCheck(client),
   })
   addTikvService(server, calls, { ...options, deadlines }, requestBytesMax)
   if (options.imports !== undefined) addImportService(server, env, calls, options.imports)

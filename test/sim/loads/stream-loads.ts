@@ -29,7 +29,7 @@ const floods = {
 function checkedStore(): Store {
   const store = new Store({ cpuMs: 1 })
   for (let atMs = 3_000; atMs <= 12_000; atMs += 1_000)
-    store.scheduler.at(atMs, () => store.deadlines.onHealthCheck('a:9'))
+    store.scheduler.at(atMs, () => store.deadlines.onHealthCheck({ remote: 'a:9' }))
   return store
 }
 const txnGetOf = (fields: object): Buffer =>
