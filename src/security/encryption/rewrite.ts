@@ -101,12 +101,17 @@ export class Rewrite {
     )
   }
 
+  /** A step only begins a copy, which may fail or be postponed. What it reads counts against the rate, and what it writes as progress. */
   async #rewriteLog(): Promise<boolean> {
+    const { log } = this.#ports
     for (let polls = 0; polls < logPollsMax;) {
+      const before = log.stats().rewrittenBytes
       const bytes = this.#logStep()
       if (bytes === undefined) return true
-      polls = bytes > 0 ? 0 : polls + 1
       await this.#pace(bytes, 5 * 2 ** polls)
+      const movedBytes = log.stats().rewrittenBytes - before
+      this.#count(movedBytes)
+      polls = movedBytes > 0 ? 0 : polls + 1
     }
     return false
   }
@@ -118,13 +123,17 @@ export class Rewrite {
       const stepBytes = Math.min(stepBytesMax, Math.ceil(this.bytesPerSecond / 4))
       const step = await inTurn(() => ring.rewrite(join(db, name), stepBytes))
       isFinished = step.isFinished
+      this.#count(step.bytes)
       await this.#pace(step.bytes, 0)
     }
   }
 
-  async #pace(bytes: number, leastMs: number): Promise<void> {
+  #count(bytes: number): void {
     this.report = { ...this.report, bytes: this.report.bytes + bytes }
-    await this.#pause(Math.max(leastMs, (1_000 * bytes) / this.bytesPerSecond))
+  }
+
+  #pace(bytes: number, leastMs: number): Promise<void> {
+    return this.#pause(Math.max(leastMs, (1_000 * bytes) / this.bytesPerSecond))
   }
 
   /** @throws when the rewrite is stopped */

@@ -28,6 +28,8 @@ import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { durable, entry, flushed, key, temporaryFolder } from '../../engine/helpers.js'
+import { groupsOf } from '../../engine/log-files.js'
+import { testRing } from '../../engine/test-keys.js'
 import { addRow, encrypted, filesIn, filesWith, newKeyFile, openFolder, rewrite, rowMarker, rowsIn } from './kit.js'
 
 const { path: root, remove } = temporaryFolder()
@@ -177,6 +179,26 @@ await t.test('a rewrite fails before it could fill the disk of the Raft log', as
   await running.ended
   t.match(running.report, { state: 'failed', detail: /copying the Raft log needs 168820736 free bytes/ })
   t.equal(log.space.appendedBytes, appendedBytes)
+  await log.close()
+})
+
+await t.test('a Raft log that cannot be read is awaited, and is not reported as progress', async t => {
+  const [raft, ring] = [join(root, 'unreadable'), testRing(2, 1)]
+  const log = openNativeRaftLog({ dir: raft, keys: ring })
+  await durable(log, batch => batch.entries(regionId(1), [entry(1, 1, 'v'.repeat(10_000))]))
+  const { file, offset } = groupsOf(raft).find(({ bytes }) => bytes > 10_000)!
+  writeFileSync(join(raft, file), readFileSync(join(raft, file)).fill(0, offset + 500, offset + 600), { flag: 'r+' })
+  ring.use(2)
+  const db = join(root, 'no-tables')
+  mkdirSync(db)
+  const ports = { ring, log, db, raft, freeBytesIn: () => Infinity, dropUnusedKeys: () => Promise.resolve() }
+  const running = new Rewrite({ ...ports, inTurn: run => run() }, 1 << 30)
+  const hasPassed = (): true | undefined => running.report.detail !== '' || running.report.bytes > 100_000 || undefined
+  await waitFor('the first pass', patienceMs, hasPassed)
+  t.same(running.report, { state: 'running', bytes: 0, detail: 'waiting for the Raft log to be truncated' })
+  await durable(log, batch => batch.compact(regionId(1), logIndex(1), term(1)))
+  await running.ended
+  t.equal(running.report.state, 'done')
   await log.close()
 })
 
