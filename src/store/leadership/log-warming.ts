@@ -17,7 +17,10 @@ const lagEntriesMin = 64
 /** How long a transfer waits for the warming. */
 const warmMsMax = 1_000
 const readBytesMax = 256 << 10
-/** The limit over all regions being warmed: a quarter of the log's cache. What was read of a longer log stays in the page cache. */
+/**
+ * The limit over all regions being warmed: a quarter of the log's cache. What was read of a longer log stays in the page cache. A read
+ * in progress counts in full, because the reads of catch-up queue behind it.
+ */
 const heldBytesMax = 8 << 20
 const entryOverheadBytes = 96
 
@@ -69,7 +72,9 @@ export class LogWarming {
     const read = (from: LogIndex): void => {
       const isInLog = from > (log.region(regionId)?.truncatedIndex ?? Infinity)
       if (!isInLog || from >= log.firstCached(regionId) || this.#heldBytes >= heldBytesMax) return end()
+      this.#heldBytes += readBytesMax
       log.entriesLater(regionId, from, log.firstCached(regionId), readBytesMax, result => {
+        this.#heldBytes -= readBytesMax
         this.#shared.guarded(() => {
           if (!result.ok) return end()
           const weight = result.value.reduce((sum, { data }) => sum + data.length + entryOverheadBytes, 0)
