@@ -200,6 +200,6 @@ export const raftFields: readonly Field[] = [
     default: initial.idleFlushMs,
     min: second,
     max: 24 * 60 * minute,
-    doc: 'An idle engine is flushed after this time, so that the Raft log can be truncated.',
+    doc: 'The engine is flushed at this interval, so that the Raft log can be truncated. Under constant writes, after ten intervals.',
   },
 ]

@@ -4,8 +4,11 @@ import { StorageError } from '../../../src/common/errors.js'
 import { logIndex, regionId, term } from '../../../src/common/ids.js'
 import type { RegionId } from '../../../src/common/ids.js'
 import { err } from '../../../src/common/result.js'
+import type { RaftLog, ReadDone } from '../../../src/engine/api.js'
 import { EntryType } from '../../../src/raft/types.js'
-import type { StoreConfig } from '../../../src/store/api.js'
+import type { Entry } from '../../../src/raft/types.js'
+import type { StoreShared } from '../../../src/store/context/shared.js'
+import { LogWarming } from '../../../src/store/leadership/log-warming.js'
 import { Stores } from '../situation-kit.js'
 
 /**
@@ -106,6 +109,29 @@ await t.test('warming several regions for a leader transfer', async t => {
   for (const id of ids) stores.on(2).store!.warmLog(regionId(id), 0, () => done++)
   stores.must('the warming', () => done === ids.length)
   t.ok(seen.reads >= 400 && seen.onLoop === 0, JSON.stringify(seen))
+})
+
+await t.test('warming thousands of regions queues few reads, because catch-up would wait behind them', async t => {
+  const reads: ReadDone<Entry[]>[] = []
+  const shared = {
+    log: {
+      region: () => ({ truncatedIndex: 0 }),
+      firstCached: () => 1_000,
+      entriesLater: (...call: Parameters<RaftLog['entriesLater']>) => reads.push(call[4]),
+      cache: () => {},
+    },
+    warmedLogs: new Set(),
+    guarded: (run: () => void) => run(),
+    later: () => {},
+  }
+  const warming = new LogWarming(shared as unknown as StoreShared)
+  for (const round of ['at first', 'after failed reads']) {
+    let done = 0
+    for (let id = 1; id <= 4_000; id++) warming.warm(regionId(id), 1, () => done++)
+    t.equal(reads.length, 32, round)
+    for (const end of reads.splice(0)) end(err(new StorageError('io', 'the disk has failed')))
+    t.equal(done, 4_000, round)
+  }
 })
 
 /** Writes 2 MiB to the region of z, whose log can be truncated. @returns the bytes that the log of store 1 pins then */
