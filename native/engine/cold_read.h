@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -64,6 +65,9 @@ struct ColdRead {
   std::unique_ptr<KeyBatch> batch;
   /** The finished ones. The JS thread reads it. */
   std::atomic<uint32_t> slices{0};
+  /** Of ReadLanes: the reads that have left a lane while this one waited in it, and its present lane's count when it entered. */
+  uint32_t waitedFor = 0;
+  std::optional<uint32_t> queuedAt;
   uint64_t passes = 0;
   /** The blocks that its passes have missed, which the disk is reading. */
   std::vector<FileRange> started;

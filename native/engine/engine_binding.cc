@@ -269,12 +269,12 @@ napi_value ReadCancel(napi_env env, napi_callback_info info) {
   return nullptr;
 }
 
-/** engineReadSlices(handle, read): how many slices of a batch are finished. 0 after close. */
-napi_value ReadSlices(napi_env env, napi_callback_info info) {
+/** engineReadProgress(handle, read): a number that changes while the read or its queue moves on. 0 after close. */
+napi_value ReadProgress(napi_env env, napi_callback_info info) {
   Args<2> args(env, info);
   EngineSession* session = nullptr;
   const bool isOpen = SessionOf(env, args.Int(0), &session).ok();
-  return Number(env, isOpen ? session->reads->SlicesOf(static_cast<uint32_t>(args.Int(1))) : 0);
+  return Number(env, isOpen ? session->reads->ProgressOf(static_cast<uint32_t>(args.Int(1))) : 0);
 }
 
 /** engineCalls(handle): [sumNs, maxNs, count of each bucket, …]: how long this thread was in the engine's functions. */
@@ -415,7 +415,7 @@ void InitEngine(napi_env env, napi_value exports) {
   Export<ReadLater>(env, exports, "engineReadLater");
   Export<ReadWake>(env, exports, "engineReadWake");
   Export<ReadCancel>(env, exports, "engineReadCancel");
-  Export<ReadSlices>(env, exports, "engineReadSlices");
+  Export<ReadProgress>(env, exports, "engineReadProgress");
   Export<Calls>(env, exports, "engineCalls");
   Export<CountedReads>(env, exports, "tableReads");
   Export<TakeSnapshot>(env, exports, "engineSnapshot");

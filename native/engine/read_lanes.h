@@ -47,7 +47,14 @@ class ReadLanes {
   size_t upkeepCount() const { return upkeep_.size(); }
   bool HasWork() const { return !upkeep_.empty() || IsOpen(Lane::kNew) || IsOpen(Lane::kStarted) || IsOpen(Lane::kLong); }
 
+  /** It changes while the read finishes slices, or waits in a lane that moves. So it stands still only if a thread does. */
+  uint32_t ProgressOf(const ColdRead& read) const {
+    const uint32_t waitingFor = read.queuedAt ? popped_[std::to_underlying(read.lane)] - *read.queuedAt : 0;
+    return read.slices.load(std::memory_order_relaxed) + read.waitedFor + waitingFor;
+  }
+
   void Push(std::shared_ptr<ColdRead> read) {
+    read->queuedAt = popped_[std::to_underlying(read->lane)];
     if (read->lane == Lane::kUpkeep) return upkeep_.push_back(std::move(read));
     if (read->lane != Lane::kStarted) return (read->lane == Lane::kNew ? new_ : long_).Push(std::move(read));
     startedBlocks_ += read->started.size();
@@ -56,19 +63,9 @@ class ReadLanes {
 
   /** Upkeep goes first, and the other lanes take turns. It needs `HasWork`. Call `Release` with the read's lane afterwards. */
   std::shared_ptr<ColdRead> Pop() {
-    if (!upkeep_.empty()) return PopFront(upkeep_);
-    constexpr std::array kTurns{Lane::kNew, Lane::kStarted, Lane::kLong};
-    do {
-      turn_ = (turn_ + 1) % kTurns.size();
-    } while (!IsOpen(kTurns[turn_]));
-    if (kTurns[turn_] == Lane::kNew) return new_.Pop();
-    waitingThreads_++;
-    if (kTurns[turn_] == Lane::kLong) {
-      longThreads_++;
-      return long_.Pop();
-    }
-    startedBlocks_ -= started_.front()->started.size();
-    return PopFront(started_);
+    std::shared_ptr<ColdRead> read = PopNext();
+    read->waitedFor += popped_[std::to_underlying(read->lane)]++ - std::exchange(read->queuedAt, std::nullopt).value_or(0);
+    return read;
   }
 
   void Release(Lane lane) {
@@ -86,6 +83,22 @@ class ReadLanes {
     return read;
   }
 
+  std::shared_ptr<ColdRead> PopNext() {
+    if (!upkeep_.empty()) return PopFront(upkeep_);
+    constexpr std::array kTurns{Lane::kNew, Lane::kStarted, Lane::kLong};
+    do {
+      turn_ = (turn_ + 1) % kTurns.size();
+    } while (!IsOpen(kTurns[turn_]));
+    if (kTurns[turn_] == Lane::kNew) return new_.Pop();
+    waitingThreads_++;
+    if (kTurns[turn_] == Lane::kLong) {
+      longThreads_++;
+      return long_.Pop();
+    }
+    startedBlocks_ -= started_.front()->started.size();
+    return PopFront(started_);
+  }
+
   bool IsOpen(Lane lane) const {
     if (lane == Lane::kNew) return !new_.empty() && startedBlocks_ < kStartedBlocksMax;
     if (waitingThreads_ == kThreads - 1) return false;
@@ -97,6 +110,8 @@ class ReadLanes {
   /** In the order in which the disk got their blocks. */
   std::deque<std::shared_ptr<ColdRead>> started_;
   FairQueue long_;
+  /** The reads that have left each lane. */
+  std::array<uint32_t, std::to_underlying(Lane::kDone)> popped_{};
   size_t startedBlocks_ = 0;
   int waitingThreads_ = 0;
   int longThreads_ = 0;

@@ -128,10 +128,10 @@ size_t ReadPool::waiting() {
   return open_.size();
 }
 
-uint32_t ReadPool::SlicesOf(uint32_t id) {
+uint32_t ReadPool::ProgressOf(uint32_t id) {
   const std::lock_guard<std::mutex> lock(mutex_);
   const auto found = open_.find(id);
-  return found == open_.end() ? 0 : found->second->slices.load(std::memory_order_relaxed);
+  return found == open_.end() ? 0 : lanes_.ProgressOf(*found->second);
 }
 
 void ReadPool::Loop() {

@@ -35,8 +35,8 @@ class ReadPool {
   void Stop();
 
   size_t waiting();
-  /** The slices that a read has finished; 0 for an unknown one. */
-  uint32_t SlicesOf(uint32_t id);
+  /** See ReadLanes::ProgressOf; 0 for an unknown read. */
+  uint32_t ProgressOf(uint32_t id);
 
  private:
   void Loop();

@@ -170,7 +170,7 @@ export interface EngineStats {
   readonly stalled: boolean
   /** Asynchronous reads that are queued, or whose callback has not run yet. */
   readonly readsWaiting: number
-  /** A number that identifies the oldest of those reads, or its present slice; undefined if there is none. */
+  /** A number that identifies the oldest of those reads and its progress; undefined if there is none. */
   readonly oldestRead?: number | undefined
   /** Range tombstones in the active memtables. They are bounded, because each read sorts them. */
   readonly rangeTombstones: number

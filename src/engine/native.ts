@@ -122,7 +122,7 @@ export interface Addon {
   ): Uint8Array
   engineReadWake(engine: number): void
   engineReadCancel(engine: number, read: number): void
-  engineReadSlices(handle: number, read: number): number
+  engineReadProgress(handle: number, read: number): number
   tableReads(): [
     count: number,
     bytes: number,

@@ -31,6 +31,8 @@ const readPage = 2
 const readRecords = 3
 const readManyForApply = 7
 const readIds = 2 ** 31
+/** With a read's id, it must fit into a safe integer. */
+const progressValues = 2 ** 22
 /** The largest read result that is returned without a copy to a caller that only borrows it. */
 const borrowedBytesMax = 1 << 20
 /** The most deleted keys that one asynchronous page skips, which takes about 50 ms on a read thread. */
@@ -47,7 +49,7 @@ export type Settle = (
   wasResident?: boolean,
 ) => void
 
-/** The fields of ColdRead in native/engine/read_pool.h. */
+/** The fields of ColdRead in native/engine/cold_read.h. */
 export interface UpkeepRead {
   readonly kind: number
   readonly cf: Cf
@@ -81,12 +83,12 @@ export class RocksReads {
   }
 
   /**
-   * Identifies the oldest of them, and changes with each slice that it finishes. Batches take turns, so one can take long
-   * on a good disk.
+   * Identifies the oldest of them, and changes while it finishes slices or its queue moves. A read goes to the back of a queue
+   * after each step, so it can take long on a good disk.
    */
   get oldest(): number | undefined {
     const id = this.#pending.oldestKey
-    return id === undefined ? undefined : id + readIds * addon.engineReadSlices(this.#handle, id)
+    return id === undefined ? undefined : id + readIds * (addon.engineReadProgress(this.#handle, id) % progressValues)
   }
 
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined {

@@ -6,7 +6,7 @@ import type { FamilyRange, HiddenSize, LookupAllowance, RangeSize, ReadDone, Upk
 import { decodeValues } from './pages.js'
 import type { RocksReads, UpkeepRead } from './rocks-reads.js'
 
-/** Mirrors ColdRead::Kind in native/engine/read_pool.h. */
+/** Mirrors ColdRead::Kind in native/engine/cold_read.h. */
 const Kind = { Sizes: 4, Middle: 5, Persisted: 6, Hidden: 8 } as const
 /** A longer list of ranges takes turns with the other reads. */
 const rangesPerRead = 64

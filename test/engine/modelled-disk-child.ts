@@ -132,6 +132,28 @@ const scenarios: Record<string, () => Promise<unknown>> = {
       return { changesWithSlice: afterSlice !== id, staysWhileHeld: whileHeld === afterSlice }
     }),
 
+  // The oldest batch has two slices. Between them it waits for 150 batches that are full after their first key.
+  progressInQueue: () =>
+    withEngine(async engine => {
+      const readOf = batchReads['raw batch get']
+      disk.set('isHeld', 1)
+      disk.set('micros', 50_000)
+      const oldest = readOf(engine, Array<number>(64).fill(0))
+      const others = slots(1, 150).map(row => readOf(engine, Array<number>(33).fill(row), 0))
+      const results = Promise.all([oldest, ...others].map(onThread))
+      const id = engine.stats().oldestRead! % 2 ** 31
+      disk.set('isHeld', 0)
+      const seen = new Set<number>()
+      const hasSeenEnough = (): true | undefined => {
+        const { oldestRead = 0 } = engine.stats()
+        return oldestRead % 2 ** 31 !== id || seen.add(oldestRead).size === 4 || undefined
+      }
+      await waitFor('the oldest read', 60_000, hasSeenEnough, 2)
+      disk.set('micros', 0)
+      await results
+      return seen.size
+    }),
+
   onLoop: () =>
     forEach(shortReads, readOf =>
       withEngine(async engine => {

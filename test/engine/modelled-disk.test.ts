@@ -25,6 +25,7 @@ const observed = observe([
   'besideBatches',
   'keyspaces',
   'progress',
+  'progressInQueue',
   'onLoop',
   'loopLimits',
   'lookUps',
@@ -47,6 +48,10 @@ t.test("a keyspace's batch does not wait for the 200 batches of another", async 
 
 t.test('a batch that makes progress does not look like a read that hangs', async t => {
   t.strictSame(observed['progress'], { changesWithSlice: true, staysWhileHeld: true })
+})
+
+t.test('nor does a batch that waits in a queue that moves', async t => {
+  t.equal(observed['progressInQueue'], 4, 'its two slices alone give at most three values')
 })
 
 t.test('the event loop reads the page cache, and never waits for the disk', async t => {
