@@ -545,6 +545,12 @@ type RequestError = {
 };
 /** Every error that a server may return instead of a result. */
 type ServerError = RegionError | UndeterminedError | RequestError;
+/** A storage failure, such as a disk error or corruption. It is handled only at the request boundary or the process boundary. */
+declare class StorageError extends Error {
+    readonly code: 'io' | 'corruption' | 'noSpace' | 'closed' | 'invalid' | 'tooLarge' | 'badRecord';
+    readonly name = "StorageError";
+    constructor(code: 'io' | 'corruption' | 'noSpace' | 'closed' | 'invalid' | 'tooLarge' | 'badRecord', message: string, options?: ErrorOptions);
+}
 
 interface Knob {
     /** Unique in the program: the module, and then what is limited, such as `coprocessor.mailbox.slots`. */
@@ -1559,6 +1565,8 @@ interface TxnRequests {
         readonly holdMs: number;
         /** Seals nothing, and only reports that the caller is alive. */
         readonly isRenewal?: boolean | undefined;
+        /** How long ago the caller received `sealTs`. Absent: 0. */
+        readonly elapsedMs?: number | undefined;
     };
     KvBufferGet: InRegion & {
         readonly keys: readonly Uint8Array[];
@@ -3154,6 +3162,7 @@ interface KvSealRangeRequest {
     readonly sealTs: bigint;
     readonly holdMs: number;
     readonly isRenewal?: boolean | undefined;
+    readonly elapsedMs?: number | undefined;
 }
 interface ReportWaitsRequest {
     readonly regionId: number;
@@ -7443,5 +7452,5 @@ declare class KarstClient {
     [Symbol.asyncDispose](): Promise<void>;
 }
 
-export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, KeyspaceReplacedError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Watch, WriteConflictError, codecs };
-export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DeleteRangeInput, DestroyKeysOptions, DestroyOptions, EngineRange, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, SnapshotReadOption, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnReadOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
+export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, KeyspaceReplacedError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, StorageError, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Watch, WriteConflictError, codecs };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DeleteRangeInput, DestroyKeysOptions, DestroyOptions, EngineRange, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, Isolation, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, NodeRef, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, Result, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, SnapshotReadOption, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnReadOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };

@@ -6,7 +6,7 @@ export const {
   OverloadedError,
   PermissionDeniedError, RefusedError, RetryableTxnError, StartupError, TimeoutError, TooOldError, TxnEndedError, TxnLostError,
   UndeterminedError, UnsupportedError, WriteConflictError, bigInteger, boolean, bytes, clientMetrics, connect, count, double, integer, limits,
-  openTable, rawKeys, startCluster, tableLimits, text, txnKeys,
+  listTables, openTable, rawKeys, startCluster, tableLimits, text, txnKeys,
   InvalidValueError, codecs,
   IndexBuildError, TableChangedError, TableDroppedError, dropTable,
   LockBusyError, LockLostError,
