@@ -13,12 +13,14 @@ import type { KnobValues } from '../../common/knobs.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import type { Engine, LogBatch } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
+import { EntryType } from '../../raft/types.js'
 import type { Entry } from '../../raft/types.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../replica/apply/applier.js'
 import type { ReplicaState } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
+import { EntryKind } from '../replica/apply/entry.js'
 import { takesIngest } from '../replica/apply/ingest-entry.js'
-import { decodeCommitMerge, decodeMergeFacts, mergedInto } from '../replica/apply/merge-records.js'
+import { decodeCommitMerge, decodeMergeFacts, isMergeKind, mergedInto } from '../replica/apply/merge-records.js'
 import type { CommitMerge, MergeFacts } from '../replica/apply/merge-records.js'
 import { takes } from '../replica/apply/merge-rules.js'
 import { freshHardState } from '../replica/peer.js'
@@ -445,7 +447,20 @@ export class Recovery {
 
   /** A wiped peer starts even if its region was merged, because a tombstone must not replace `applying` until the wipe is flushed. */
   #hasEnded(id: RegionId, { state }: LogRecord): boolean {
-    return state === 'ending' || (state !== 'applying' && this.#successorOf(id) !== undefined)
+    return state === 'ending' || (state !== 'applying' && (this.#successorOf(id) !== undefined || this.#wasFrozen(id)))
+  }
+
+  /** Later merges may have pushed the region out of its successor's history. Its last merge entry is then a PrepareMerge. */
+  #wasFrozen(id: RegionId): boolean {
+    const { log } = this.#shared
+    const { truncatedIndex = 0, lastIndex = 0 } = log.region(id) ?? {}
+    if (this.#isDamaged || this.#unreadable.has(id) || !this.#states.values().some(({ merge }) => merge.takenSince > 0))
+      return false
+    for (let index = lastIndex; index > truncatedIndex; index--) {
+      const { type, data } = log.entries(id, logIndex(index), logIndex(index + 1), 0)[0]!
+      if (type === EntryType.Normal && isMergeKind(data[0] ?? 0)) return data[0] === EntryKind.PrepareMerge
+    }
+    return false
   }
 
   #successorOf(id: RegionId): RegionId | undefined {

@@ -2,8 +2,10 @@
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId } from '../../../src/common/ids.js'
+import type { RegionId } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import { MessageType } from '../../../src/raft/types.js'
+import { mergeHistory } from '../../../src/store/replica/apply/merge-records.js'
 import type { Operator } from '../../../src/wire/messages.js'
 import { StoreCluster } from '../kit.js'
 import type { Machine } from '../kit.js'
@@ -397,3 +399,40 @@ t.test('a merge waits for the disk of the leader of the source, which may lose e
   t.same(cluster.fatal, [])
   t.end()
 })
+
+t.test(
+  'a store starts after a merge that its engine has kept, that its log has lost, and that the merge history has dropped',
+  t => {
+    const { cluster, left, right } = halves(3, 11)
+    const merge = (source: RegionId, target: RegionId, isDone: () => boolean): void => {
+      cluster.operators.push(mergeOperator(cluster, cluster.region(source), cluster.region(target)))
+      if (!cluster.world.until(isDone, 20_000)) throw new Error(`no merge: ${cluster.fatal.join('; ')}`)
+      cluster.operators.length = 0
+    }
+    for (let count = 0; count < mergeHistory.usual; count++) {
+      const [{ regionId: child }] = cluster.mustSplit('x') as [Region, Region]
+      cluster.elect(child)
+      merge(child, right.regionId, () => cluster.machines.every(machine => isGone(machine, child)))
+    }
+    const [{ regionId: first }] = cluster.mustSplit('b') as [Region, Region]
+    const leaders = [first, left.regionId, right.regionId].map(id => cluster.elect(id))
+    const victim = cluster.machines.find(machine => machine !== leaders[1])!
+    const others = cluster.machines.filter(machine => machine !== victim)
+    cluster.world.runFor(500)
+    cluster.keeps = ({ regionId, to }) => regionId === left.regionId && to.storeId === victim.id
+    for (const source of [first, right.regionId])
+      merge(source, left.regionId, () => others.every(machine => isGone(machine, source)))
+    cluster.world.runFor(200)
+    victim.disk.syncMs = 4_000
+    cluster.keeps = undefined
+    t.ok(cluster.world.until(() => isGone(victim, first) && isGone(victim, right.regionId), 20_000))
+    victim.engine!.flush(() => {})
+    cluster.world.runFor(200)
+    cluster.kill(victim)
+    victim.disk.syncMs = 1
+    cluster.start(victim)
+    t.ok(cluster.world.until(() => isWhole(cluster, { ...left, regionId: first }), 20_000))
+    t.same([cluster.row(victim, 'a'), cluster.row(victim, 'x'), cluster.fatal], ['a0', 'x0', []])
+    t.end()
+  },
+)
