@@ -122,7 +122,12 @@ export class Recovery {
       const state = this.#states.get(id)
       if (record.state === 'applying' && state !== undefined) this.#settleSnapshot(id, record, state)
       // The engine may have flushed the merge of the first region before the log synced its tombstone.
-      else if (record.state === 'initial' && state === undefined && this.#successorOf(id) === undefined)
+      else if (
+        record.state === 'initial' &&
+        state === undefined &&
+        this.#successorOf(id) === undefined &&
+        !this.#hasDroppedMerges()
+      )
         this.#refound(id, record.region)
     }
     for (const state of this.#states.values()) this.#bearLog(state)
@@ -426,8 +431,9 @@ export class Recovery {
         destroyed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#successorOf(id) })
       } else if (record !== undefined) {
         const hasLog = (log.region(id)?.lastIndex ?? 0) > 0
-        // The region has a log but no state: its split follows an entry that cannot be applied, or its metadata is in a damaged block.
-        if (this.#unreadable.has(id) || (hasLog && this.#isDamaged)) {
+        // The region has a log but no state: its split follows an entry that cannot be applied, its metadata is in a damaged block,
+        // or it was merged and nothing proves that.
+        if (this.#unreadable.has(id) || (hasLog && (this.#isDamaged || this.#hasDroppedMerges()))) {
           lost.push({ regionId: id, peerId: record.peerId })
           continue
         }
@@ -450,12 +456,16 @@ export class Recovery {
     return state === 'ending' || (state !== 'applying' && (this.#successorOf(id) !== undefined || this.#wasFrozen(id)))
   }
 
-  /** Later merges may have pushed the region out of its successor's history. Its last merge entry is then a PrepareMerge. */
+  /** Whether later merges may have pushed a region out of its merge target's history. */
+  #hasDroppedMerges(): boolean {
+    return this.#states.values().some(({ merge }) => merge.takenSince > 0)
+  }
+
+  /** Without a history that names it, a merged region is known by its last merge entry. */
   #wasFrozen(id: RegionId): boolean {
     const { log } = this.#shared
     const { truncatedIndex = 0, lastIndex = 0 } = log.region(id) ?? {}
-    if (this.#isDamaged || this.#unreadable.has(id) || !this.#states.values().some(({ merge }) => merge.takenSince > 0))
-      return false
+    if (this.#isDamaged || this.#unreadable.has(id) || !this.#hasDroppedMerges()) return false
     for (let index = lastIndex; index > truncatedIndex; index--) {
       const { type, data } = log.entries(id, logIndex(index), logIndex(index + 1), 0)[0]!
       if (type === EntryType.Normal && isMergeKind(data[0] ?? 0)) return data[0] === EntryKind.PrepareMerge

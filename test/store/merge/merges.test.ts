@@ -400,39 +400,39 @@ t.test('a merge waits for the disk of the leader of the source, which may lose e
   t.end()
 })
 
-t.test(
-  'a store starts after a merge that its engine has kept, that its log has lost, and that the merge history has dropped',
-  t => {
+for (const dropped of ['a later region', 'the first region'])
+  t.test(`a store starts after a merge of ${dropped} that its log has lost, and the merge history has dropped`, t => {
     const { cluster, left, right } = halves(3, 11)
     const merge = (source: RegionId, target: RegionId, isDone: () => boolean): void => {
       cluster.operators.push(mergeOperator(cluster, cluster.region(source), cluster.region(target)))
       if (!cluster.world.until(isDone, 20_000)) throw new Error(`no merge: ${cluster.fatal.join('; ')}`)
       cluster.operators.length = 0
     }
+    // The second source brings a full history. A split leaves the first region's id with the rightmost part.
+    const [first, second] =
+      dropped === 'the first region' ? [right.regionId, left.regionId] : [left.regionId, right.regionId]
     for (let count = 0; count < mergeHistory.usual; count++) {
-      const [{ regionId: child }] = cluster.mustSplit('x') as [Region, Region]
+      const [{ regionId: child }] = cluster.mustSplit(second === left.regionId ? 'b' : 'x') as [Region, Region]
       cluster.elect(child)
-      merge(child, right.regionId, () => cluster.machines.every(machine => isGone(machine, child)))
+      merge(child, second, () => cluster.machines.every(machine => isGone(machine, child)))
     }
-    const [{ regionId: first }] = cluster.mustSplit('b') as [Region, Region]
-    const leaders = [first, left.regionId, right.regionId].map(id => cluster.elect(id))
-    const victim = cluster.machines.find(machine => machine !== leaders[1])!
+    const [{ regionId: target }] = cluster.mustSplit('p') as [Region, Region]
+    const [leader] = [target, first, second].map(id => cluster.elect(id))
+    const victim = cluster.machines.find(machine => machine !== leader)!
     const others = cluster.machines.filter(machine => machine !== victim)
     cluster.world.runFor(500)
-    cluster.keeps = ({ regionId, to }) => regionId === left.regionId && to.storeId === victim.id
-    for (const source of [first, right.regionId])
-      merge(source, left.regionId, () => others.every(machine => isGone(machine, source)))
+    cluster.keeps = ({ regionId, to }) => regionId === target && to.storeId === victim.id
+    for (const source of [first, second]) merge(source, target, () => others.every(machine => isGone(machine, source)))
     cluster.world.runFor(200)
     victim.disk.syncMs = 4_000
     cluster.keeps = undefined
-    t.ok(cluster.world.until(() => isGone(victim, first) && isGone(victim, right.regionId), 20_000))
+    t.ok(cluster.world.until(() => isGone(victim, first) && isGone(victim, second), 20_000))
     victim.engine!.flush(() => {})
     cluster.world.runFor(200)
     cluster.kill(victim)
     victim.disk.syncMs = 1
     cluster.start(victim)
-    t.ok(cluster.world.until(() => isWhole(cluster, { ...left, regionId: first }), 20_000))
+    t.ok(cluster.world.until(() => isWhole(cluster, left) && isWhole(cluster, right), 20_000))
     t.same([cluster.row(victim, 'a'), cluster.row(victim, 'x'), cluster.fatal], ['a0', 'x0', []])
     t.end()
-  },
-)
+  })
