@@ -24,6 +24,8 @@ export interface GcWorkerPorts {
 const roundsPerLifeTime = 10
 const roundMsMin = 100
 const roundMsMax = 60_000
+/** With a life time of 0, a round only saves the clock and notices a new setting. */
+const disabledRoundMs = 1_000
 const clearMsMax = 120_000
 /** The stores send one digest for each part of the keys. A cluster with fewer regions than two parts lists its ranges. */
 const partRegionsMin = knob('gc.survey.part-regions', { usual: 256, least: 1 })
@@ -32,7 +34,7 @@ const partsMax = 256
 const borderBytesMax = 64 << 10
 
 export const gcRoundMs = (lifeTimeMs: number): number =>
-  Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLifeTime))
+  lifeTimeMs === 0 ? disabledRoundMs : Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLifeTime))
 
 /**
  * Runs GC on the PD leader: resolves the locks below the next safe point, and then moves the safe point there. A live
