@@ -20,7 +20,7 @@ import type { ReplicaState } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
 import { EntryKind } from '../replica/apply/entry.js'
 import { takesIngest } from '../replica/apply/ingest-entry.js'
-import { decodeCommitMerge, decodeMergeFacts, isMergeKind, mergedInto } from '../replica/apply/merge-records.js'
+import { decodeCommitMerge, decodeMergeFacts, isMergeKind } from '../replica/apply/merge-records.js'
 import type { CommitMerge, MergeFacts } from '../replica/apply/merge-records.js'
 import { takes } from '../replica/apply/merge-rules.js'
 import { freshHardState } from '../replica/peer.js'
@@ -122,13 +122,10 @@ export class Recovery {
       const state = this.#states.get(id)
       if (record.state === 'applying' && state !== undefined) this.#settleSnapshot(id, record, state)
       // The engine may have flushed the merge of the first region before the log synced its tombstone.
-      else if (
-        record.state === 'initial' &&
-        state === undefined &&
-        this.#successorOf(id) === undefined &&
-        !this.#hasDroppedMerges()
-      )
-        this.#refound(id, record.region)
+      else if (record.state === 'initial' && state === undefined) {
+        const { successors, isPartial } = mergesOf(this.#states)
+        if (!successors.has(id) && !isPartial) this.#refound(id, record.region)
+      }
     }
     for (const state of this.#states.values()) this.#bearLog(state)
     this.#replayAll()
@@ -407,6 +404,7 @@ export class Recovery {
     const peers: PeerStart[] = []
     const destroyed: DestroyedPeer[] = []
     const lost: Pick<DestroyedPeer, 'regionId' | 'peerId'>[] = []
+    const merges = mergesOf(this.#states)
     const ids = new Set([...this.#states.keys(), ...this.#records.keys()])
     for (const id of [...ids].sort((left, right) => left - right)) {
       const state = this.#states.get(id)
@@ -426,14 +424,14 @@ export class Recovery {
       } else if (state !== undefined && self !== undefined) {
         const hardState = { ...hard, commit: Math.max(hard.commit, state.appliedIndex) as LogIndex }
         peers.push({ regionId: id, self, state, hardState, guardVotes: true })
-      } else if (record !== undefined && this.#hasEnded(id, record)) {
+      } else if (record !== undefined && this.#hasEnded(id, record, merges)) {
         // The engine flushed the merge or the unsafe recovery before the log synced the tombstone.
-        destroyed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#successorOf(id) })
+        destroyed.push({ regionId: id, peerId: record.peerId, region: undefined, into: merges.successors.get(id) })
       } else if (record !== undefined) {
         const hasLog = (log.region(id)?.lastIndex ?? 0) > 0
         // The region has a log but no state: its split follows an entry that cannot be applied, its metadata is in a damaged block,
         // or it was merged and nothing proves that.
-        if (this.#unreadable.has(id) || (hasLog && (this.#isDamaged || this.#hasDroppedMerges()))) {
+        if (this.#unreadable.has(id) || (hasLog && (this.#isDamaged || merges.isPartial))) {
           lost.push({ regionId: id, peerId: record.peerId })
           continue
         }
@@ -452,33 +450,35 @@ export class Recovery {
   }
 
   /** A wiped peer starts even if its region was merged, because a tombstone must not replace `applying` until the wipe is flushed. */
-  #hasEnded(id: RegionId, { state }: LogRecord): boolean {
-    return state === 'ending' || (state !== 'applying' && (this.#successorOf(id) !== undefined || this.#wasFrozen(id)))
-  }
-
-  /** Whether later merges may have pushed a region out of its merge target's history. */
-  #hasDroppedMerges(): boolean {
-    return this.#states.values().some(({ merge }) => merge.takenSince > 0)
+  #hasEnded(id: RegionId, { state }: LogRecord, { successors, isPartial }: PastMerges): boolean {
+    return state === 'ending' || (state !== 'applying' && (successors.has(id) || (isPartial && this.#wasFrozen(id))))
   }
 
   /** Without a history that names it, a merged region is known by its last merge entry. */
   #wasFrozen(id: RegionId): boolean {
     const { log } = this.#shared
     const { truncatedIndex = 0, lastIndex = 0 } = log.region(id) ?? {}
-    if (this.#isDamaged || this.#unreadable.has(id) || !this.#hasDroppedMerges()) return false
+    if (this.#isDamaged || this.#unreadable.has(id)) return false
     for (let index = lastIndex; index > truncatedIndex; index--) {
       const { type, data } = log.entries(id, logIndex(index), logIndex(index + 1), 0)[0]!
       if (type === EntryType.Normal && isMergeKind(data[0] ?? 0)) return data[0] === EntryKind.PrepareMerge
     }
     return false
   }
+}
 
-  #successorOf(id: RegionId): RegionId | undefined {
-    for (const { merge } of this.#states.values()) {
-      const target = mergedInto(merge, id)
-      if (target !== undefined) return target
-    }
-    return undefined
+interface PastMerges {
+  /** The region that each merged region went into. */
+  readonly successors: ReadonlyMap<RegionId, RegionId>
+  /** Later merges may have pushed a region out of its merge target's history. */
+  readonly isPartial: boolean
+}
+
+function mergesOf(states: ReadonlyMap<RegionId, ReplicaState>): PastMerges {
+  const facts = [...states.values()].map(({ merge }) => merge)
+  return {
+    successors: new Map(facts.flatMap(({ taken }) => taken.map(({ regionId, by }) => [regionId, by] as const))),
+    isPartial: facts.some(({ takenSince }) => takenSince > 0),
   }
 }
 

@@ -1,12 +1,13 @@
 /** Two neighbours become one region: with replicas that are not equally far, with ends in between, by entry and by raft snapshot. */
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
-import { peerId, regionId } from '../../../src/common/ids.js'
+import { peerId, plus, regionId } from '../../../src/common/ids.js'
 import type { RegionId } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { mergeHistory } from '../../../src/store/replica/apply/merge-records.js'
 import type { Operator } from '../../../src/wire/messages.js'
+import { TestEnv } from '../../pd/kit.js'
 import { StoreCluster } from '../kit.js'
 import type { Machine } from '../kit.js'
 
@@ -400,7 +401,17 @@ t.test('a merge waits for the disk of the leader of the source, which may lose e
   t.end()
 })
 
-for (const dropped of ['a later region', 'the first region'])
+/** Discards all entries of a region on a store that is down, so that its PrepareMerge no longer proves the merge. */
+function truncateLog({ world }: StoreCluster, { disk }: Machine, id: RegionId): void {
+  const log = disk.open(new TestEnv(world, 'truncation'))
+  const { lastIndex } = log.region(id)!
+  const batch = log.batch()
+  batch.compact(id, lastIndex, log.entries(id, lastIndex, plus(lastIndex, 1), 0)[0]!.term)
+  log.append(batch, true, () => {})
+  world.runFor(10)
+}
+
+for (const dropped of ['a later region', 'the first region', 'a region whose entries are truncated'])
   t.test(`a store starts after a merge of ${dropped} that its log has lost, and the merge history has dropped`, t => {
     const { cluster, left, right } = halves(3, 11)
     const merge = (source: RegionId, target: RegionId, isDone: () => boolean): void => {
@@ -431,6 +442,7 @@ for (const dropped of ['a later region', 'the first region'])
     cluster.world.runFor(200)
     cluster.kill(victim)
     victim.disk.syncMs = 1
+    if (dropped.endsWith('truncated')) truncateLog(cluster, victim, first)
     cluster.start(victim)
     t.ok(cluster.world.until(() => isWhole(cluster, left) && isWhole(cluster, right), 20_000))
     t.same([cluster.row(victim, 'a'), cluster.row(victim, 'x'), cluster.fatal], ['a0', 'x0', []])
