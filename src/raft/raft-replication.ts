@@ -42,6 +42,8 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
 function nextEntries({ log, config }: Raft, to: Progress): readonly Entry[] | 'compacted' | 'paced' {
   const { catchUp, maxSizePerMessage } = config
   if (to.state === 'probe') to.isCatchingUp = to.next <= log.committed
+  else if (to.next <= log.committed && to.next < log.unstable.offset)
+    to.isCatchingUp ||= log.storage.isUncached?.(asIndex(to.next)) === true
   if (!to.isCatchingUp || catchUp === undefined || to.next > log.committed)
     return log.entriesFrom(to.next, maxSizePerMessage)
   return catchUp(to.id, to.state === 'probe', (bytesMax, entriesMax, loaded = noEntries) => {

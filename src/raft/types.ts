@@ -105,6 +105,8 @@ export interface RaftStorage {
   term(index: LogIndex): Term | 'compacted' | 'unavailable'
   /** The entries in [low, high) that fit into bytesMax; at least one. */
   entries(low: LogIndex, high: LogIndex, bytesMax: number): readonly Entry[] | 'compacted' | 'unavailable'
+  /** Whether `entries` would read this entry from a file. Default: never. */
+  isUncached?(index: LogIndex): boolean
   /** A snapshot for the follower `to`, or 'temporarilyUnavailable' while one is being prepared. */
   snapshot(requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable'
 }

@@ -53,6 +53,10 @@ export class PeerStorage implements RaftStorage {
     return this.log.entries(this.regionId, low, high, bytesMax)
   }
 
+  isUncached(index: LogIndex): boolean {
+    return index < this.log.firstCached(this.regionId)
+  }
+
   snapshot(requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable' {
     return this.makeSnapshot(requestIndex, to)
   }

@@ -5,7 +5,7 @@ import { logIndex, regionId, term } from '../../../src/common/ids.js'
 import type { RegionId } from '../../../src/common/ids.js'
 import { err } from '../../../src/common/result.js'
 import type { RaftLog, ReadDone } from '../../../src/engine/api.js'
-import { EntryType } from '../../../src/raft/types.js'
+import { EntryType, MessageType } from '../../../src/raft/types.js'
 import type { Entry } from '../../../src/raft/types.js'
 import type { StoreShared } from '../../../src/store/context/shared.js'
 import { LogWarming } from '../../../src/store/leadership/log-warming.js'
@@ -67,6 +67,21 @@ await t.test('catching up', async t => {
   stores.start(stores.on(3))
   stores.mustAgree(t)
   t.ok(seen.reads >= 600 && seen.onLoop === 0, JSON.stringify(seen))
+  t.equal(stores.snapshots, 0)
+})
+
+await t.test('a replicating follower whose acknowledgements are so late that its entries leave the cache', async t => {
+  const stores = new Stores(3, { checksInvariants: false, raftInflightMessagesMax: 4 })
+  const id = stores.at('a')
+  stores.lead(id, 1)
+  stores.mustPut('a', 'v')
+  stores.mustAgree(t)
+  stores.keeps = ({ from, message }) => from.storeId === 3 && message.type === MessageType.AppendResponse
+  for (let at = 0; at < 100; at++) stores.mustPut('a', 'v')
+  const seen = chill(stores, 1)
+  stores.keeps = undefined
+  stores.mustAgree(t)
+  t.ok(seen.reads >= 90 && seen.onLoop === 0, JSON.stringify(seen))
   t.equal(stores.snapshots, 0)
 })
 
