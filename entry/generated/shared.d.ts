@@ -5141,6 +5141,14 @@ declare class CallDeadlines {
  */
 type CallKind = 'read' | 'write' | 'idempotentWrite';
 
+/** The time for which a client may send requests. Clients that share their connections each have their own. */
+declare class Lifetime {
+    /** Callbacks of the client's calls that wait on a timer. `close` calls them. */
+    readonly onClose: Set<() => void>;
+    get isClosed(): boolean;
+    close(): void;
+}
+
 /** The cache that a route belongs to. */
 interface RouteOwner {
     onUnpacked(route: Route): void;
@@ -5599,8 +5607,8 @@ interface StoreRefusal {
 }
 /** One channel per store. Addresses are fetched from PD at the start, and again when a store is unknown or has moved. */
 declare class StorePool {
-    /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
-    readonly onClose: Set<() => void>;
+    /** That of the client which owns the connections. */
+    readonly lifetime: Lifetime;
     constructor(options: StorePoolOptions);
     get isClosed(): boolean;
     get isEmpty(): boolean;
@@ -5762,6 +5770,7 @@ interface CallParts {
     readonly cache: RegionCache;
     readonly finder: RouteFinder;
     readonly pool: StorePool;
+    readonly lifetime: Lifetime;
     readonly aborts: AbortWatch;
     readonly localStores: LocalStores;
     readonly retries: RetryPauses;
@@ -5790,6 +5799,11 @@ declare class Router {
     constructor(parts: CallParts, isClosed?: () => boolean, gate?: Gate);
     /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
     until(isClosed: () => boolean): Router;
+    /**
+     * A router with the same routes and connections, for another client. When its lifetime is closed, its waiting and new requests
+     * fail with ClosedError. One that was sent gets its response, and is not retried.
+     */
+    during(lifetime: Lifetime): Router;
     /** A router with the same routes and connections, whose requests wait for the gate, and fail with its error. */
     behind(gate: Gate): Router;
     /** A router with the same routes and connections, which marks its requests as those of a restore. */
@@ -7361,6 +7375,16 @@ declare class KarstClient {
     readonly raw: RawClient;
     /** Direct access to PD, for timestamps. */
     readonly pd: ClientPd;
+    /**
+     * Returns a client of another keyspace, by name or number. It has this client's options and certificate, and shares its connections,
+     * routes and metrics. Each call looks the name up at PD, so after KeyspaceReplacedError it returns a client of the new keyspace.
+     *
+     * Closing the result is optional: calls for one keyspace return the same client, which is closed with the client from `connect`, or
+     * when `close` has been called once for each of those calls.
+     *
+     * Rejects with InvalidArgumentError if the keyspace does not exist, is not enabled or is reserved, and with PdUnreachableError.
+     */
+    keyspace(keyspace: string | number): Promise<KarstClient>;
     /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
     begin(options?: TxnOptions): Transaction;
     /** Starts a transaction whose writes need not fit into memory, for bulk loads and migrations. */
@@ -7441,6 +7465,8 @@ declare class KarstClient {
     /**
      * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
      * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
+     *
+     * The client from `connect` also closes all clients from `keyspace`. One of those closes only itself, once its last user calls this.
      *
      * @returns a promise that resolves once the client has released its locks, or given up. It never rejects. Await it before
      * the process exits

@@ -18,7 +18,9 @@ import type { Destroyer } from './destroy-range.js'
 import type { DestroyOptions } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
 import { Gate } from './routing/gate.js'
-import { checkKeyspaceNumber } from './keyspace-names.js'
+import { Lifetime } from './routing/lifetime.js'
+import { KeyspaceClients } from './keyspace-clients.js'
+import { checkKeyspaceNumber, keyspaceNumber } from './keyspace-names.js'
 import { Election } from './lock/election.js'
 import type { Lock } from './lock/lock.js'
 import type { AcquireOptions, TryLockOptions } from './lock/locks.js'
@@ -27,7 +29,6 @@ import { RawClient } from './raw-client.js'
 import type { ReadOptions } from './raw-client.js'
 import { openRouter } from './routing/router.js'
 import type { Router } from './routing/router.js'
-import type { StorePool } from './routing/store-pool.js'
 import { limitArguments } from './surplus-arguments.js'
 import type { Tracing } from './tracing.js'
 import type { CommitTsOption, Committed } from './txn/get-options.js'
@@ -120,6 +121,22 @@ export interface ClientPd {
 /** @internal karst's own code sees the whole PD client. The published declarations leave this part of the interface out. */
 export interface ClientPd extends PdClient {}
 
+/** What the client from `connect` shares with those from its `keyspace`. */
+interface Shared {
+  readonly parts: ClientParts & { readonly aborts: AbortWatch }
+  readonly options: ClientOptions
+  readonly router: Router
+  readonly warnings: Warnings
+  readonly clients: KeyspaceClients<KarstClient>
+}
+
+function openShared(given: ClientParts, options: ClientOptions, labels: Labels): Shared {
+  const parts = { ...given, aborts: given.aborts ?? new AbortWatch() }
+  const { router } = openRouter({ ...parts, labels })
+  const warnings = new Warnings(parts.onWarning)
+  return { parts, options: { ...options, labels }, router, warnings, clients: new KeyspaceClients() }
+}
+
 export const defaultTimeoutMs = 10_000
 
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
@@ -128,40 +145,39 @@ export class KarstClient {
   readonly raw: RawClient
   /** Direct access to PD, for timestamps. */
   readonly pd: ClientPd
-  readonly #pd: PdClient
-  readonly #pool: StorePool
+  readonly #shared: Shared
+  /** Set for a client from `keyspace`, which does not own its connections. */
+  readonly #lifetime: Lifetime | undefined
   readonly #txn: TxnClient
   readonly #router: Router
   readonly #timeoutMs: number
   readonly #keyspace: number
   readonly #warnings: Warnings
   readonly #gate: Gate | undefined
-  readonly #onClose: (() => void) | undefined
   #isClosed = false
   #closing: Promise<void> | undefined
 
   /** @internal */
-  constructor(parts: ClientParts, options: ClientOptions = {}) {
-    const { env, pd, openChannel, openTunnel, prefersStoreTimestamps, tracing } = parts
+  constructor(parts: ClientParts, options: ClientOptions = {}, shared?: Shared) {
+    const { env, pd, prefersStoreTimestamps } = parts
     const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom, isolation } = options
     checkIsolation(isolation)
     const labels = toLabels(options.labels ?? {})
     if (!Number.isInteger(keyspace) || keyspace < 0 || keyspace > keyspaceMax) {
       throw new InvalidArgumentError(
-        `keyspace must be a whole number from 0 to ${keyspaceMax}; only connect() takes a name`,
+        `keyspace must be a whole number from 0 to ${keyspaceMax}; only connect() and client.keyspace() take a name`,
       )
     }
     checkV1Keyspace(options)
     const wholeMs = (this.#timeoutMs = toTimeoutMs(timeoutMs))
     // Commits and rollbacks use the connections for a while after `close`. The program's own calls must not.
     const isClosed = (): boolean => this.#isClosed
-    this.#pd = pd
     this.#keyspace = keyspace
-    const warnings = (this.#warnings = new Warnings(parts.onWarning))
+    this.#shared = shared ?? openShared(parts, options, labels)
+    const warnings = (this.#warnings = this.#shared.warnings)
     this.pd = pdUntil(pd, isClosed)
-    this.#onClose = parts.onClose
-    const aborts = parts.aborts ?? new AbortWatch()
-    const { pool, router: direct } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels, tracing })
+    const { aborts } = this.#shared.parts
+    const direct = shared?.router.during((this.#lifetime = new Lifetime())) ?? this.#shared.router
     const defaults = { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels, warnings }
     const { keyspaceName } = parts
     if (keyspaceName !== undefined) {
@@ -169,7 +185,6 @@ export class KarstClient {
       this.#gate = new Gate(env, aborts, check, () => pd.path?.historyMark ?? 0)
     }
     const router = this.#gate === undefined ? direct : direct.behind(this.#gate)
-    this.#pool = pool
     this.#router = router.until(isClosed)
     this.raw = new RawClient(this.#router, keyspace, wholeMs, warnings)
     this.#txn = new TxnClient({ env, router, pd, aborts, prefersStoreTimestamps }, { ...defaults, isolation })
@@ -178,6 +193,31 @@ export class KarstClient {
   /** @internal `destroyRange` with any bounds, for those that TiKV's clients send. */
   static destroyUnchecked(client: KarstClient, range: KeyRange, timeoutMs: number): Promise<void> {
     return destroyUnsafely(client.#router, client.pd, range, timeoutMs)
+  }
+
+  /**
+   * Returns a client of another keyspace, by name or number. It has this client's options and certificate, and shares its connections,
+   * routes and metrics. Each call looks the name up at PD, so after KeyspaceReplacedError it returns a client of the new keyspace.
+   *
+   * Closing the result is optional: calls for one keyspace return the same client, which is closed with the client from `connect`, or
+   * when `close` has been called once for each of those calls.
+   *
+   * Rejects with InvalidArgumentError if the keyspace does not exist, is not enabled or is reserved, and with PdUnreachableError.
+   */
+  async keyspace(keyspace: string | number): Promise<KarstClient> {
+    if (typeof keyspace !== 'string' && typeof keyspace !== 'number')
+      throw new InvalidArgumentError(`keyspace takes a name or a number, and got ${typeof keyspace}`)
+    const { parts, options, clients } = this.#shared
+    const keyspaceName = typeof keyspace === 'string' ? keyspace : undefined
+    const id = await inCaller(
+      (typeof keyspace === 'string' ? keyspaceNumber(this.pd, keyspace) : Promise.resolve(keyspace)).finally(() => {
+        if (this.#isClosed) throw new ClosedError()
+      }),
+    )
+    return clients.acquire(
+      `${id} ${keyspaceName ?? ''}`,
+      () => new KarstClient({ ...parts, keyspaceName }, { ...options, keyspace: id }, this.#shared),
+    )
   }
 
   /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
@@ -321,7 +361,7 @@ export class KarstClient {
 
   /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
   metrics(): Readonly<Record<string, number>> {
-    const forwarded = this.#pd.path?.forwardedRequests ?? 0
+    const forwarded = this.#shared.parts.pd.path?.forwardedRequests ?? 0
     const { retries, counts } = this.#router
     return {
       ...retries.metrics(),
@@ -336,7 +376,7 @@ export class KarstClient {
    */
   async warmUp(): Promise<void> {
     if (this.#isClosed) throw new ClosedError()
-    await this.#pool.refresh()
+    await this.#router.pool.refresh()
     await this.#gate?.open()
   }
 
@@ -344,16 +384,25 @@ export class KarstClient {
    * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
    * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
    *
+   * The client from `connect` also closes all clients from `keyspace`. One of those closes only itself, once its last user calls this.
+   *
    * @returns a promise that resolves once the client has released its locks, or given up. It never rejects. Await it before
    * the process exits
    */
   close(): Promise<void> {
+    const isInUse = this.#lifetime !== undefined && !this.#isClosed && !this.#shared.clients.release(this)
+    return isInUse ? Promise.resolve() : this.#close()
+  }
+
+  #close(): Promise<void> {
     if (this.#closing !== undefined) return this.#closing
     this.#isClosed = true
     // The promise comes first, because a lock's abort listener may call `close` from within this call.
     let onClosed!: () => void
     this.#closing = new Promise(resolve => (onClosed = resolve))
-    const cleanup = this.#txn.close()
+    const others = this.#lifetime === undefined ? this.#shared.clients.close() : []
+    const pending = [this.#txn.close(), ...others.map(other => other.#close())].filter(one => one !== undefined)
+    const cleanup = pending.length > 1 ? Promise.all(pending) : pending[0]
     if (cleanup === undefined) {
       onClosed()
       this.#leave()
@@ -376,9 +425,14 @@ export class KarstClient {
   }
 
   #leave(): void {
-    this.#pool.close()
-    this.#pd.close()
-    this.#onClose?.()
+    const { parts, router, clients } = this.#shared
+    if (this.#lifetime !== undefined) {
+      clients.forget(this)
+      return this.#lifetime.close()
+    }
+    router.pool.close()
+    parts.pd.close()
+    parts.onClose?.()
   }
 }
 
@@ -390,6 +444,7 @@ limitArguments(KarstClient, 'throws', {
   election: [1, 'pass the options to campaign'],
 })
 limitArguments(KarstClient, 'rejects', {
+  keyspace: 1,
   transact: 2,
   add: 3,
   lock: 2,

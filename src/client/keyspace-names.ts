@@ -1,7 +1,7 @@
 /** Finds keyspaces by name. Only a restore or a rewind can give a name's number to another keyspace. */
 import { noKeyspaceText } from '../meta/keyspaces.js'
 import type { KeyspaceInfo, PdClient } from '../pd/api.js'
-import { InvalidArgumentError, KeyspaceReplacedError, PdUnreachableError } from './errors.js'
+import { InvalidArgumentError, KarstError, KeyspaceReplacedError, PdUnreachableError } from './errors.js'
 import { pdDenial } from './routing/region-call.js'
 
 /** Rejects with InvalidArgumentError if there is no such keyspace, and with the errors of PdClient. */
@@ -15,13 +15,26 @@ export async function findKeyspace(pd: PdClient, name: string): Promise<Keyspace
   throw new InvalidArgumentError(`${noKeyspaceText(name)}. ${advice}`)
 }
 
+const lookUpError = (name: string, cause: unknown): KarstError =>
+  cause instanceof KarstError
+    ? cause
+    : (pdDenial(cause) ??
+      new PdUnreachableError(`cannot look up keyspace "${name}": ${(cause as Error).message}`, { cause }))
+
+/** @throws InvalidArgumentError unless the keyspace is enabled */
+export function enabledNumber({ id, name, state }: KeyspaceInfo): number {
+  if (state !== 'enabled') throw new InvalidArgumentError(`keyspace "${name}" is ${state}`)
+  return id
+}
+
+/** The number of an enabled keyspace. Rejects with a KarstError. */
+export const keyspaceNumber = (pd: PdClient, name: string): Promise<number> =>
+  findKeyspace(pd, name).then(enabledNumber, (cause: unknown) => Promise.reject(lookUpError(name, cause)))
+
 /** Rejects with a KarstError unless the name still has the number. */
 export async function checkKeyspaceNumber(pd: PdClient, name: string, id: number): Promise<void> {
   const { keyspaces } = await pd.listKeyspaces({ name }).catch((cause: unknown) => {
-    throw (
-      pdDenial(cause) ??
-      new PdUnreachableError(`cannot look up keyspace "${name}": ${(cause as Error).message}`, { cause })
-    )
+    throw lookUpError(name, cause)
   })
   if (keyspaces[0]?.id === id) return
   throw new KeyspaceReplacedError(

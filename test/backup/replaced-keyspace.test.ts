@@ -3,9 +3,10 @@ import t from 'tap'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { BackupError } from '../../src/backup/errors.js'
 import { Claim } from '../../src/backup/keyspace/claim.js'
+import type { KarstClient } from '../../src/client/client.js'
 import { InvalidArgumentError, KeyspaceReplacedError } from '../../src/client/errors.js'
 import type { Lock } from '../../src/client/lock/lock.js'
-import { abandon, at, atPoint, openShop, problemsOf, remove, restore, rowsOf, shop } from './keyspace-kit.js'
+import { abandon, at, atEnd, atPoint, openShop, problemsOf, remove, restore, rowsOf, shop } from './keyspace-kit.js'
 import { lastingClient } from './site-kit.js'
 
 const withoutRaw = atPoint.replace(' raw:r=base', '')
@@ -30,6 +31,19 @@ await t.test('the operator must choose the raw rows of a point', async t => {
   t.match(await site.restore(site, { ...shop, ...options }), refusal, 'the base alone has raw rows')
   await remove(site, 'shop')
   t.match(await site.restore(site, { ...shop, ...options, raw: 'present' }), { message: /no present raw rows/ })
+})
+
+await t.test('client.keyspace follows a name to its new keyspace, and the earlier client fails', async t => {
+  const { site, pointTs } = await openShop()
+  const app = lastingClient(site, undefined, 0)
+  const before = (await app(client => client.keyspace('shop'))) as KarstClient
+  t.equal(await app(() => rowsOf(before)), atEnd)
+  await restore(site, { to: at(pointTs), replaces: true, raw: 'base' })
+  t.equal(await app(async client => rowsOf(await client.keyspace('shop'))), atPoint)
+  t.type(await app(() => rowsOf(before)), KeyspaceReplacedError)
+  await remove(site, 'shop')
+  t.match(await app(client => client.keyspace('shop')), { name: 'InvalidArgumentError' })
+  t.equal(await app(async client => rowsOf(await client.keyspace('mail'))), 'a=mail z=mail')
 })
 
 await t.test('the present raw rows are those of the moment when the name moves', async t => {

@@ -1,4 +1,5 @@
 /** Tenants from grant to withdrawal, and the harm that does not go through another's keys. tenant-tables.test.ts has each request. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect } from 'node:http2'
 import t from 'tap'
@@ -45,6 +46,27 @@ async function tenantOf(keyspace: number) {
   const connection = cluster.connection({ tls, keyspace, timeoutMs: patienceMs })
   return { name, tls, connection, client: connection.client }
 }
+
+t.test('100 keyspaces share the sockets of one client, within the grants of its certificate', async t => {
+  const ids = Array.from({ length: 100 }, (_, at) => 1_000 + at)
+  const { name, client } = await tenantOf(ids[0]!)
+  await client.raw.put('k', 'cached before the other grants')
+  await admin.pd.setGrants(
+    ids.map(keyspace => ({ name, keyspace, access: keyspace === 1_099 ? 'read-only' : 'read-write' })),
+  )
+  let sockets = 0
+  const count = (): void => void sockets++
+  subscribe('net.client.socket', count)
+  t.teardown(() => unsubscribe('net.client.socket', count))
+  const own = cluster.client({ tls: ca.issue(name), keyspace: ids[0]!, timeoutMs: patienceMs })
+  for (const id of ids.slice(0, -1)) await (await own.keyspace(id)).raw.put('k', String(id))
+  t.ok(sockets > 0 && sockets <= 4, `${sockets} sockets for PD and two stores`)
+  t.equal(fromUtf8((await (await client.keyspace(1_050)).raw.get('k'))!), '1050')
+  await t.rejects((await own.keyspace(1_099)).raw.put('k', 'v'), PermissionDeniedError)
+  await t.rejects((await own.keyspace(1_100)).raw.get('k'), PermissionDeniedError)
+  await t.rejects(own.keyspace('DEFAULT'), { message: /keyspace does not exist/ })
+  t.equal(fromUtf8((await own.raw.get('k'))!), '1000', 'a refusal in one keyspace leaves the others working')
+})
 
 t.test("only an admin can have a request checked against a restore's run", async t => {
   const { connection } = await tenantOf(9)

@@ -6,7 +6,7 @@ import { withCallerStack } from '../caller-stack.js'
 import { clientFields, KarstClient } from '../client.js'
 import { AbortedError, InvalidArgumentError, PdUnreachableError } from '../errors.js'
 import type { OpenTunnel } from '../routing/detour.js'
-import { findKeyspace } from '../keyspace-names.js'
+import { enabledNumber, findKeyspace } from '../keyspace-names.js'
 import { createPdClient } from '../pd-client.js'
 import type { Isolation } from '../txn/txn-options.js'
 import { optionNames } from '../warnings.js'
@@ -275,8 +275,7 @@ export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>)
   signal?.addEventListener('abort', onAbort)
   try {
     if (typeof keyspace === 'string') {
-      const { id, state } = await Promise.race([findKeyspace(connection.pd, keyspace), aborted])
-      if (state !== 'enabled') throw new InvalidArgumentError(`keyspace "${keyspace}" is ${state}`)
+      const id = enabledNumber(await Promise.race([findKeyspace(connection.pd, keyspace), aborted]))
       connection.close()
       connection = open(id)
     }

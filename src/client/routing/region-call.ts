@@ -40,6 +40,7 @@ import type { Lane } from '../flow/lane.js'
 import type { CallDeadlines, WaitingCall } from './call-deadlines.js'
 import { CallState } from './call-state.js'
 import type { CallKind, Wait } from './call-state.js'
+import type { Lifetime } from './lifetime.js'
 import type { LocalStores } from './local-stores.js'
 import { countRequest, Rank, sameDeadlineMs, sharesDeadline } from '../progress.js'
 import type { FirstCall } from '../progress.js'
@@ -102,6 +103,7 @@ export interface CallParts {
   readonly cache: RegionCache
   readonly finder: RouteFinder
   readonly pool: StorePool
+  readonly lifetime: Lifetime
   readonly aborts: AbortWatch
   readonly localStores: LocalStores
   readonly retries: RetryPauses
@@ -266,7 +268,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
       if (!this.#state.resumes('connecting')) return
       if (connected !== undefined) return this.#send(connected, route, peer)
       const { pool, finder } = this.#parts
-      if (pool.isClosed) return this.#fail(new ClosedError())
+      if (this.#parts.lifetime.isClosed) return this.#fail(new ClosedError())
       // One store may only be behind the others in its settings, its grants or its release.
       const refusals = route.region.peers.map(({ storeId }) => pool.refusalOf(storeId))
       const refusal = refusals.find(one => one !== undefined)
@@ -303,7 +305,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
         if (!this.#state.resumes('locating')) return
         this.#pdError = error
         if (route !== undefined) return this.#approach(route)
-        if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+        if (this.#parts.lifetime.isClosed) return this.#fail(new ClosedError())
         const denial = pdDenial(error)
         if (denial !== undefined) return this.#fail(denial)
         if (error === undefined) this.#wait('pd', 'no region holds the key yet')
@@ -540,7 +542,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     else if (failure.kind === 'Timeout' && this.#replica !== undefined) this.#parts.pool.doubt(peer.storeId)
     if (failure.sent) this.#settings.onUndetermined?.()
     if (isOpen && !this.#outlives(reason)) return
-    if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+    if (this.#parts.lifetime.isClosed) return this.#fail(new ClosedError())
     if (failure.kind === 'QueueFull') return this.#wait('busy', reason)
     this.#hop(isOpen ? 'undetermined' : 'storeLost', reason)
   }
@@ -609,6 +611,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
 
   /** Retries at once, but backs off after every `hopsMax` such retries. */
   #hop(pause: BackoffKind, reason: string): void {
+    if (this.#parts.lifetime.isClosed) return this.#fail(new ClosedError())
     this.#hops++
     if (this.#hops % (hopsMax + 1) === 0) return this.#wait(pause, reason)
     this.#obstacle = reason
@@ -618,7 +621,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   #wait(kind: BackoffKind, reason: string, leastMs = 0): void {
-    if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+    if (this.#parts.lifetime.isClosed) return this.#fail(new ClosedError())
     this.#obstacle = reason
     this.#backoff ??= new Backoff(this.#parts.env.random, this.#parts.retries)
     const leftMs = this.#deadlineMs - this.#parts.env.clock.monotonicMs()

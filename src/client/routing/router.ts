@@ -8,6 +8,7 @@ import { Counts } from '../counts.js'
 import { CallDeadlines } from './call-deadlines.js'
 import type { OpenTunnel } from './detour.js'
 import type { Gate } from './gate.js'
+import type { Lifetime } from './lifetime.js'
 import { LocalStores } from './local-stores.js'
 import { AbortedError, ClosedError, givenMsOf, KarstError, PdUnreachableError, TimeoutError } from '../errors.js'
 import { pdDenial, RegionCall } from './region-call.js'
@@ -69,11 +70,16 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
       tracing,
       isMaintenance,
       retries: new RetryPauses(),
-      refusals: new Refusals(env, pool.onClose),
-      deadlines: new CallDeadlines(env, pool.onClose),
+      ...partsOfLifetime(env, pool.lifetime),
     }),
   }
 }
+
+const partsOfLifetime = (env: Env, lifetime: Lifetime): Pick<CallParts, 'lifetime' | 'refusals' | 'deadlines'> => ({
+  lifetime,
+  refusals: new Refusals(env, lifetime.onClose),
+  deadlines: new CallDeadlines(env, lifetime.onClose),
+})
 
 /** Sends each request to the region that contains its key. */
 export class Router {
@@ -90,6 +96,14 @@ export class Router {
   /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
   until(isClosed: () => boolean): Router {
     return new Router(this.#parts, isClosed, this.#gate)
+  }
+
+  /**
+   * A router with the same routes and connections, for another client. When its lifetime is closed, its waiting and new requests
+   * fail with ClosedError. One that was sent gets its response, and is not retried.
+   */
+  during(lifetime: Lifetime): Router {
+    return new Router({ ...this.#parts, ...partsOfLifetime(this.#parts.env, lifetime) }, () => lifetime.isClosed)
   }
 
   /** A router with the same routes and connections, whose requests wait for the gate, and fail with its error. */
@@ -179,7 +193,7 @@ export class Router {
           return undefined
         }))
       if (route !== undefined) return route
-      if (this.#parts.pool.isClosed) throw new ClosedError()
+      if (this.#parts.lifetime.isClosed) throw new ClosedError()
       const leftMs = deadlineMs - this.nowMs
       if (leftMs <= 1 && pdError !== undefined)
         throw new PdUnreachableError(this.pool.pdRefusal ?? 'PD does not answer', { cause: pdError })
@@ -212,17 +226,17 @@ export class Router {
 
   /** Sleeps for `ms`, or until the signal aborts or the client is closed. The caller's next step reports the interruption. */
   sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
-    const { env, aborts, pool } = this.#parts
-    if (pool.isClosed) return Promise.reject(new ClosedError())
+    const { env, aborts, lifetime } = this.#parts
+    if (lifetime.isClosed) return Promise.reject(new ClosedError())
     return new Promise(resolve => {
       const end = (): void => {
         timer.cancel()
-        pool.onClose.delete(end)
+        lifetime.onClose.delete(end)
         if (signal !== undefined) aborts.remove(signal, end)
         resolve()
       }
       const timer = env.setTimer(signal?.aborted === true ? 0 : ms, end)
-      pool.onClose.add(end)
+      lifetime.onClose.add(end)
       if (signal !== undefined) aborts.add(signal, end)
     })
   }

@@ -11,6 +11,7 @@ import type { RpcChannel } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { Detour } from './detour.js'
 import type { OpenTunnel } from './detour.js'
+import { Lifetime } from './lifetime.js'
 import { StoreWindow } from '../flow/store-window.js'
 
 export interface StorePoolOptions {
@@ -90,8 +91,8 @@ export class StorePool {
   #refreshedAtMs = -Infinity
   #bestNearness = 0
   #isClosed = false
-  /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
-  readonly onClose = new Set<() => void>()
+  /** That of the client which owns the connections. */
+  readonly lifetime = new Lifetime()
 
   constructor(options: StorePoolOptions) {
     this.#options = options
@@ -372,7 +373,7 @@ export class StorePool {
     this.#isClosed = true
     for (const link of this.#links.values()) closeLink(link)
     this.#links.clear()
-    for (const wake of [...this.onClose]) wake()
+    this.lifetime.close()
   }
 
   #open({ storeId, address }: StoreMeta): RpcChannel {

@@ -8,7 +8,8 @@ const keyspace = 9
 
 /** Passes one lock through each way to acquire it. `karst sim scenario locks` is the model of locks under faults. */
 export async function runLocks(cluster: SimCluster, coverage: Coverage): Promise<void> {
-  const client = coverage.of(new ObservedClient(cluster, { keyspace, timeoutMs: 60_000 }).client)
+  const owner = coverage.of(new ObservedClient(cluster, { timeoutMs: 60_000 }).client)
+  const client = coverage.of(await owner.keyspace(keyspace))
   const first = await client.lock('model', { ttlMs: 60_000 })
   assert.equal(await client.tryLock('model'), undefined)
   assert.equal((await client.election('model').leader())?.token, first.token)
@@ -18,5 +19,5 @@ export async function runLocks(cluster: SimCluster, coverage: Coverage): Promise
     client.transact(() => {}, { fence: first }),
     { code: 'LockLost' },
   )
-  client.close()
+  owner.close()
 }
