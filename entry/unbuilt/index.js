@@ -8,7 +8,7 @@ export const {
   UndeterminedError, UnsupportedError, WriteConflictError, bigInteger, boolean, bytes, clientMetrics, connect, count, double, integer, limits,
   listTables, openTable, rawKeys, startCluster, tableLimits, text, txnKeys,
   InvalidValueError, codecs,
-  IndexBuildError, TableChangedError, TableDroppedError, dropTable,
+  IndexBuildError, InvalidCursorError, TableChangedError, TableDroppedError, dropTable,
   LockBusyError, LockLostError,
   KeyspaceReplacedError,
 } = requireEntry('index')

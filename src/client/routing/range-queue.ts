@@ -23,6 +23,12 @@ export class RangeQueue {
     return this.#next === this.#ranges.length
   }
 
+  /** The ranges that are left, in key order. */
+  get rest(): KeyRange[] {
+    const rest = this.#ranges.slice(this.#next)
+    return this.descending ? rest.reverse() : rest
+  }
+
   get place(): Place {
     const { start, end } = this.#ranges[this.#next]!
     return { key: this.descending ? end : start, isBefore: this.descending }

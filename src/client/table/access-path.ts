@@ -1,14 +1,17 @@
-/** Chooses the index and the key ranges of a query. The ranges only have to cover its rows: the stores still apply every condition. */
-import { limits } from '../../common/flow/limits.js'
+/** Chooses the index and the key ranges of a query. The ranges only have to cover its rows: every condition is still applied. */
 import { InvalidArgumentError } from '../errors.js'
+import { commonRanges, keyRangesOf } from './key-ranges.js'
+import type { KeyRanges } from './key-ranges.js'
 import { prefixEnd } from './keys.js'
 import type { KeyOrder, TextRange, Layout } from './keys.js'
+import { predicateOf } from './predicate.js'
+import type { Predicate } from './predicate.js'
+import { tableLimits } from './schema.js'
 import type { Column } from './schema.js'
+import { filtersOf, termsOf } from './statement.js'
 import type { Statement } from './statement.js'
 import { columnsIn } from './term.js'
-import type { Term } from './term.js'
 import { describe } from './values.js'
-import type { Cell } from './values.js'
 
 export interface AccessPath {
   readonly order: KeyOrder
@@ -18,54 +21,44 @@ export interface AccessPath {
   readonly looksUpRows: boolean
   /** Set if a scan in this direction delivers the statement's order. */
   readonly direction: 'asc' | 'desc' | undefined
+  /** Set if it does so only by a merge. */
+  readonly merge: Merge | undefined
+  /** The key's columns, in the order by which the scan sorts. A merge moves the leading ones to the end. */
+  readonly sequence: readonly Column[]
+  /** The key's columns that have the same value in all rows of the result. */
+  readonly fixed: ReadonlySet<Column>
+  /** Set if the conditions name a single row: its key, or the prefix of its entry in a unique index. */
+  readonly uniqueKey: string | undefined
 }
 
-/** `in` lists of several key columns multiply. Beyond this many ranges, the later columns are only filtered. */
-const rangesMax = 20_000
-
-/** What the conditions say about one column. */
-interface Constraint {
-  values: Cell[] | undefined
-  readonly bounds: { readonly operator: string; readonly cell: Cell }[]
+/** With `status in (…)` and a key on status and time, the rows of each status are sorted by time, and the client merges them. */
+export interface Merge {
+  /** The number of leading columns that have listed values. */
+  readonly columns: number
+  /** The key prefix of each combination of those values. */
+  readonly prefixes: readonly string[]
 }
 
-function constraintOn(column: Column, conditions: readonly Term[]): Constraint {
-  const constraint: Constraint = { values: undefined, bounds: [] }
-  for (const condition of conditions) {
-    if (condition.kind !== 'call') continue
-    const {
-      operator,
-      args: [subject, ...operands],
-    } = condition
-    const cells = operands.flatMap(term => (term.kind === 'constant' && isShort(term.cell) ? [term.cell] : []))
-    if (subject?.kind !== 'column' || subject.column !== column || cells.length < operands.length) continue
-    if (['LT', 'LE', 'GT', 'GE'].includes(operator)) {
-      constraint.bounds.push({ operator, cell: cells[0]! })
-    } else if (['EQ', 'In', 'IsNull'].includes(operator)) {
-      const allowed = new Set(operator !== 'IsNull' ? cells : column.isNullable ? [null] : [])
-      constraint.values = constraint.values?.filter(cell => allowed.has(cell)) ?? [...allowed]
-    }
-  }
-  return constraint
-}
-
-/** Whether a value is short enough to be part of a key. */
-const isShort = (cell: Cell): boolean => typeof cell !== 'string' || cell.length <= limits.keyBytesMax
-
-function rangeOf(order: KeyOrder, prefix: string, column: Column | undefined, bounds: Constraint['bounds']): TextRange {
-  let [start, end] = [prefix, prefixEnd(prefix)]
-  for (const { operator, cell } of bounds) {
-    const key = prefix + order.part(column!, cell)
-    const bound = operator === 'GT' || operator === 'LE' ? prefixEnd(key) : key
-    if (operator.startsWith('G')) start = bound > start ? bound : start
-    else end = bound < end ? bound : end
-  }
-  return { start, end }
+/** The parts of a path that are each in order. Without a merge, that is all of it. */
+export function sortedPartsOf({
+  order,
+  ranges,
+  merge,
+}: AccessPath): { prefix: string; ranges: readonly TextRange[] }[] {
+  if (merge === undefined) return [{ prefix: order.prefix, ranges }]
+  return merge.prefixes.map(prefix => ({
+    prefix,
+    ranges: commonRanges(ranges, [{ start: prefix, end: prefixEnd(prefix) }]),
+  }))
 }
 
 /** A column with a single value does not affect the order. */
-function directionOf({ orderBy }: Statement, order: KeyOrder, fixed: ReadonlySet<Column>): AccessPath['direction'] {
-  const varying = order.columns.filter(column => !fixed.has(column))
+function directionOf(
+  { orderBy }: Statement,
+  sequence: readonly Column[],
+  fixed: ReadonlySet<Column>,
+): AccessPath['direction'] {
+  const varying = sequence.filter(column => !fixed.has(column))
   // A key is unique, so sort keys after its last column decide nothing.
   const keys = orderBy.filter(({ term }) => term.kind !== 'column' || !fixed.has(term.column)).slice(0, varying.length)
   const isKeyOrder = keys.every(
@@ -75,41 +68,37 @@ function directionOf({ orderBy }: Statement, order: KeyOrder, fixed: ReadonlySet
   return orderBy.length === 0 || !isKeyOrder ? undefined : keys[0]?.descending === true ? 'desc' : 'asc'
 }
 
-export function termsOf({ fields, conditions, orderBy, aggregation }: Statement): Term[] {
-  const aggregated = [...(aggregation?.aggregates.values() ?? [])].map(({ argument }) => argument)
-  return [...fields.values(), ...conditions, ...orderBy.map(({ term }) => term), ...aggregated]
+type Ordering = Pick<AccessPath, 'direction' | 'merge' | 'sequence'>
+
+function orderingOf(statement: Statement, { columns }: KeyOrder, found: KeyRanges, mayMerge: boolean): Ordering {
+  for (const [leading, prefixes] of found.prefixes.slice(0, mayMerge ? columns.length : 1).entries()) {
+    if (prefixes.length > tableLimits.mergedValuesMax) break
+    const sequence = [...columns.slice(leading), ...columns.slice(0, leading)]
+    const direction = directionOf(statement, sequence, found.fixed)
+    if (direction !== undefined)
+      return { direction, sequence, merge: leading === 0 ? undefined : { columns: leading, prefixes } }
+  }
+  return { direction: undefined, sequence: columns, merge: undefined }
 }
 
 type Scored = AccessPath & { readonly score: number }
 
-function pathThrough(statement: Statement, order: KeyOrder, needed: readonly Column[], hasOwnRows: boolean): Scored {
-  let prefixes = [order.prefix]
-  let [equalities, bounds] = [0, [] as Constraint['bounds']]
-  const fixed = new Set<Column>()
-  for (const column of order.columns) {
-    const { values, bounds: given } = constraintOn(column, statement.conditions)
-    if (values === undefined || prefixes.length * values.length > rangesMax) {
-      bounds = given
-      break
-    }
-    prefixes = prefixes.flatMap(prefix => values.map(cell => prefix + order.part(column, cell)))
-    if (values.length === 1) fixed.add(column)
-    equalities++
-  }
-  const ranges = prefixes
-    .sort()
-    .map(prefix => rangeOf(order, prefix, order.columns[equalities], bounds))
-    .filter(one => one.start < one.end)
-  const { index } = order
-  // A row that the transaction has written or locked replaces the snapshot's row, whatever the index says about either.
-  const looksUpRows = index !== undefined && (hasOwnRows || !needed.every(column => order.columns.includes(column)))
-  const direction = directionOf(statement, order, fixed)
-  const isUnique = equalities >= (index?.isUnique === true ? index : order).columns.length
-  const narrowing = (isUnique ? 1_000 : 0) + 4 * equalities + new Set(bounds.map(({ operator }) => operator[0])).size
+function pathThrough(statement: Statement, predicate: Predicate, order: KeyOrder, looksUpRows: boolean): Scored {
+  const found = keyRangesOf(predicate, order)
+  const { ranges, fixed, narrowing } = found
+  const uniqueColumns = (order.index?.isUnique === true ? order.index : order).columns.length
+  const isUnique = found.valuedColumns >= uniqueColumns
+  const uniqueKeys = isUnique ? found.prefixes[uniqueColumns]! : []
+  const hasLimit = statement.limit < Infinity
+  // A merge takes a request for each value, which only pays if a limit then leaves most of its rows unread.
+  const ordering = orderingOf(statement, order, found, hasLimit && !isUnique)
+  const isFullScan = narrowing < 1
   // Looking up every row only to avoid a sort is slower than sorting, unless a limit ends the scan early.
-  const savesSort = direction !== undefined && (narrowing > 0 || !looksUpRows || statement.limit < Infinity)
-  const score = narrowing + (savesSort ? 0.5 : 0) - (looksUpRows ? 0.25 : 0)
-  return { order, ranges, isFullScan: narrowing === 0, looksUpRows, direction, score }
+  const savesSort = ordering.direction !== undefined && (!isFullScan || !looksUpRows || hasLimit)
+  const sortScore = !savesSort ? 0 : ordering.merge === undefined ? 0.5 : 0.45
+  const score = (isUnique ? 1_000 : 0) + narrowing + sortScore - (looksUpRows ? 0.25 : 0)
+  const uniqueKey = uniqueKeys.length === 1 ? uniqueKeys[0] : undefined
+  return { order, ranges, isFullScan, looksUpRows, ...ordering, fixed, uniqueKey, score }
 }
 
 /** The primary key and the complete indexes, or only the one that the program chose. @throws InvalidArgumentError */
@@ -121,10 +110,24 @@ export function usableOrders({ rows, entries }: Layout, chosen: string | undefin
   throw new InvalidArgumentError(`there is no index ${describe(chosen)}; choose from ${names.join(', ')}`)
 }
 
-/** There are no statistics. The best key has the most leading columns with an equality, then a range, then the wanted order. */
+/**
+ * There are no statistics. The best key has the most leading columns with listed values, then a range, then the wanted order.
+ * @throws InvalidArgumentError
+ */
 export function choosePath(statement: Statement, hasOwnRows: boolean): AccessPath {
   const needed = [...new Set(termsOf(statement).flatMap(columnsIn))]
-  return usableOrders(statement.layout, statement.indexName)
-    .map(order => pathThrough(statement, order, needed, hasOwnRows))
+  const { layout } = statement
+  const foreign = needed.find(column => !layout.columns.includes(column))
+  if (foreign !== undefined)
+    throw new InvalidArgumentError(`the query on ${layout.name} uses column ${foreign.name} of another table`)
+  const predicate = predicateOf(statement.conditions)
+  // A row that the transaction has written or locked replaces the snapshot's row, whatever the index says about either.
+  const looksUpRows = ({ index, columns }: KeyOrder): boolean =>
+    index !== undefined && (hasOwnRows || !needed.every(column => columns.includes(column)))
+  const chosen = usableOrders(layout, statement.indexName)
+    .map(order => pathThrough(statement, predicate, order, looksUpRows(order)))
     .reduce((best, path) => (path.score > best.score ? path : best))
+  if (statement.implicit.length === 0) return chosen
+  const { ranges } = keyRangesOf(predicateOf(filtersOf(statement)), chosen.order)
+  return { ...chosen, ranges: commonRanges(chosen.ranges, ranges) }
 }

@@ -1,6 +1,6 @@
 /** The errors of tables that can change. */
 import { shareClasses } from '../copies.js'
-import { KarstError } from '../errors.js'
+import { InvalidArgumentError, KarstError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import { describe } from './values.js'
 import type { Value } from './values.js'
@@ -64,4 +64,16 @@ export class IndexBuildError extends KarstError {
   }
 }
 
-shareClasses({ TableChangedError, TableDroppedError, IndexBuildError })
+/** `page` cannot continue from this cursor. It is an InvalidArgumentError, and has that class's `code`. */
+export class InvalidCursorError extends InvalidArgumentError {
+  constructor(readonly reason: 'damaged' | 'otherQuery') {
+    super(
+      reason === 'damaged'
+        ? 'the cursor is damaged: pass the next of the previous page unchanged, or start at the first page'
+        : 'the cursor belongs to another query, or the indexes have changed its order: use the same table, conditions and order ' +
+            'for every page, or start at the first page',
+    )
+  }
+}
+
+shareClasses({ InvalidCursorError, TableChangedError, TableDroppedError, IndexBuildError })

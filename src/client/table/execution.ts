@@ -7,10 +7,12 @@ import { newProgress } from '../progress.js'
 import { isSnapshotRead } from '../txn/get-options.js'
 import type { SnapshotReadOption } from '../txn/get-options.js'
 import type { RowCursor } from '../txn/plain-reads.js'
+import type { ReadSet } from '../txn/read-set.js'
 import { ScanHold } from '../txn/scan-holds.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
+import { extremesOf } from './extremes.js'
 import { prefixEnd } from './keys.js'
 import { lockedRows } from './locked-rows.js'
 import { comparatorOf, GroupMerger, mergedWith, resultTypeOf, Sorter } from './merging.js'
@@ -20,6 +22,7 @@ import { serializableRows } from './serializable-rows.js'
 import { checkedChunk, Sources, wireKeyOf } from './sources.js'
 import type { Aggregation, Statement } from './statement.js'
 import { resultPlan } from './store-plan.js'
+import { readUniqueRow } from './unique-row.js'
 import { toValue, whole } from './values.js'
 import type { Cell, Value } from './values.js'
 
@@ -35,14 +38,15 @@ export interface QueryOptions extends SnapshotReadOption {
   readonly cache?: boolean
 }
 
-const queryNames = optionNames<QueryOptions>('a query', {
+export const queryFields = {
   timeoutMs: true,
   signal: true,
   concurrency: true,
   bufferRows: true,
   cache: true,
   snapshot: true,
-})
+} as const
+const queryNames = optionNames<QueryOptions>('a query', queryFields)
 
 const concurrencyMax = 64
 /** The upper limit of the `bufferRows` option: about the most entries that a Map can hold. */
@@ -88,14 +92,12 @@ export async function* execute(
     hold.owner = access.owner
     hold.begin(run.reads)
     const current = given.versions.mayHaveChanged ? await given.versions.at(run.reads, run.deadline()) : layout
+    // Every way to read applies `implicit`, so a condition for all queries of a table belongs into this statement.
     const statement = { ...given, layout: current }
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
-    const { aggregation, locking } = statement
-    const rowsFrom = (from: Sources): AsyncGenerator<Cell[][], void> =>
-      aggregation === undefined ? plainRows(from, bufferRows) : aggregatedRows(from, aggregation, bufferRows)
-    const search = (from: Sources): AsyncGenerator<Cell[][], void> =>
-      readSet === undefined ? rowsFrom(from) : serializableRows(from, readSet, rowsFrom)
+    const { locking } = statement
+    const search = (from: Sources): AsyncGenerator<Cell[][], void> => searchRows(from, readSet, bufferRows)
     let pages: AsyncIterable<Cell[][]>
     const reads = isPessimistic ? plainReads : undefined
     if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search, reads })
@@ -131,6 +133,33 @@ export async function* executeRows(
   }
 }
 
+/** The result of a statement, without locking its rows. @param readSet  that of a serializable transaction */
+async function* searchRows(
+  sources: Sources,
+  readSet: ReadSet | undefined,
+  bufferRows: number,
+): AsyncGenerator<Cell[][], void> {
+  const { run, statement, path, own } = sources
+  const extremes = extremesOf(statement, path, own.length > 0)
+  if (extremes !== undefined) {
+    const cells: Cell[] = []
+    for (const extreme of extremes)
+      cells.push(
+        await firstCell(searchRows(new Sources(run, extreme.statement, extreme.path, own), readSet, bufferRows)),
+      )
+    return yield [cells]
+  }
+  const { aggregation } = statement
+  const rowsFrom = (from: Sources): AsyncGenerator<Cell[][], void> =>
+    aggregation === undefined ? plainRows(from, bufferRows) : aggregatedRows(from, aggregation, bufferRows)
+  yield* readSet === undefined ? rowsFrom(sources) : serializableRows(sources, readSet, rowsFrom)
+}
+
+async function firstCell(pages: AsyncIterable<Cell[][]>): Promise<Cell> {
+  for await (const [row] of pages) if (row !== undefined) return row[0]!
+  return null
+}
+
 async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<Cell[][], void> {
   const {
     statement,
@@ -140,8 +169,11 @@ async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<
   const hasOwnRows = sources.own.some(({ value }) => value !== undefined)
   const isScanOrder = path.direction !== undefined && !path.looksUpRows
   const isSorted = orderBy.length > 0 && (!isScanOrder || hasOwnRows)
-  const types = [...fields.values(), ...(isSorted ? orderBy.map(({ term }) => term) : [])].map(({ type }) => type)
+  const terms = [...fields.values(), ...(isSorted ? orderBy.map(({ term }) => term) : [])]
+  const types = terms.map(({ type }) => type)
   const keys = orderBy.map(({ descending }, at) => ({ offset: fields.size + at, descending }))
+  const unique = readUniqueRow(sources, terms)
+  if (unique !== undefined) return yield isSorted ? (await unique).sort(comparatorOf(keys)) : await unique
   async function* decoded(
     pages: AsyncIterable<readonly ResultChunk[]>,
     sortsPages = false,
@@ -157,13 +189,14 @@ async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<
     return sorter.sorted()
   }
   const plan = resultPlan(statement, path, isSorted)
-  if (!isSorted) return yield* decoded(sources.pages(plan))
+  const merged = path.merge === undefined || path.looksUpRows ? undefined : sources.mergedRows(terms)
+  if (!isSorted) return yield* merged ?? decoded(sources.pages(plan))
   if (path.direction === undefined) return yield await sorted(sources.pages(plan))
   // The scan delivers the order, so a limit ends it early. Only the transaction's own rows have to be sorted in advance.
   const own = hasOwnRows
     ? await sorted(sources.ownPages(resultPlan(statement, { ...path, direction: undefined }, true)))
     : []
-  yield* mergedWith(decoded(sources.storedPages(plan), path.looksUpRows), own, keys)
+  yield* mergedWith(merged ?? decoded(sources.storedPages(plan), path.looksUpRows), own, keys)
 }
 
 async function* aggregatedRows(

@@ -10,7 +10,7 @@ import {
   checkType,
   comparable,
   constantTerm,
-  kindName,
+  isNullTerm,
   literal,
   typedCall,
   unified,
@@ -97,7 +97,7 @@ export class Expr<T> {
   }
 
   isNull(): Expr<boolean> {
-    return this.#derived(callTerm('IsNull', 'boolean', [this.term], `${kindName(this.term.type)}IsNull`))
+    return this.#derived(isNullTerm(this.term))
   }
   isNotNull(): Expr<boolean> {
     return this.isNull().not()

@@ -44,7 +44,7 @@ export function readOrderedDouble(encoded: string): number {
   return word.readDoubleBE()
 }
 
-function datum({ type }: Column, cell: Cell): string {
+export function datum({ type }: Column, cell: Cell): string {
   if (cell === null) return '\x00'
   if (typeof cell === 'string') return `\x01${latin1Of(encodeBytes(bytesOf(cell)))}`
   return type === 'double' ? `\x05${orderedDouble(cell as number)}` : `\x03${orderedInteger(cell)}`

@@ -19,7 +19,7 @@ const offsetOf = ({ fields }: Statement, name: string): number =>
 
 /** Only a result with every column can replace an earlier read of its row. */
 export const hasAllColumns = (statement: Statement): boolean =>
-  statement.layout.columns.every(({ name }) => offsetOf(statement, name) >= 0)
+  statement.hidesResults !== true && statement.layout.columns.every(({ name }) => offsetOf(statement, name) >= 0)
 
 /** @returns a function from a result to the wire key of its row; undefined if results lack a column of the primary key */
 export function rowKeysOf({ statement, run }: Sources): ((row: readonly Cell[]) => Uint8Array) | undefined {

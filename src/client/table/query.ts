@@ -1,5 +1,6 @@
 /** The query builder. Each method returns a new query, so a query can be extended and run many times. */
 import { checkOptions } from '../arguments.js'
+import { inCaller } from '../caller-stack.js'
 import { InvalidArgumentError } from '../errors.js'
 import { hasSurplus, limitArguments } from '../surplus-arguments.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
@@ -11,8 +12,11 @@ import { execute, executeRows } from './execution.js'
 import type { QueryOptions } from './execution.js'
 import { Aggregate, count, Expr, termOf } from './expressions.js'
 import type { Condition, Fields } from './expressions.js'
+import { extremesOf } from './extremes.js'
 import { checkLocking } from './locked-rows.js'
 import type { ForUpdateOptions } from './locked-rows.js'
+import { readPage } from './page.js'
+import type { Page, PageOptions } from './page.js'
 import type { Flat } from './schema.js'
 import type { Statement } from './statement.js'
 import { checkType, columnTerm, comparable, conjunctsOf } from './term.js'
@@ -103,7 +107,8 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
   /** It reads nothing. For an alterable table it assumes the indexes that the `Table` has last seen. */
   explain(): QueryExplanation {
     const statement = { ...this.statement, layout: this.statement.versions.latest }
-    const { order, looksUpRows, ranges, isFullScan, direction } = choosePath(statement, false)
+    const path = choosePath(statement, false)
+    const { order, looksUpRows, ranges, isFullScan, direction } = extremesOf(statement, path, false)?.[0]!.path ?? path
     return { index: order.name, looksUpRows, ranges: ranges.length, isFullScan, isOrdered: direction !== undefined }
   }
 }
@@ -135,7 +140,10 @@ export class Query<Row> extends QueryRows<Row> {
   ): Query<Row> {
     const layout = versions.opened
     const fields = new Map(layout.columns.map(column => [column.name, columnTerm(column)]))
-    return new Query({ layout, versions, txn, built, fields, conditions: [], orderBy: [], limit: Infinity }, access)
+    return new Query(
+      { layout, versions, txn, built, fields, conditions: [], implicit: [], orderBy: [], limit: Infinity },
+      access,
+    )
   }
 
   /** Keeps the rows for which the condition is true: `where(row => row.price.gt(5))`. Further calls add to it. */
@@ -196,6 +204,15 @@ export class Query<Row> extends QueryRows<Row> {
     return this.#aggregated(new Map(), build)
   }
 
+  /**
+   * Returns up to `size` rows, and the cursor with which the same query continues after them. The primary key or an index breaks ties
+   * of the order. A cursor only selects a position, so one from an untrusted user cannot reach rows outside the query.
+   * @throws InvalidCursorError if `after` is damaged or belongs to another query
+   */
+  async page(size: number, options?: PageOptions): Promise<Page<Row>> {
+    return (await inCaller(readPage(this.statement, this.access(), size, options))) as Page<Row>
+  }
+
   /** The number of rows. */
   async count(options?: QueryOptions): Promise<number> {
     return (await this.#with<Row>({ orderBy: [] })
@@ -245,7 +262,7 @@ export class Query<Row> extends QueryRows<Row> {
 const oneFunction = 'return all aggregates from one function'
 const oneOrder = [2, 'call orderBy once for each key'] as const
 limitArguments(QueryRows, 'throws', {
-  limit: [1, 'there is no offset, so continue with a condition'],
+  limit: [1, 'there is no offset, so continue with the cursor of page(size)'],
   forUpdate: 1,
   explain: 0,
 })
@@ -256,6 +273,7 @@ limitArguments(Query, 'throws', {
   useIndex: 1,
   aggregate: [1, oneFunction],
 })
+limitArguments(Query, 'rejects', { page: [2, 'write page(size, { after })'] })
 
 /** The expressions in the result of a callback. */
 const termsIn = (result: unknown): Term[] =>

@@ -24,6 +24,8 @@ export interface Run {
   readonly skipsCache: boolean
 }
 
+export const rowCountOf = (chunks: readonly ResultChunk[]): number => chunks.reduce((sum, { rows }) => sum + rows, 0)
+
 const noRows = PackedRows.of([])
 
 /** Splits the ranges by the regions that hold them now, in scan order. It looks up a region only when asked for the next part. */
@@ -40,15 +42,11 @@ export async function* regionParts(
   }
 }
 
-/**
- * The results for the ranges in scan order, however their regions split and merge meanwhile.
- * @param growsTo  `scanRowsMax` doubles with each page up to this
- */
+/** The results for the ranges in scan order, however their regions split and merge meanwhile. A final limit holds for all together. */
 export async function* pagesOf(
   run: Run,
   given: QueryPlan,
   ranges: readonly KeyRange[],
-  growsTo = 0,
 ): AsyncGenerator<readonly ResultChunk[], void> {
   let plan = given
   for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty;) {
@@ -60,8 +58,12 @@ export async function* pagesOf(
       queue.drop(part)
     } else if (tooLargeAt === undefined) {
       queue.drop(part, resume)
-      if (plan.scanRowsMax < growsTo) plan = { ...plan, scanRowsMax: Math.min(growsTo, 2 * plan.scanRowsMax) }
       yield chunks
+      const last = plan.steps.at(-1)
+      if (last?.kind !== 'limit') continue
+      const limit = last.limit - rowCountOf(chunks)
+      if (limit <= 0) return
+      plan = { ...plan, steps: plan.steps.with(-1, { ...last, limit }) }
     } else {
       if (tooLargeAt <= 1) throw tooLarge()
       plan = { ...plan, scanRowsMax: Math.ceil(tooLargeAt / 4) }

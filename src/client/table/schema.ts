@@ -70,6 +70,13 @@ export const tableLimits = {
   /** The most values and operators in one expression. */
   expressionSizeMax: 20_000,
   expressionDepthMax: 500,
+  /** The lists of several key columns multiply. Beyond this many ranges, the later columns are only filtered. */
+  rangesMax: 20_000,
+  /** The most values of `in` lists whose rows are merged in order. With more, all their rows are read and sorted. */
+  mergedValuesMax: 256,
+  /** The largest size that `page` takes, and the most characters of its cursor. */
+  pageRowsMax: 10_000,
+  cursorLengthMax: 16_384,
   /** A batch of `addIndex` and the like has at most this many rows, and ends with the row that takes it to this many bytes. */
   batchRowsMax: 4_096,
   batchBytes: 4 << 20,

@@ -5,7 +5,10 @@
  * every append. A limit without an order may return any rows, so such a query gets the key's order.
  */
 import type { ReadSet } from '../txn/read-set.js'
+import { sortedPartsOf } from './access-path.js'
 import { catalogKey } from './keys.js'
+import type { TextRange } from './keys.js'
+import type { Column } from './schema.js'
 import { Sources, wireKeyOf } from './sources.js'
 import type { OnLookUp } from './sources.js'
 import type { Statement } from './statement.js'
@@ -13,6 +16,7 @@ import { columnTerm } from './term.js'
 import type { Cell } from './values.js'
 
 type Pages = AsyncGenerator<Cell[][], void>
+type CellOf = (column: Column) => Cell
 
 /** @param read  runs a query. The rows may have further cells after those of the statement's fields */
 export function serializableRows(sources: Sources, readSet: ReadSet, read: (sources: Sources) => Pages): Pages {
@@ -39,15 +43,15 @@ async function* orderedRows(
   readSet: ReadSet,
   read: (sources: Sources) => Pages,
 ): Pages {
-  const { order } = path
+  const { sequence } = path
   const descending = direction === 'desc'
   const covered = new Covered({ statement, path, run }, descending, readSet)
   // The whole key breaks ties and is returned, so a page's last row tells how far the scan has come.
-  const fields = [...statement.fields.values(), ...order.columns.map(columnTerm)]
+  const fields = [...statement.fields.values(), ...sequence.map(columnTerm)]
   const keyed: Statement = {
     ...statement,
     fields: new Map(fields.map((term, at) => [String(at), term])),
-    orderBy: order.columns.map(column => ({ term: columnTerm(column), descending })),
+    orderBy: sequence.map(column => ({ term: columnTerm(column), descending })),
   }
   let wanted = statement.limit
   try {
@@ -57,7 +61,7 @@ async function* orderedRows(
       for (const page of statement.locking === undefined ? [taken] : taken.map(row => [row])) {
         const last = page.at(-1)
         if (last === undefined) continue
-        covered.through(order.keyOf(column => last[statement.fields.size + order.columns.indexOf(column)]!))
+        covered.through(column => last[statement.fields.size + sequence.indexOf(column)]!)
         yield page
       }
       if ((wanted -= taken.length) === 0) return
@@ -70,38 +74,54 @@ async function* orderedRows(
   covered.through(undefined)
 }
 
-/** Adds the part of a query that precedes a key in scan order to the read set. */
+/** Adds the part of a query that precedes a row in scan order to the read set. */
 class Covered {
-  /** The first range, in scan order, that is not recorded whole. */
-  #next = 0
-  /** The keys of the latest page of index entries, with those of their rows, as far as they are not recorded. */
+  /** For each sorted part, the ranges that are not recorded whole. The next one in scan order is last. */
+  readonly #parts: readonly { readonly prefix: string; readonly ranges: TextRange[] }[]
+  /** The positions of the latest page of index entries, with the keys of their rows, as far as they are not recorded. */
   #lookedUp: { readonly entry: string; readonly row: string }[] = []
 
   constructor(
     readonly sources: Pick<Sources, 'statement' | 'path' | 'run'>,
     readonly descending: boolean,
     readonly readSet: ReadSet,
-  ) {}
+  ) {
+    this.#parts = sortedPartsOf(sources.path).map(({ prefix, ranges }) => ({
+      prefix,
+      ranges: descending ? [...ranges] : ranges.toReversed(),
+    }))
+  }
 
   /** The next page is read only when the last one has not sufficed. */
   readonly onLookUp: OnLookUp = entries => {
     const { statement, path } = this.sources
     this.#addRows(undefined)
     this.#lookedUp = entries
-      .map(cellOf => ({ entry: path.order.keyOf(cellOf), row: statement.layout.rows.keyOf(cellOf) }))
+      .map(cellOf => ({ entry: this.#encoded(path.sequence, cellOf), row: statement.layout.rows.keyOf(cellOf) }))
       .reverse()
   }
 
-  /** @param key  undefined: all of the query */
-  through(key: string | undefined): void {
-    const { ranges } = this.sources.path
+  /** @param last  undefined: all of the query */
+  through(last: CellOf | undefined): void {
+    const { order, sequence, merge } = this.sources.path
+    this.#addRows(last && this.#encoded(sequence, last))
+    // A merge has come equally far in each part.
+    const suffix = last && this.#encoded(order.columns.slice(merge?.columns), last)
+    for (const { prefix, ranges } of this.#parts) this.#addRanges(ranges, suffix && prefix + suffix)
+  }
+
+  #encoded(columns: readonly Column[], cellOf: CellOf): string {
+    return columns.map(column => this.sources.path.order.part(column, cellOf(column))).join('')
+  }
+
+  #addRanges(ranges: TextRange[], through: string | undefined): void {
     const { descending } = this
-    this.#addRows(key)
-    for (; this.#next < ranges.length; this.#next++) {
-      const { start, end } = ranges[descending ? ranges.length - 1 - this.#next : this.#next]!
-      if (key !== undefined && (descending ? key > start : key < end))
-        return descending ? this.#addRange(key, end) : this.#addRange(start, `${key}\0`)
+    for (let next = ranges.at(-1); next !== undefined; next = ranges.at(-1)) {
+      const { start, end } = next
+      if (through !== undefined && (descending ? through > start : through < end))
+        return descending ? this.#addRange(through, end) : this.#addRange(start, `${through}\0`)
       this.#addRange(start, end)
+      ranges.pop()
     }
   }
 
@@ -115,6 +135,6 @@ class Covered {
 
   #addRange(start: string, end: string): void {
     const { keyspace } = this.sources.run
-    this.readSet.addRange(wireKeyOf(keyspace, start), wireKeyOf(keyspace, end))
+    if (start < end) this.readSet.addRange(wireKeyOf(keyspace, start), wireKeyOf(keyspace, end))
   }
 }

@@ -9,24 +9,31 @@ import { nextKey } from '../arguments.js'
 import { RefusedError } from '../errors.js'
 import { inTxnMode } from '../txn/keys.js'
 import type { OwnWrite } from '../txn/own-writes.js'
+import { sortedPartsOf } from './access-path.js'
 import type { AccessPath } from './access-path.js'
 import { fanOut } from './fan-out.js'
 import type { TextRange } from './keys.js'
-import { pagesOf, regionParts, resultOfRows } from './region-pages.js'
+import { comparatorOf } from './merging.js'
+import { OrderedScan } from './ordered-scan.js'
+import type { KeyedRows } from './ordered-scan.js'
+import { pagesOf, regionParts, resultOfRows, rowCountOf } from './region-pages.js'
 import type { Run } from './region-pages.js'
-import { isWhole, readChunk } from './result-chunks.js'
+import { isWhole, readChunk, rowsOf } from './result-chunks.js'
 import type { Chunk } from './result-chunks.js'
 import type { Column } from './schema.js'
 import type { Statement } from './statement.js'
-import { lookUpPlan } from './store-plan.js'
+import { scanPlan } from './store-plan.js'
+import { columnTerm } from './term.js'
+import type { Term } from './term.js'
 import { bytesOf } from './values.js'
 import type { Cell, ColumnType } from './values.js'
 
 type Pages = AsyncGenerator<readonly ResultChunk[], void>
 
-/** The most index entries per page of an index lookup. */
-const lookUpRowsMax = 4_096
-const lookUpRowsMin = 64
+/** The most index entries that are looked up at once, and the most rows of a merge's page. */
+const batchRowsMax = 4_096
+/** After look-ups that did not fill a limit, the next batch has at least this many entries to spare. */
+const spareLookUps = 16
 /** The largest top-n limit for which a store may divide a region's scan among its workers. */
 const partRowsMax = 1_024
 /** The most uncommitted rows of a transaction that one request carries. */
@@ -86,9 +93,40 @@ export class Sources {
     } = this
     const stopsEarly =
       limit < Infinity && aggregation === undefined && (orderBy.length === 0 || path.direction !== undefined)
-    const ranges = path.ranges.map(range => this.#engineRange(range))
-    if (path.looksUpRows) yield* this.#lookedUp(plan, ranges, stopsEarly)
-    else yield* this.#scanned(this.#divisible(plan), without(ranges, this.#ownKeys), stopsEarly)
+    if (!path.looksUpRows) yield* this.#scanned(this.#divisible(plan), this.#storedRanges(path.ranges), stopsEarly)
+    else if (stopsEarly) yield* this.#firstLookedUp(plan)
+    else yield* this.#allLookedUp(plan)
+  }
+
+  /** The stored rows of a merge that looks up none, in order. Each starts with these terms. */
+  async *mergedRows(terms: readonly Term[]): AsyncGenerator<Cell[][], void> {
+    const scan = this.#orderedScan(terms)
+    for (let missing = this.statement.limit; missing > 0; missing -= batchRowsMax) {
+      const count = Math.min(missing, batchRowsMax)
+      const rows = await scan.take(count)
+      yield rows
+      if (rows.length < count) return
+    }
+  }
+
+  /** Its rows have these terms, and then the columns of the path's `sequence`. */
+  #orderedScan(leading: readonly Term[]): OrderedScan {
+    const { run, statement, path } = this
+    const { order, sequence } = path
+    const terms = [...leading, ...sequence.map(columnTerm)]
+    const types = terms.map(({ type }) => type)
+    const plan = scanPlan(statement, path, terms)
+    const source: KeyedRows = {
+      plan,
+      decode: chunk => rowsOf(checkedChunk(chunk, types)),
+      rangeOf: row => this.#pointRange(order.keyOf(column => row[leading.length + sequence.indexOf(column)]!)),
+      compare: comparatorOf(sequence.map((_, at) => ({ offset: leading.length + at, descending: plan.descending }))),
+    }
+    return new OrderedScan(
+      run,
+      source,
+      sortedPartsOf(path).map(({ ranges }) => this.#storedRanges(ranges)),
+    )
   }
 
   /** Lets stores divide a region among their workers. Each part has a result of its own, so that result must be small. */
@@ -106,6 +144,18 @@ export class Sources {
     }
   }
 
+  #pointRange(key: string): KeyRange {
+    return this.#engineRange({ start: key, end: `${key}\0` })
+  }
+
+  /** The ranges in engine keys, without the transaction's own rows. */
+  #storedRanges(ranges: readonly TextRange[]): readonly KeyRange[] {
+    return without(
+      ranges.map(range => this.#engineRange(range)),
+      this.#ownKeys,
+    )
+  }
+
   #scanned(plan: QueryPlan, ranges: readonly KeyRange[], startsSmall: boolean): Pages {
     const { run, path } = this
     return fanOut(regionParts(run, ranges, plan.descending), part => pagesOf(run, plan, part), {
@@ -115,44 +165,52 @@ export class Sources {
     })
   }
 
-  /** Reads the index one page ahead, and the rows of that page from their regions concurrently. */
-  async *#lookedUp(plan: QueryPlan, ranges: readonly KeyRange[], stopsEarly: boolean): Pages {
+  /** Reads only as many entries as the limit needs. The more of their rows do not match, the more entries the next batch has. */
+  async *#firstLookedUp(plan: QueryPlan): Pages {
+    const scan = this.#orderedScan([])
+    let missing = this.statement.limit
+    for (let misses = 0; missing > 0;) {
+      const count = Math.min(batchRowsMax, missing + (misses === 0 ? 0 : spareLookUps + 2 * misses))
+      const entries = await scan.take(count)
+      let found = 0
+      for await (const chunks of this.#lookedUp(plan, entries, this.path.sequence)) {
+        found += rowCountOf(chunks)
+        yield chunks
+      }
+      if (entries.length < count) return
+      missing -= found
+      misses += count - found
+    }
+  }
+
+  /** Reads the index one page ahead. */
+  async *#allLookedUp(plan: QueryPlan): Pages {
     const { run, statement, path } = this
-    const { primaryKey, rows } = statement.layout
-    const scanRowsMax = stopsEarly ? Math.min(lookUpRowsMax, Math.max(lookUpRowsMin, statement.limit)) : lookUpRowsMax
-    const wanted = this.onLookUp === undefined ? primaryKey : path.order.columns
-    const indexPlan = { ...lookUpPlan(statement, path, wanted), scanRowsMax }
+    const columns = this.onLookUp === undefined ? statement.layout.primaryKey : path.order.columns
+    const types = columns.map(({ type }) => type)
+    const indexPlan = { ...scanPlan(statement, path, columns.map(columnTerm)), scanRowsMax: batchRowsMax }
     const indexPages = fanOut(
-      regionParts(run, ranges, indexPlan.descending),
-      part => pagesOf(run, indexPlan, part, lookUpRowsMax),
+      regionParts(run, this.#storedRanges(path.ranges), indexPlan.descending),
+      part => pagesOf(run, indexPlan, part),
       { concurrency: 1, keepsOrder: true, startsSmall: false },
     )
-    for await (const entries of indexPages) {
-      const cells = entries
-        .map(chunk =>
-          checkedChunk(
-            chunk,
-            wanted.map(({ type }) => type),
-          ),
-        )
-        .flatMap(({ rows: length, columns }) =>
-          Array.from({ length }, (_, row) => (column: Column) => columns[wanted.indexOf(column)]![row]!),
-        )
-      this.onLookUp?.(cells)
-      const keys = cells.map(cellOf => rows.keyOf(cellOf))
-      const points = without(
-        keys.sort().map(key => this.#engineRange({ start: key, end: `${key}\0` })),
-        this.#ownKeys,
-      )
-      const found = this.#scanned(plan, points, false)
-      if (path.direction === undefined) {
-        yield* found
-      } else {
-        const page: ResultChunk[] = []
-        for await (const chunks of found) page.push(...chunks)
-        yield page
-      }
+    for await (const chunks of indexPages) {
+      const entries = chunks.flatMap(chunk => rowsOf(checkedChunk(chunk, types)))
+      yield* this.#lookedUp(plan, entries, columns)
     }
+  }
+
+  /** Reads the rows of index entries from their regions concurrently. @param columns  those of the entries */
+  async *#lookedUp(plan: QueryPlan, entries: readonly Cell[][], columns: readonly Column[]): Pages {
+    const cells = entries.map(entry => (column: Column) => entry[columns.indexOf(column)]!)
+    this.onLookUp?.(cells)
+    const keys = cells.map(cellOf => this.statement.layout.rows.keyOf(cellOf))
+    const points = keys.sort().map(key => this.#pointRange(key))
+    const found = this.#scanned(plan, without(points, this.#ownKeys), false)
+    if (this.path.direction === undefined) return yield* found
+    const page: ResultChunk[] = []
+    for await (const chunks of found) page.push(...chunks)
+    yield page
   }
 
   /** The stores evaluate the plan for own rows too, so that expressions have a single implementation. */

@@ -37,10 +37,26 @@ export interface Statement {
   readonly fields: ReadonlyMap<string, Term>
   /** The filter conditions, all of which a row must satisfy. */
   readonly conditions: readonly Term[]
+  /**
+   * Conditions that the client adds, such as a cursor's. A row must satisfy them too, and they narrow the ranges. But their ranges do
+   * not count in the choice of the index, and a cursor does not depend on them.
+   */
+  readonly implicit: readonly Term[]
   /** The sort keys. Empty if there is an aggregation, which has its own. */
   readonly orderBy: readonly SortKey[]
   readonly limit: number
   readonly aggregation?: Aggregation
   /** The name of the index that the program chose, or `primary`. */
   readonly indexName?: string
+  /** The program does not get all rows or fields of the result. */
+  readonly hidesResults?: boolean
+}
+
+/** All conditions that a row must satisfy. */
+export const filtersOf = ({ conditions, implicit }: Statement): Term[] => [...conditions, ...implicit]
+
+export function termsOf(statement: Statement): Term[] {
+  const { fields, orderBy, aggregation } = statement
+  const aggregated = [...(aggregation?.aggregates.values() ?? [])].map(({ argument }) => argument)
+  return [...fields.values(), ...filtersOf(statement), ...orderBy.map(({ term }) => term), ...aggregated]
 }

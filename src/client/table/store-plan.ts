@@ -1,12 +1,11 @@
 /** Translates a statement into the plans that the stores run. */
 import type { PlanExpression, PlanNode, PlanStep, QueryPlan, ValueType } from '../../wire/query-messages.js'
-import { InvalidArgumentError } from '../errors.js'
-import { termsOf } from './access-path.js'
 import type { AccessPath } from './access-path.js'
 import type { KeyOrder } from './keys.js'
 import type { Column } from './schema.js'
+import { filtersOf, termsOf } from './statement.js'
 import type { Statement } from './statement.js'
-import { columnsIn, columnTerm } from './term.js'
+import { columnsIn } from './term.js'
 import type { Term } from './term.js'
 import { bytesOf } from './values.js'
 import type { ColumnType } from './values.js'
@@ -27,11 +26,16 @@ const topRowsMax = 100_000
 class PlanBuilder {
   readonly #steps: PlanStep[] = []
 
-  /** @param columns  for an index, all columns of its key */
+  /** For an index, all columns of its key. */
+  readonly columns: readonly Column[]
+
+  /** @param terms  all that the plan uses */
   constructor(
     readonly order: KeyOrder,
-    readonly columns: readonly Column[],
-  ) {}
+    terms: readonly Term[],
+  ) {
+    this.columns = order.index === undefined ? [...new Set(terms.flatMap(columnsIn))] : order.columns
+  }
 
   expression(term: Term, rest: Partial<PlanExpression> = {}): PlanExpression {
     const nodes: PlanNode[] = []
@@ -77,14 +81,9 @@ class PlanBuilder {
  * the partial aggregates, of which an average has a sum and a count, and then the group keys.
  */
 export function resultPlan(statement: Statement, path: AccessPath, isSorted: boolean): QueryPlan {
-  const { layout, fields, conditions, orderBy, limit, aggregation } = statement
-  const order = path.looksUpRows ? layout.rows : path.order
-  const needed = [...new Set(termsOf(statement).flatMap(columnsIn))]
-  const foreign = needed.find(column => !layout.columns.includes(column))
-  if (foreign !== undefined)
-    throw new InvalidArgumentError(`the query on ${layout.name} uses column ${foreign.name} of another table`)
-  const plan = new PlanBuilder(order, order.index === undefined ? needed : order.columns)
-  plan.add('filter', conditions)
+  const { layout, fields, orderBy, limit, aggregation } = statement
+  const plan = new PlanBuilder(path.looksUpRows ? layout.rows : path.order, termsOf(statement))
+  plan.add('filter', filtersOf(statement))
   if (aggregation !== undefined) {
     const aggregates = [...aggregation.aggregates.values()].flatMap(({ name, argument }) =>
       (name === 'avg' ? ['sum', 'count'] : [name]).map(aggregate => plan.expression(argument, { aggregate })),
@@ -108,17 +107,17 @@ export function resultPlan(statement: Statement, path: AccessPath, isSorted: boo
   return plan.finish(!path.looksUpRows && path.direction === 'desc')
 }
 
-/** The plan that finds the index entries of the rows to look up. @param columns  those to return */
-export function lookUpPlan(
-  { conditions }: Statement,
-  { order, direction }: AccessPath,
-  columns: readonly Column[],
+/** The plan that produces these terms in scan order. Before a look-up, it applies only the conditions that the index can test. */
+export function scanPlan(
+  statement: Statement,
+  { order, direction, looksUpRows }: AccessPath,
+  terms: readonly Term[],
 ): QueryPlan {
-  const plan = new PlanBuilder(order, order.columns)
-  plan.add(
-    'filter',
-    conditions.filter(condition => columnsIn(condition).every(column => order.columns.includes(column))),
+  const filters = filtersOf(statement).filter(
+    filter => !looksUpRows || columnsIn(filter).every(column => order.columns.includes(column)),
   )
-  plan.add('projection', columns.map(columnTerm))
+  const plan = new PlanBuilder(order, [...filters, ...terms])
+  plan.add('filter', filters)
+  plan.add('projection', terms)
   return plan.finish(direction === 'desc')
 }

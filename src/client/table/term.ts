@@ -37,11 +37,14 @@ export function callTerm(operator: string, type: ColumnType, args: readonly Term
   return { kind: 'call', type, operator, signature, args, size, depth }
 }
 
-export const kindName = (type: ColumnType): string => (type === 'double' ? 'Real' : isString(type) ? 'String' : 'Int')
+const kindName = (type: ColumnType): string => (type === 'double' ? 'Real' : isString(type) ? 'String' : 'Int')
 
 /** A call of the variant of `operator` for the type of the first argument. */
 export const typedCall = (operator: string, type: ColumnType, args: readonly Term[]): Term =>
   callTerm(operator, type, args, operator + kindName(args[0]!.type))
+
+export const isNullTerm = (term: Term): Term => callTerm('IsNull', 'boolean', [term], `${kindName(term.type)}IsNull`)
+export const isNotNullTerm = (term: Term): Term => callTerm('UnaryNotInt', 'boolean', [isNullTerm(term)])
 
 export function asDouble(term: Term): Term {
   if (term.type === 'double') return term

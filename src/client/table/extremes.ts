@@ -1,0 +1,41 @@
+/** Finds `min` and `max` of a column as the first row in its order, if the primary key or an index delivers that order. */
+import { choosePath } from './access-path.js'
+import type { AccessPath } from './access-path.js'
+import type { Statement } from './statement.js'
+import { columnsIn, isNotNullTerm } from './term.js'
+
+export interface Extreme {
+  /** It has one field, and at most one row. */
+  readonly statement: Statement
+  readonly path: AccessPath
+}
+
+/**
+ * @param whole  the path that would aggregate all rows
+ * @returns a query for each aggregate; undefined if any of them needs all rows
+ */
+export function extremesOf(given: Statement, whole: AccessPath, hasOwnRows: boolean): Extreme[] | undefined {
+  const { aggregation, ...plain } = given
+  if (aggregation === undefined || given.fields.size > 0) return undefined
+  const extremes: Extreme[] = []
+  for (const { name, argument: term } of aggregation.aggregates.values()) {
+    if ((name !== 'min' && name !== 'max') || term.kind !== 'column') return undefined
+    const statement: Statement = {
+      ...plain,
+      fields: new Map([[name, term]]),
+      implicit: term.column.isNullable ? [...given.implicit, isNotNullTerm(term)] : given.implicit,
+      orderBy: [{ term, descending: name === 'max' }],
+      limit: 1,
+    }
+    const path = choosePath(statement, hasOwnRows)
+    const { order } = path
+    // If a condition that the index cannot test matches few rows, looking up each row is far slower than scanning the table.
+    const mayLookUpAll =
+      order.index !== undefined &&
+      order !== whole.order &&
+      given.conditions.flatMap(columnsIn).some(column => !order.columns.includes(column))
+    if (path.direction === undefined || mayLookUpAll) return undefined
+    extremes.push({ statement, path })
+  }
+  return extremes
+}
