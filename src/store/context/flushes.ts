@@ -1,12 +1,11 @@
 import type { Engine } from '../../engine/api.js'
 import type { Applier } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
+import type { Guard } from './guard.js'
 
-interface Holder {
+interface Holder extends Guard {
   readonly engine: Engine
   readonly applier: Applier
-  guarded(run: () => void): void
-  later(delayMs: number, run: () => void): void
 }
 
 /**
@@ -55,12 +54,9 @@ export class Flushes {
     })
   }
 
-  #flushAndPause(): void {
+  readonly #flushAndPause = (): void => {
     this.#isPausing = this.#waiting.length > 0
-    if (this.#isPausing)
-      this.#holder.later(storeLimits.flushPauseMs, () => {
-        this.#flushAndPause()
-      })
+    if (this.#isPausing) this.#holder.later(storeLimits.flushPauseMs, this.#flushAndPause)
     this.expedite()
   }
 }

@@ -1,24 +1,17 @@
 import { compareDistances } from '../../common/cluster/distance.js'
 import { keepsVote } from '../../common/cluster/region.js'
-import type { PeerRef, Region } from '../../common/cluster/region.js'
-import type { RawNode } from '../../raft/raw-node.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { RaftTiming } from '../../raft/timing.js'
 import { DiskState } from './disk-states.js'
 import type { DiskStates } from './disk-states.js'
 import type { Neighbours, NeighboursHolder } from './neighbours.js'
+import type { Peer } from '../replica/peer.js'
 
-/** The parts of StoreShared and of a Peer that this file needs. */
+/** The parts of StoreShared that this file needs. */
 interface Holder extends NeighboursHolder {
   readonly neighbours: Neighbours
   readonly disks: DiskStates
   readonly timing: RaftTiming
-}
-interface Replica {
-  readonly region: Region | undefined
-  readonly node: RawNode
-  readonly self: PeerRef
-  readonly isLeader: boolean
-  readonly leaderRef: PeerRef | undefined
 }
 
 export type PeerOrder = (left: PeerRef, right: PeerRef) => number
@@ -36,7 +29,7 @@ export class LeaderChoice {
    * PD bars from leading.
    * @param peers  the region's replicas, as they will be after any membership change that is under way
    */
-  byPlacement({ region }: Replica, peers: readonly PeerRef[] = region?.peers ?? []): PeerOrder {
+  byPlacement({ region }: Peer, peers: readonly PeerRef[] = region?.peers ?? []): PeerOrder {
     const { topology } = this.#shared.deps
     const penalties = region && topology?.leaderPenalties(region.startKey, peers)
     const bar = ({ storeId }: PeerRef): number => Number(topology?.isBarred(storeId) === true)
@@ -49,7 +42,7 @@ export class LeaderChoice {
    * Orders replicas as leader candidates: by placement, then other nodes before this one, then by the stability of the connection, then
    * by distance, because the clients are probably near the present leader.
    */
-  order(peer: Replica, peers?: readonly PeerRef[]): PeerOrder {
+  order(peer: Peer, peers?: readonly PeerRef[]): PeerOrder {
     const {
       neighbours,
       deps: { topology },
@@ -65,7 +58,7 @@ export class LeaderChoice {
   }
 
   /** Whether the placement rules prefer another available voter, apart from the lost leader, to win the election. */
-  yields(peer: Replica): boolean {
+  yields(peer: Peer): boolean {
     const { region, node, self } = peer
     const byPlacement = this.byPlacement(peer)
     return (
@@ -83,13 +76,13 @@ export class LeaderChoice {
    * Whether a replica on a degraded disk must not campaign yet. It waits until the others have had time for two elections,
    * and then campaigns too, because it may have the only complete log.
    */
-  isHeldBack(peer: Replica, leaderlessTicks: number): boolean {
+  isHeldBack(peer: Peer, leaderlessTicks: number): boolean {
     const { disks, timing } = this.#shared
     return disks.own >= DiskState.Slow && leaderlessTicks < 4 * timing.electionTicks && this.yields(peer)
   }
 
   /** Implements `Locality.roundTripTicks`. Within one data center it returns 0 without examining the region. */
-  roundTripTicks(peer: Replica): number {
+  roundTripTicks(peer: Peer): number {
     const {
       neighbours,
       config: { tickMs },

@@ -5,11 +5,10 @@ import type { BeforeEvent, RegionObserver } from '../api.js'
 import { storeLimits } from '../config.js'
 import { entryHeaderBytes } from '../replica/apply/entry.js'
 import type { Peer } from '../replica/peer.js'
+import type { Guard } from './guard.js'
 
-interface ObservedStore {
+interface ObservedStore extends Guard {
   readonly peers: ReadonlyMap<RegionId, Peer>
-  guarded(run: () => void): void
-  later(delayMs: number, run: () => void): void
 }
 
 /**

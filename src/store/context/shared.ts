@@ -150,9 +150,7 @@ export class StoreShared {
     this.backlog = new CompactionBacklog({
       clock: deps.env.clock,
       config: deps.config,
-      later: (ms, run) => {
-        this.later(ms, run)
-      },
+      later: this.later,
       resume,
     })
     this.group = new GroupCommit({
@@ -172,16 +170,14 @@ export class StoreShared {
       evaluator,
       childAction,
       diskTimes,
-      guarded: run => {
-        this.guarded(run)
-      },
+      guarded: this.guarded,
       onClearing,
       onVisible,
     })
   }
 
   /** Runs store code from an entry point or callback. An exception means a broken invariant or disk, and stops the store. */
-  guarded(run: () => void): void {
+  readonly guarded = (run: () => void): void => {
     if (this.isStopped) return
     try {
       run()
@@ -204,12 +200,10 @@ export class StoreShared {
   }
 
   learnSafePoint(safePoint: Ts): void {
-    this.safePoint.learn(safePoint, run => {
-      this.guarded(run)
-    })
+    this.safePoint.learn(safePoint, this.guarded)
   }
 
-  later(delayMs: number, run: () => void, isRough = false): void {
+  readonly later = (delayMs: number, run: () => void, isRough = false): void => {
     this.env.setTimer(
       delayMs,
       () => {

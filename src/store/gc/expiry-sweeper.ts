@@ -1,6 +1,6 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { rangeOfRegion } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
-import { isBeforeEnd } from '../../common/keys/key-range.js'
+import { intersection } from '../../common/keys/key-range.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
@@ -31,13 +31,12 @@ interface Sweep {
   readonly rowsMax: number
   readonly rowBytes: number
   readonly untilMs: number
+  readonly end: Uint8Array
   start: Uint8Array
 }
 
 /** Up to about a thousand files. */
 const estimatedAtOnceBytesMax = 32 * 2 ** 30
-
-const never: ExpiryEstimate = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0, expiredBytes: 0, freshBytes: 0 }
 
 /**
  * Deletes expired rows to reclaim their space:
@@ -142,10 +141,11 @@ export class ExpirySweeper {
   #planSweep(peer: Peer, nowMs: number): Sweep | undefined {
     const { region } = peer
     if (region === undefined || !peer.hasRowsInPlace) return undefined
-    const { start, end } = this.#clip(region)
-    const isEmpty = !isBeforeEnd(start, end)
+    const range = intersection(rangeOfRegion(region), this.#rows)
+    if (range === undefined) return undefined
+    const { start, end } = range
     const sinceMs = peer.isLeader ? (this.#sweptMs.get(peer) ?? 0) : nowMs
-    const found = isEmpty ? never : this.#shared.engine.estimateExpired(start, end, sinceMs, nowMs)
+    const found = this.#shared.engine.estimateExpired(start, end, sinceMs, nowMs)
     this.#sums.expired += found.expiredBytes
     if (isWorthRewriting(found)) this.#shared.engine.compact(Cf.Default, start, end)
     if (!peer.isLeader || found.freshBytes === 0) return undefined
@@ -155,15 +155,7 @@ export class ExpirySweeper {
     if (!isLargeShare(found.freshBytes, found.bytes) && !isLargeShare(unsweptRows, found.rows)) return undefined
     const rowBytes = found.bytes / Math.max(1, found.rows)
     const rowsMax = Math.max(1, Math.min(this.#limits.pageRows, Math.floor(storeLimits.sweepReadBytes / rowBytes)))
-    return { peer, region, start, rowsMax, rowBytes, untilMs: nowMs }
-  }
-
-  #clip({ startKey, endKey }: Region): { readonly start: Uint8Array; readonly end: Uint8Array } {
-    const { start, end } = this.#rows
-    return {
-      start: compareBytes(startKey, start) > 0 ? startKey : start,
-      end: endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end,
-    }
+    return { peer, region, start, end, rowsMax, rowBytes, untilMs: nowMs }
   }
 
   /** Reads the next page, as soon as all writes that were proposed before the watch began are visible. */
@@ -180,7 +172,7 @@ export class ExpirySweeper {
         {
           cf: Cf.Default,
           start: sweep.start,
-          end: this.#clip(sweep.region).end,
+          end: sweep.end,
           rowsMax: sweep.rowsMax,
           bytesMax: this.#limits.pageKeyBytes,
           valueTailBytes: this.#rows.tailBytes,

@@ -15,6 +15,7 @@ import type { Applier, ReplicaState } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
 import type { Pins } from '../context/pins.js'
 import { readOf } from '../context/shared.js'
+import type { Guard } from '../context/guard.js'
 
 const knobs = {
   /** The deleted keys that one turn collects. */
@@ -24,7 +25,7 @@ const knobs = {
   bytes: knob('store.gc.bytes', { usual: 256 << 10, least: 1 }),
 }
 
-export interface CollectorPorts {
+export interface CollectorPorts extends Guard {
   readonly engine: Engine
   readonly budget: BackgroundBudget
   readonly config: { readonly gcCheckMs: number }
@@ -32,8 +33,6 @@ export interface CollectorPorts {
   readonly pins: Pick<Pins, 'oldestReadTs' | 'end'>
   readonly applier: Pick<Applier, 'write'>
   onReadFailed(regionId: RegionId, error: StorageError): void
-  guarded(run: () => void): void
-  later(delayMs: number, run: () => void): void
 }
 
 type Replica = Pick<ReplicaState, 'region' | 'appliedIndex' | 'visibleIndex'>
@@ -115,10 +114,10 @@ export class VersionCollector {
   }
 
   /** Processes one batch of garbage per turn, with pauses in between. */
-  #collect(): void {
+  readonly #collect = (): void => {
     const { engine, budget } = this.#shared
     const waitMs = budget.waitMs('gc')
-    if (waitMs > 0) return this.#later(waitMs)
+    if (waitMs > 0) return this.#shared.later(waitMs, this.#collect)
     if (this.#tasks.length === 0) this.#tasks = this.#postponed.splice(0).reverse()
     if (this.#tasks.length === 0)
       this.#tasks = engine
@@ -127,12 +126,6 @@ export class VersionCollector {
         .reverse()
     if (this.#tasks.length === 0) this.#end()
     else budget.run('gc', () => this.#next())
-  }
-
-  #later(ms: number): void {
-    this.#shared.later(ms, () => {
-      this.#collect()
-    })
   }
 
   /** Submits the deletes at once, so that no entry is applied between their read and their write. */
@@ -181,7 +174,7 @@ export class VersionCollector {
   /** Reads the keys that missed the cache on a read thread, one at a time. */
   #fetch(tasks: readonly Task[]): void {
     const [task, ...others] = tasks
-    if (task === undefined) return this.#later(storeLimits.gcPauseMs)
+    if (task === undefined) return this.#shared.later(storeLimits.gcPauseMs, this.#collect)
     const replica = this.#stableReplicaAt(task.key)
     if (replica === undefined) return this.#fetch(others)
     const { visibleIndex } = replica

@@ -10,25 +10,15 @@ import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '
 import { CheckSchedule } from './check-schedule.js'
 import type { Quarantine } from './quarantine.js'
 import { leaderFor } from '../context/requests.js'
+import type { PeerLookup } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Turn } from '../loop/turn.js'
 
-type Shared = Pick<
-  StoreShared,
-  | 'config'
-  | 'deps'
-  | 'elections'
-  | 'env'
-  | 'guarded'
-  | 'isStopped'
-  | 'isStopping'
-  | 'log'
-  | 'peers'
-  | 'pins'
-  | 'safePoint'
-  | 'table'
-  | 'ttlClock'
->
+type Shared = PeerLookup &
+  Pick<
+    StoreShared,
+    'config' | 'env' | 'guarded' | 'isStopped' | 'isStopping' | 'log' | 'pins' | 'safePoint' | 'ttlClock'
+  >
 
 /** The store's part of a consistency check: it proposes a no-op entry, at which each replica pins its rows for comparison. */
 export class CheckPoints implements StoreChecks {

@@ -26,11 +26,11 @@ type Shared = Pick<
   | 'deps'
   | 'disks'
   | 'env'
+  | 'guarded'
   | 'later'
   | 'neighbours'
   | 'peers'
   | 'syncLatency'
-  | 'timetable'
 >
 
 /** The store exits when a log sync has hung for this long. */

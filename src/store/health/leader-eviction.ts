@@ -12,7 +12,7 @@ import { TargetProbes } from './target-probes.js'
 
 type Shared = Pick<
   StoreShared,
-  'activeLeaders' | 'conditions' | 'deps' | 'disks' | 'env' | 'later' | 'neighbours' | 'peers'
+  'activeLeaders' | 'conditions' | 'deps' | 'disks' | 'env' | 'guarded' | 'later' | 'neighbours' | 'peers'
 >
 
 /**
@@ -97,7 +97,7 @@ export class LeaderEviction {
     return this.#signs.some(sign => this.#reportsBetter(store, sign) && this.#isMeasuredBetter(store, sign))
   }
 
-  #round(): void {
+  readonly #round = (): void => {
     let left = Math.min(roundPeersMax, this.#queue.size)
     for (const peer of this.#queue) {
       if (left-- === 0) break
@@ -105,10 +105,7 @@ export class LeaderEviction {
       if (this.#evict(peer) === 'retry') this.#queue.add(peer)
     }
     this.#isRoundScheduled = this.#queue.size > 0
-    if (this.#isRoundScheduled)
-      this.#shared.later(roundMs, () => {
-        this.#round()
-      })
+    if (this.#isRoundScheduled) this.#shared.later(roundMs, this.#round)
   }
 
   /** After 'done', the next poll queues the peer again if it still leads. */

@@ -3,8 +3,9 @@ import type { PeerRef } from '../../common/cluster/region.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Turn } from '../loop/turn.js'
+import { coalesced } from '../context/guard.js'
 
-type Shared = Pick<StoreShared, 'env' | 'later' | 'neighbours'>
+type Shared = Pick<StoreShared, 'env' | 'guarded' | 'later' | 'neighbours'>
 
 const checkMs = 10
 /** A result is used for this long. */
@@ -32,12 +33,13 @@ export class TargetProbes {
   readonly #results = new Map<StoreId, { readonly syncMs: number; readonly atMs: number }>()
   readonly #lastPeers = new Map<StoreId, Peer>()
   readonly #onResult: () => void
-  #isChecking = false
+  readonly #checkAfter: (delayMs: number) => void
 
   constructor(shared: Shared, turn: Turn, onResult: () => void) {
     this.#shared = shared
     this.#turn = turn
     this.#onResult = onResult
+    this.#checkAfter = coalesced(shared, this.#check)
   }
 
   get #nowMs(): number {
@@ -69,20 +71,10 @@ export class TargetProbes {
         this.#lastPeers.set(target.storeId, peer)
       }
     }
-    this.#checkLater()
+    if (this.#running.size > 0) this.#checkAfter(checkMs)
   }
 
-  #checkLater(): void {
-    if (this.#isChecking || this.#running.size === 0) return
-    this.#isChecking = true
-    this.#shared.later(checkMs, () => {
-      this.#isChecking = false
-      this.#check()
-      this.#checkLater()
-    })
-  }
-
-  #check(): void {
+  readonly #check = (): void => {
     const atMs = this.#nowMs
     let hasResult = false
     for (const [store, { peer, term, target, index, sentAtMs }] of this.#running) {
@@ -94,5 +86,6 @@ export class TargetProbes {
       hasResult ||= isAcknowledged
     }
     if (hasResult) this.#onResult()
+    if (this.#running.size > 0) this.#checkAfter(checkMs)
   }
 }

@@ -196,13 +196,8 @@ export class IngestApply {
       shared.pins.end({ start, end, belowTs: history.safePoint }, { kind: 'BelowSafePoint', safeTs: safePoint.ts })
       applier.write(batch, done)
     }
-    const ports = {
-      engine: shared.engine,
-      guarded: shared.guarded.bind(shared),
-      later: shared.later.bind(shared),
-      write,
-    }
-    settleKeys(ports, { files: held.map(({ file }) => file), rules }, history, error => {
+    const { engine, guarded, later } = shared
+    settleKeys({ engine, guarded, later, write }, { files: held.map(({ file }) => file), rules }, history, error => {
       if (!isCurrent(job)) return
       if (error === undefined) this.#flush(job)
       else this.#onFailed(job, held, error)

@@ -133,12 +133,9 @@ export class IngestProposal implements PreparedIngest {
     })
   }
 
-  #poll(): void {
+  readonly #poll = (): void => {
     this.#check()
-    if (this.#onPrepared !== undefined)
-      this.#ports.shared.later(pollMs, () => {
-        this.#poll()
-      })
+    if (this.#onPrepared !== undefined) this.#ports.shared.later(pollMs, this.#poll)
   }
 
   #check(): void {

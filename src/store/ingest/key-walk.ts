@@ -11,11 +11,10 @@ import type { Engine, ScanPage, StagedFile } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
 import type { ExistingRow, Visit, WalkDone } from '../ingest-api.js'
 import { ingestLimits } from './limits.js'
+import type { Guard } from '../context/guard.js'
 
-export interface WalkPorts {
+export interface WalkPorts extends Guard {
   readonly engine: Pick<Engine, 'scanLater' | 'ingestFiles'>
-  guarded(run: () => void): void
-  later(delayMs: number, run: () => void): void
 }
 
 /**

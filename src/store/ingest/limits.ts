@@ -53,7 +53,9 @@ export const ingestLimits = {
   deletesBytesMax: 4 << 20,
 } as const
 
-export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): ServerError => ({
+type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>
+
+export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): Busy => ({
   kind: 'ServerIsBusy',
   reason,
   backoffMs,
@@ -63,12 +65,7 @@ export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): 
  * the file.
  */
 export const startAgain = (reason: string): ServerError => busy(reason, 3_000)
-export const compactionHold = (reason: string): ServerError => ({
-  kind: 'ServerIsBusy',
-  reason,
-  backoffMs: ingestLimits.retryMs,
-  code: 'IngestHeld',
-})
+export const compactionHold = (reason: string): ServerError => ({ ...busy(reason), code: 'IngestHeld' })
 export const invalid = (reason: string, code?: RefusalCode): ServerError => ({
   kind: 'InvalidArgument',
   reason,

@@ -13,6 +13,7 @@ import { SupportGiven } from './support-given.js'
 import { roundSpacingMs, SupportReceived } from '../replica/promises/support-received.js'
 import { TickRation } from '../replica/promises/tick-ration.js'
 import { WakeQueue } from './wake-queue.js'
+import { coalesced } from '../context/guard.js'
 
 type Shared = Pick<
   StoreShared,
@@ -23,6 +24,7 @@ type Shared = Pick<
   | 'env'
   | 'guarded'
   | 'horizons'
+  | 'later'
   | 'neighbours'
   | 'peers'
   | 'timetable'
@@ -46,7 +48,7 @@ export class StoreLeases {
   readonly #given = new Map<StoreId, SupportGiven>()
   readonly #wakes: WakeQueue
   readonly #rounds = new StoreRounds()
-  #isRoundScheduled = false
+  readonly #scheduleRound: () => void
   #roundTimer: Timer | undefined
   /** Leaders with requests do not wait behind those that only have a lagging follower. */
   readonly #rations: Readonly<Record<'working' | 'replicating', TickRation>>
@@ -54,6 +56,7 @@ export class StoreLeases {
   constructor(shared: Shared, markDirty: (peer: Peer) => void) {
     this.#shared = shared
     this.#markDirty = markDirty
+    this.#scheduleRound = coalesced(shared, this.#startRound)
     this.#wakes = new WakeQueue(shared)
     this.#rations = { working: new TickRation(shared.env), replicating: new TickRation(shared.env) }
   }
@@ -138,17 +141,6 @@ export class StoreLeases {
 
   readonly #reviewReads = (): void => {
     this.#shared.guarded(() => this.#rounds.settle(this.#shared.env.clock.monotonicMs()))
-  }
-
-  #scheduleRound(): void {
-    if (this.#isRoundScheduled) return
-    this.#isRoundScheduled = true
-    this.#shared.env.defer(this.#runRound)
-  }
-
-  readonly #runRound = (): void => {
-    this.#isRoundScheduled = false
-    this.#shared.guarded(this.#startRound)
   }
 
   /** While the store competes for cores, reads wait for each other as writes do (context/group-commit.ts): messages are a round's cost. */

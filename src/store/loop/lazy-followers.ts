@@ -7,8 +7,9 @@ import { storeLimits } from '../config.js'
 import type { StoreShared } from '../context/shared.js'
 import type { FollowerChoice } from '../replica/follower-choice.js'
 import type { Peer } from '../replica/peer.js'
+import { coalesced } from '../context/guard.js'
 
-type Shared = Pick<StoreShared, 'config' | 'counters' | 'deps' | 'later' | 'neighbours'>
+type Shared = Pick<StoreShared, 'config' | 'counters' | 'deps' | 'env' | 'guarded' | 'later' | 'neighbours'>
 
 /** A follower becomes lazy once a lazy one has overtaken it in this many consecutive intervals. Less is normal on a busy machine. */
 const overtakesMin = 3
@@ -26,11 +27,15 @@ export class LazyFollowers {
   readonly #demoted = new Map<StoreId, number>()
   readonly #overtaken = new Map<StoreId, { readonly interval: number; readonly inARow: number }>()
   #intervals = 0
-  #isTimerSet = false
+  readonly #endIntervalAfter: (delayMs: number) => void
 
   constructor(shared: Shared, markDirty: (peer: Peer) => void) {
     this.#shared = shared
     this.#markDirty = markDirty
+    this.#endIntervalAfter = coalesced(shared, () => {
+      this.#intervals++
+      this.#releaseAll()
+    })
   }
 
   /** Call it before the peer's queue is proposed. */
@@ -58,13 +63,7 @@ export class LazyFollowers {
     if (choice.proposals++ > 0) return
     node.withhold(choice.lazy)
     this.#withholding.push(peer)
-    if (this.#isTimerSet) return
-    this.#isTimerSet = true
-    this.#shared.later(lazyAppendMs, () => {
-      this.#isTimerSet = false
-      this.#intervals++
-      this.#releaseAll()
-    })
+    this.#endIntervalAfter(lazyAppendMs)
   }
 
   /** Call it after `message` has been stepped. */

@@ -13,6 +13,7 @@ import { checkInvariants } from './invariants.js'
 import { LazyFollowers } from './lazy-followers.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
+import { coalesced } from '../context/guard.js'
 
 type Shared = Pick<
   StoreShared,
@@ -75,12 +76,12 @@ export class Turn {
   readonly #shared: Shared
   readonly #events: TurnEvents
   #dirty: Peer[] = []
-  #isScheduled = false
   /** The responses that wait for each log sync in progress, oldest first. */
   readonly #syncing: Responses[][] = []
   #callbacks: (() => void)[] = []
   /** While set, the current turn will itself respond to whatever becomes visible, so no other needs to be scheduled. */
   #isGathering = false
+  readonly schedule: () => void
   readonly pump: ApplyPump
   readonly lazyFollowers: LazyFollowers
   /** The peers whose committed entries are held back because the pump is full. */
@@ -91,6 +92,7 @@ export class Turn {
   constructor(shared: Shared, events: TurnEvents) {
     this.#shared = shared
     this.#events = events
+    this.schedule = coalesced(shared, this.#turn)
     this.pump = new ApplyPump(shared, {
       ...events,
       saveCommit: peer => this.saveCommit(peer),
@@ -134,28 +136,12 @@ export class Turn {
     return true
   }
 
-  /** Schedules a callback for the end of a turn. */
-  atEnd(run: () => void): void {
-    this.#callbacks.push(run)
-    this.schedule()
-  }
-
   get isSyncing(): boolean {
     return this.#syncing.length > 0
   }
+  /** What runs at the end of the turn. Code outside a turn that adds a callback must also call `schedule`. */
   get callbacks(): (() => void)[] {
     return this.#callbacks
-  }
-
-  schedule(): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    this.#shared.env.defer(this.#run)
-  }
-
-  readonly #run = (): void => {
-    this.#isScheduled = false
-    this.#shared.guarded(this.#turn)
   }
 
   // Hot path: measure changes with bench put, bench get.
@@ -314,13 +300,7 @@ export class Turn {
     if (!work.sync) return
     shared.env.failpoint('store.before-append')
     shared.counters.appends++
-    shared.syncLatency.begin()
-    this.#syncing.push(work.after)
-    shared.log.append(work.batch, true, () => {
-      shared.guarded(() => {
-        this.#durable(work.after)
-      })
-    })
+    this.#sync(work.batch, work.after)
     shared.env.failpoint('store.after-append')
   }
 
@@ -329,8 +309,16 @@ export class Turn {
    * @returns a function to call with the new peer. Its responses then wait for this write, because a crash may undo its split.
    */
   createRegion(batch: LogBatch): (peer: Peer) => void {
-    const shared = this.#shared
     const after: Responses[] = []
+    this.#sync(batch, after)
+    return peer => {
+      peer.logProgress.beginSync()
+      after.push({ peer, messages: [] })
+    }
+  }
+
+  #sync(batch: LogBatch, after: Responses[]): void {
+    const shared = this.#shared
     shared.syncLatency.begin()
     this.#syncing.push(after)
     shared.log.append(batch, true, () => {
@@ -338,10 +326,6 @@ export class Turn {
         this.#durable(after)
       })
     })
-    return peer => {
-      peer.logProgress.beginSync()
-      after.push({ peer, messages: [] })
-    }
   }
 
   #durable(after: Responses[]): void {

@@ -21,6 +21,7 @@ import type { StoreShared } from '../context/shared.js'
 import { decodeLogRecord, encodeLogRecord } from '../replica/apply/state-records.js'
 import type { DestroyedPeer, LogRecord } from '../replica/apply/state-records.js'
 import type { Turn } from '../loop/turn.js'
+import { failWrites } from '../replica/propose/stale-writes.js'
 
 type Shared = Pick<
   StoreShared,
@@ -89,14 +90,10 @@ export class Lifecycle {
     this.#stalePeers = new StalePeers(shared, turn)
   }
 
-  #tombstoneOf(id: RegionId): Extract<LogRecord, { state: 'tombstone' }> | undefined {
+  /** The tombstone of the region's last local peer, if any. `into` is the region that it was merged into. */
+  tombstoneOf(id: RegionId): Extract<LogRecord, { state: 'tombstone' }> | undefined {
     const record = decodeLogRecord(this.#shared.log.state(id, LogStateKind.Region))
     return record?.state === 'tombstone' ? record : undefined
-  }
-
-  /** The tombstone of the region's last local peer, if any. `into` is the region that it was merged into. */
-  endOf(id: RegionId): { readonly into?: RegionId | undefined } | undefined {
-    return this.#tombstoneOf(id)
   }
 
   // --- messages -----------------------------------------------------------------------------------------------------
@@ -130,7 +127,7 @@ export class Lifecycle {
 
   /** Speeds up a destruction if a newer peer is waiting for it, or a candidate that needs to learn the region's fate. */
   #expediteDestruction({ regionId, to, message }: RaftEnvelope): undefined {
-    if (votes.has(message.type) || to.peerId > (this.#tombstoneOf(regionId)?.peerId ?? 0))
+    if (votes.has(message.type) || to.peerId > (this.tombstoneOf(regionId)?.peerId ?? 0))
       this.#shared.flushes.expedite()
   }
 
@@ -187,7 +184,7 @@ export class Lifecycle {
       endKey,
       epoch: { confVer },
     } = envelope
-    const tombstone = this.#tombstoneOf(regionId)
+    const tombstone = this.tombstoneOf(regionId)
     const inTheWay = this.#shared.table.overlapping(startKey, endKey)
     if (this.#stalePeers.reportMerge(envelope, tombstone?.into, inTheWay)) return undefined
     if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
@@ -300,7 +297,7 @@ export class Lifecycle {
   childAction(child: Region, isReplay: boolean): ChildAction {
     const self = peerOnStore(child, this.#shared.deps.storeId)
     if (self === undefined) return 'gone'
-    const tombstone = this.#tombstoneOf(child.regionId)
+    const tombstone = this.tombstoneOf(child.regionId)
     if (isReplay && tombstone?.peerId === self.peerId && hasLogSinceSplit(this.#shared.log, child.regionId))
       return 'create'
     // A peer that was merged must be created again: a replay of this split will also replay the merge, which needs its rows.
@@ -493,12 +490,9 @@ export class Lifecycle {
     const { log } = this.#shared
     const batch = log.batch()
     batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into }))
-    const deleteData = (): void => {
-      this.#deleteData(regionId, region)
-    }
     log.append(batch, true, () => {
       this.#shared.guarded(() => {
-        this.#ports.afterIngests(deleteData)
+        this.#ports.afterIngests(() => this.#deleteData(regionId, region))
       })
     })
   }
@@ -538,10 +532,7 @@ export class Lifecycle {
   abandon(peer: Peer, reason: string): void {
     peer.pending.giveUp(reason, this.#turn.callbacks)
     const error = { kind: 'RegionNotFound', regionId: peer.regionId } as const
-    for (const write of peer.queue.splice(0))
-      this.#turn.atEnd(() => {
-        this.#shared.ledger.end(write, { ok: false, error })
-      })
+    failWrites(peer.queue.splice(0), error, this.#shared.ledger, this.#turn.callbacks)
     this.#turn.refuseReads(peer)
   }
 }

@@ -30,8 +30,6 @@ type Shared = Pick<
 >
 
 export interface MergePorts {
-  readonly shared: Shared
-  readonly turn: Turn
   readonly lifecycle: Lifecycle
   readonly handOver: HandOver
   /** Schedules a region heartbeat to PD. */
@@ -60,6 +58,8 @@ interface Frozen {
  *   source's leader   sees that the local target changed its epoch without merging ─► RollbackMerge ─► as before
  */
 export class Merges {
+  readonly #shared: Shared
+  readonly #turn: Turn
   readonly #ports: MergePorts
   /** Frozen replicas on this store. */
   readonly #frozen = new Map<Peer, Frozen>()
@@ -67,12 +67,14 @@ export class Merges {
   readonly #claimed = new Map<Peer, Peer>()
   #isWatching = false
 
-  constructor(ports: MergePorts) {
+  constructor(shared: Shared, turn: Turn, ports: MergePorts) {
+    this.#shared = shared
+    this.#turn = turn
     this.#ports = ports
   }
 
   get #nowMs(): number {
-    return this.#ports.shared.env.clock.monotonicMs()
+    return this.#shared.env.clock.monotonicMs()
   }
 
   // --- source: prepare ----------------------------------------------------------------------------------------------
@@ -89,7 +91,7 @@ export class Merges {
     const isCaughtUp = (): boolean => source.region!.peers.every(({ peerId }) => source.hasEntry(peerId, committed))
     this.#awaitReplicas(source, target, epoch, isCaughtUp, reason => {
       if (reason !== undefined) return done(reason)
-      this.#ports.shared.observers.before('merge', source, () => {
+      this.#shared.observers.before('merge', source, () => {
         this.#freeze(source, target, epoch, done)
       })
     })
@@ -97,20 +99,19 @@ export class Merges {
 
   /** Polls until `isReady`. `done` receives a reason if the merge becomes invalid or the time runs out first. */
   #awaitReplicas(source: Peer, target: RegionId, epoch: Epoch, isReady: () => boolean, done: Begun): void {
-    const { shared } = this.#ports
-    const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * shared.timing.tickMs
+    const deadlineMs =
+      this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * this.#shared.timing.tickMs
     const poll = (): void => {
       const reason =
         this.#validate(source, target, epoch) ?? (this.#nowMs >= deadlineMs ? 'a replica is lagging' : undefined)
       if (reason !== undefined || isReady()) done(reason)
-      else shared.later(storeLimits.mergePollMs, poll)
+      else this.#shared.later(storeLimits.mergePollMs, poll)
     }
     poll()
   }
 
   #validate(source: Peer, targetId: RegionId, epoch: Epoch): string | undefined {
-    const { shared } = this.#ports
-    const target = shared.peers.get(targetId)
+    const target = this.#shared.peers.get(targetId)
     if (!source.isLiveLeader || !sameEpoch(source.region!.epoch, epoch)) return 'the region has changed'
     if (target?.region === undefined || target.isInstalling) return `region ${targetId} has no replica on this store`
     if (source.isMerging || target.isMerging) return 'one of the two regions is already being merged'
@@ -118,7 +119,7 @@ export class Merges {
     if (source.isDamaged || target.isDamaged || source.damagedMembers.size > 0) return 'rows of a replica are damaged'
     if (source.floorMs !== 0) return "PD's time has not passed the previous leader's lease"
     if (source.isChanging) return 'a split, merge or membership change is in progress'
-    return unequalText(source.region!, target.region) ?? shared.observers.mergeObstacle(source.regionId)
+    return unequalText(source.region!, target.region) ?? this.#shared.observers.mergeObstacle(source.regionId)
   }
 
   /** Blocks proposals until all replicas have the whole log. A replica can then lack only PrepareMerge, which CommitMerge includes. */
@@ -133,10 +134,7 @@ export class Merges {
   }
 
   #prepare(source: Peer, targetId: RegionId): string | undefined {
-    const {
-      shared: { peers, env, observers },
-      turn,
-    } = this.#ports
+    const { peers, env, observers } = this.#shared
     const proposal = { target: targetId, epoch: peers.get(targetId)!.region!.epoch }
     const data = encodePrepareMerge(proposal, source.region!.epoch, Math.floor(env.clock.wallMs()))
     if (
@@ -147,25 +145,21 @@ export class Merges {
       return 'the leader is not accepting proposals'
     observers.reshaping(source)
     env.log('info', 'merge.prepare', { region: source.regionId, target: targetId })
-    turn.markDirty(source)
+    this.#turn.markDirty(source)
     return undefined
   }
 
   /** Unblocks the queued writes, which are then proposed or fail with the new epoch. */
   #thaw(source: Peer): void {
     source.endFreeze()
-    if (!source.isRemoved) this.#ports.turn.markDirty(source)
+    if (!source.isRemoved) this.#turn.markDirty(source)
   }
 
   // --- both: applied entries ----------------------------------------------------------------------------------------
 
   onApplied(peer: Peer, applied: AppliedMerge): void {
-    const {
-      shared: { table, observers, env, applier, counters },
-      lifecycle,
-      changed,
-      turn,
-    } = this.#ports
+    const { table, observers, env, applier, counters } = this.#shared
+    const { lifecycle, changed } = this.#ports
     const region = peer.region!
     env.log('info', `merge.${applied.kind}`, { region: region.regionId, version: region.epoch.version })
     observers.following(region.regionId)
@@ -184,7 +178,7 @@ export class Merges {
     this.track(peer)
     changed(peer)
     // A target that is waiting for this source can continue.
-    turn.schedule()
+    this.#turn.schedule()
   }
 
   // --- target: commit -----------------------------------------------------------------------------------------------
@@ -207,7 +201,7 @@ export class Merges {
   sourceOf(target: Peer, entry: Entry): ReplicaState | undefined | 'wait' {
     if (!takes(target.state!, entry)) return undefined
     const commit = decodeCommitMerge(entry.data)
-    const source = this.#ports.shared.peers.get(commit.source)
+    const source = this.#shared.peers.get(commit.source)
     if (source?.isInstalling === true) return 'wait'
     if (source?.state === undefined || source.state.appliedIndex >= commit.prepare.index || source.isStuck)
       return source?.state
@@ -216,8 +210,7 @@ export class Merges {
 
   /** Starts to catch the source up to its PrepareMerge. @returns false if its log lacks entries that it had when the merge began */
   #catchUp(source: Peer, target: Peer, { prepare }: CommitMerge): boolean {
-    const { shared } = this.#ports
-    const { log, env } = shared
+    const { log, env } = this.#shared
     const { regionId, handedOutIndex } = source
     const known = log.region(regionId)
     if (known === undefined || known.truncatedIndex > handedOutIndex || known.lastIndex + 1 < prepare.index)
@@ -230,7 +223,7 @@ export class Merges {
     if (log.term(regionId, prepare.index) !== prepare.term) batch.entries(regionId, [prepare])
     batch.hardState(regionId, hardStateAt(source, prepare))
     log.append(batch, true, () => {
-      shared.guarded(() => {
+      this.#shared.guarded(() => {
         this.#applyRest(source, handedOutIndex, prepare.index)
       })
     })
@@ -239,20 +232,17 @@ export class Merges {
 
   /** Applies the source's remaining entries, now that their commit index is durable. */
   #applyRest(source: Peer, from: LogIndex, to: LogIndex): void {
-    const {
-      shared: { log },
-      turn,
-    } = this.#ports
+    const { log } = this.#shared
     if (source.isRemoved) return
     // If Raft were still running, it would hand out the same entries again.
     assert(source.isClaimed, 'only a claimed source is given entries that bypass its Raft node')
     source.logProgress.onProvenByMerge(to)
     if (from < to)
-      turn.pump.take(source, {
+      this.#turn.pump.take(source, {
         entries: log.entries(source.regionId, plus(from, 1), plus(to, 1), Infinity),
         responses: [],
       })
-    turn.schedule()
+    this.#turn.schedule()
   }
 
   // --- driving merges to their end ----------------------------------------------------------------------------------
@@ -268,7 +258,7 @@ export class Merges {
   #watch(): void {
     if (this.#isWatching) return
     this.#isWatching = true
-    this.#ports.shared.later(0, this.#run)
+    this.#shared.later(0, this.#run)
   }
 
   readonly #run = (): void => {
@@ -288,7 +278,7 @@ export class Merges {
     if (this.#frozen.size + this.#claimed.size === 0) return
     const isFresh = [...this.#frozen.values()].some(({ sinceMs }) => this.#nowMs - sinceMs < storeLimits.mergeFreshMs)
     this.#isWatching = true
-    this.#ports.shared.later(isFresh ? storeLimits.mergePollMs : storeLimits.mergeFreshMs, this.#run)
+    this.#shared.later(isFresh ? storeLimits.mergePollMs : storeLimits.mergeFreshMs, this.#run)
   }
 
   #destroy(source: Peer): void {
@@ -311,13 +301,10 @@ export class Merges {
    * trace of either.
    */
   #outcomeOf({ regionId, region, self }: Peer, merging: Merging): MergeOutcome | undefined {
-    const {
-      shared: { peers },
-      lifecycle,
-    } = this.#ports
+    const { peers } = this.#shared
     const target = peers.get(merging.target)?.state
     if (target !== undefined) return mergeOutcome(merging, regionId, target)
-    const end = lifecycle.endOf(merging.target)
+    const end = this.#ports.lifecycle.tombstoneOf(merging.target)
     for (const id of [end?.into ?? [], this.#neighbours(region!).map(neighbour => neighbour.regionId)].flat()) {
       const state = peers.get(id)?.state
       const outcome = state && mergeOutcomeAtSuccessor(merging, regionId, state)
@@ -329,15 +316,13 @@ export class Merges {
   }
 
   #neighbours(region: Region): readonly Region[] {
-    const { table } = this.#ports.shared
+    const { table } = this.#shared
     const right = region.endKey.length === 0 ? undefined : table.at(region.endKey)
     return [...table.leftNeighbours(region, 1), ...(right === undefined ? [] : [right])]
   }
 
   #commit(source: Peer, merging: Merging, frozen: Frozen): void {
-    const {
-      shared: { peers, observers },
-    } = this.#ports
+    const { peers, observers } = this.#shared
     const target = peers.get(merging.target)
     if (
       target?.isLeader !== true ||
@@ -353,40 +338,31 @@ export class Merges {
   }
 
   #proposeCommit(source: Peer, target: Peer, merging: Merging, frozen: Frozen): boolean {
-    const {
-      shared: { env },
-      turn,
-    } = this.#ports
+    const { env } = this.#shared
     if (!source.runsRaft || target.isRemoved || mergingOf(source)?.index !== merging.index) return false
     const prepare = prepareOf(merging, source.region!.epoch)
     const data = encodeCommitMerge({ source: source.regionId, prepare }, merging.epoch, Math.floor(env.clock.wallMs()))
-    if (
-      !target.proposeAdmin(data, () => {
-        frozen.proposedIn = 0
-      })
-    )
-      return false
+    if (!this.#proposeStep(target, data, frozen)) return false
     env.log('info', 'merge.commit', { region: target.regionId, source: source.regionId })
-    turn.markDirty(target)
     return true
   }
 
   #rollBack(source: Peer, { index }: Merging, frozen: Frozen): void {
-    const {
-      shared: { env },
-      turn,
-    } = this.#ports
+    const { env } = this.#shared
     if (!source.isLeader || frozen.proposedIn === source.node.term) return
     const data = encodeRollbackMerge(index, source.region!.epoch, Math.floor(env.clock.wallMs()))
-    if (
-      !source.proposeAdmin(data, () => {
-        frozen.proposedIn = 0
-      })
-    )
-      return
+    if (!this.#proposeStep(source, data, frozen)) return
     frozen.proposedIn = source.node.term
     env.log('info', 'merge.rollback', { region: source.regionId })
-    turn.markDirty(source)
+  }
+
+  /** Proposes a commit or a rollback. Whatever its outcome, the next step may be proposed afterwards. */
+  #proposeStep(leader: Peer, data: Uint8Array, frozen: Frozen): boolean {
+    const isProposed = leader.proposeAdmin(data, () => {
+      frozen.proposedIn = 0
+    })
+    if (isProposed) this.#turn.markDirty(leader)
+    return isProposed
   }
 }
 

@@ -12,6 +12,7 @@ import type { Entry } from '../../raft/types.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Peer } from '../replica/peer.js'
 import { entriesIn } from './kept-entries.js'
+import { coalesced } from '../context/guard.js'
 
 type Shared = Pick<
   StoreShared,
@@ -94,13 +95,14 @@ export class CatchUp {
   readonly #recipients = new Map<StoreId, Recipient>()
   /** The leader whose turn it is, for one append, and what has been read for it. */
   #resumed: { readonly peer: Peer; readonly loaded: Loaded | undefined } | undefined
-  #isTimerSet = false
+  readonly #setTimer: (delayMs: number) => void
   #written = { atMs: -Infinity, cost: 0, perSecond: 0 }
   sentBytes = 0
 
   constructor(shared: Shared, events: CatchUpEvents) {
     this.#shared = shared
     this.#events = events
+    this.#setTimer = coalesced(shared, this.#onTimer)
     this.#windowBytes = knobValue(windowBytes, shared.env.knobs)
   }
 
@@ -161,7 +163,7 @@ export class CatchUp {
     if (recipient.reading.get(peer) === to) return 'paced'
     const priority = this.#isUrgent(peer, to) ? 'urgent' : 'paced'
     const isFirst = recipient.waiting.urgent.size + recipient.waiting[priority].size === 0
-    this.#setTimer()
+    this.#setTimer(pollMs)
     const resumed = this.#resumed?.peer === peer ? this.#resumed : undefined
     if (resumed === undefined && !(isFirst && this.#admits(recipient, priority))) {
       this.#enqueue(recipient, priority, peer, to)
@@ -282,15 +284,10 @@ export class CatchUp {
     this.#resume(peer, to)
   }
 
-  #setTimer(): void {
-    if (this.#isTimerSet) return
-    this.#isTimerSet = true
-    this.#shared.later(pollMs, () => {
-      this.#isTimerSet = false
-      for (const recipient of this.#recipients.values()) this.#settle(recipient)
-      this.#resumeSome('urgent')
-      this.#resumeSome('paced')
-    })
+  readonly #onTimer = (): void => {
+    for (const recipient of this.#recipients.values()) this.#settle(recipient)
+    this.#resumeSome('urgent')
+    this.#resumeSome('paced')
   }
 
   #resumeSome(priority: Priority): void {
@@ -299,7 +296,7 @@ export class CatchUp {
       const [next] = recipient.waiting[priority]
       if (next === undefined) continue
       if (!this.#admits(recipient, priority)) {
-        this.#setTimer()
+        this.#setTimer(pollMs)
         continue
       }
       this.#recipients.delete(id)

@@ -5,7 +5,7 @@ import { regionsOverlap, votes } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { Message, RaftSnapshot } from '../../raft/types.js'
+import type { Message } from '../../raft/types.js'
 import { deleteRecords, rowFamilies, visibleState, writeRecords } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
 import type { MergeFacts } from '../replica/apply/merge-records.js'
@@ -14,6 +14,7 @@ import type { StoreShared } from '../context/shared.js'
 import { backlogLimits } from '../context/compaction-backlog.js'
 import type { ArrivedSnapshot, SnapshotReceiver } from './snapshot-receiver.js'
 import { applyKey, decodeSnapshotData, encodeApplyState, encodeLogRecord } from '../replica/apply/state-records.js'
+import type { ApplyState } from '../replica/apply/state-records.js'
 
 type Shared = Pick<
   StoreShared,
@@ -28,10 +29,9 @@ export interface InstallEvents {
   onInstalled(peer: Peer): void
 }
 
-interface Install {
+interface Install extends ApplyState {
   readonly peer: Peer
   readonly work: Message
-  readonly snapshot: RaftSnapshot
   readonly rows: ArrivedSnapshot
   readonly merge: MergeFacts
   readonly ingests: IngestHistory
@@ -95,12 +95,7 @@ export class SnapshotInstaller {
     // Persist the sender's safe point before the rows, so that this store also rejects reads of the versions that they lack.
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
-    const vacate = (): void => {
-      this.#vacate({ peer, work, snapshot, rows, merge: data.merge, ingests: data.ingests })
-    }
-    const install = (): void => {
-      this.#events.afterIngests(vacate)
-    }
+    const install = { peer, work, index, term, rows, merge: data.merge, ingests: data.ingests }
     const batch = this.#shared.log.batch()
     const { peerId, absorbed } = peer
     const record = { state: 'applying', peerId, index, term, region: rows.region, absorbed } as const
@@ -108,7 +103,7 @@ export class SnapshotInstaller {
     this.#shared.log.append(batch, true, () => {
       this.#shared.guarded(() => {
         this.#shared.env.failpoint('store.snapshot-marked')
-        install()
+        this.#events.afterIngests(() => this.#vacate(install))
       })
     })
   }
@@ -229,24 +224,15 @@ export class SnapshotInstaller {
     })
   }
 
-  #writeState({
-    peer,
-    snapshot: {
-      meta: { index, term },
-    },
-    rows,
-    merge,
-    ingests,
-  }: Install): void {
+  #writeState({ peer, index, term, rows, merge, ingests }: Install): void {
     const writer = new BatchWriter()
     writeRecords(writer, rows.region, merge, ingests)
     writer.put(Cf.Raft, applyKey(peer.regionId), encodeApplyState({ index, term }))
     this.#shared.applier.write(writer.finish(), () => {})
   }
 
-  #settle({ peer, work, snapshot, rows, merge, ingests }: Install): void {
+  #settle({ peer, work, index, term, rows, merge, ingests }: Install): void {
     const { log, env } = this.#shared
-    const { index, term } = snapshot.meta
     env.failpoint('store.snapshot-flushed')
     const batch = log.batch()
     batch.reset(peer.regionId, index, term)

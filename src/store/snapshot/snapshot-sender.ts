@@ -295,7 +295,8 @@ class SendJob implements StandbyJob {
   #start: Uint8Array
   /** The chunks that were read and are not sent yet, in order. */
   #unsent: Uint8Array[] = []
-  #sequence = 0
+  /** The number of chunks sent so far, and so the sequence number of the next. */
+  chunks = 0
   /** The unacknowledged chunks, in order. */
   #underWay: Requests['SnapshotChunk'][] = []
   /** Counts broken connections. Responses to chunks that were sent before the last break are ignored. */
@@ -307,7 +308,7 @@ class SendJob implements StandbyJob {
   /** The oldest unacknowledged chunk at the last `keepAlive`. */
   #oldest: number | undefined
   #isWaiting = false
-  #isOver = false
+  isOver = false
   bytesSent = 0
   /** The receiver accepted SnapshotBegin. */
   isAccepted = false
@@ -332,12 +333,6 @@ class SendJob implements StandbyJob {
   get to(): PeerId {
     return this.#parts.to
   }
-  get chunks(): number {
-    return this.#sequence
-  }
-  get isOver(): boolean {
-    return this.#isOver
-  }
   get delegation(): Delegation | undefined {
     return this.#parts.delegation
   }
@@ -359,7 +354,7 @@ class SendJob implements StandbyJob {
   start(): void {
     this.isStarted = true
     estimateSize(this.#shared, this.#parts.region, ({ bytes }) => {
-      if (!this.#isOver) this.#begin(bytes)
+      if (!this.isOver) this.#begin(bytes)
     })
   }
 
@@ -381,7 +376,7 @@ class SendJob implements StandbyJob {
   }
 
   #guarded(run: () => void): void {
-    if (!this.#isOver) this.#shared.guarded(run)
+    if (!this.isOver) this.#shared.guarded(run)
   }
 
   #isGood(call: CallResult<'SnapshotBegin'> | CallResult<'SnapshotChunk'> | CallResult<'SnapshotEnd'>): boolean {
@@ -393,7 +388,7 @@ class SendJob implements StandbyJob {
 
   /** Reads and sends chunks while the window and the rate limit allow, one per event-loop iteration. */
   #pump(): void {
-    if (this.#isOver || this.#isWaiting || this.#underWay.length >= this.#limits.window) return
+    if (this.isOver || this.#isWaiting || this.#underWay.length >= this.#limits.window) return
     if (this.#cf >= rowFamilies.length && this.#unsent.length === 0) {
       if (this.#underWay.length === 0) this.#finish()
       return
@@ -430,7 +425,7 @@ class SendJob implements StandbyJob {
     this.#parts.view.renew(storeLimits.pinMsMax)
     this.bytesSent += rows.length
     this.#pace.take(this, rows.length)
-    const request = { snapshotId, sequence: this.#sequence++, rows, crc32c: crc }
+    const request = { snapshotId, sequence: this.chunks++, rows, crc32c: crc }
     this.#underWay.push(request)
     if (!this.#isBroken) this.#transmit(request)
   }
@@ -470,7 +465,7 @@ class SendJob implements StandbyJob {
     this.#isBroken = true
     this.#shared.later(pauseMs, () => {
       this.#isBroken = false
-      if (!this.#isOver) for (const request of this.#underWay) this.#transmit(request)
+      if (!this.isOver) for (const request of this.#underWay) this.#transmit(request)
     })
   }
 
@@ -516,7 +511,7 @@ class SendJob implements StandbyJob {
   #finish(): void {
     const { snapshotId, channel } = this.#parts
     this.#isWaiting = true
-    const request = { snapshotId, chunks: this.#sequence, crc32c: this.#crc }
+    const request = { snapshotId, chunks: this.chunks, crc32c: this.#crc }
     channel.send('SnapshotEnd', request, attemptOf(storeLimits.snapshotStallMs), result => {
       this.#guarded(() => {
         if (this.#isGood(result)) this.end(undefined)
@@ -526,8 +521,8 @@ class SendJob implements StandbyJob {
 
   /** @param failure  undefined: the snapshot has arrived */
   end(failure: string | undefined): void {
-    if (this.#isOver) return
-    this.#isOver = true
+    if (this.isOver) return
+    this.isOver = true
     this.#parts.view.release()
     this.#done(failure)
   }

@@ -4,37 +4,24 @@ import type { PeerRef } from '../../common/cluster/region.js'
 import type { StoreStats } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
-import type { StoreShared } from '../context/shared.js'
+import type { StoreParts } from './parts.js'
 
-type Shared = Pick<
-  StoreShared,
-  | 'applier'
-  | 'config'
-  | 'counters'
-  | 'deps'
-  | 'env'
-  | 'guarded'
-  | 'isStopped'
-  | 'isStopping'
-  | 'ledger'
-  | 'observers'
-  | 'peers'
->
-
-export interface Leaving {
-  /** The store heartbeat that makes PD stop moving leaders to this store. */
-  readonly stats: () => StoreStats
-  /** Starts a leader transfer to a voter that is not in `but`. @returns the target */
-  readonly handOver: (peer: Peer, but: ReadonlySet<PeerId>) => PeerId | undefined
-  /** Stops all work and fails the requests that are still waiting. */
-  readonly end: () => void
+/** Stops all work and fails the requests that are still waiting. */
+function end({ shared, snapshots, leases, lifecycle, turn }: StoreParts): void {
+  snapshots.sender.stop()
+  snapshots.receiver.stop()
+  leases.abandonReads()
+  for (const peer of shared.peers.values()) lifecycle.abandon(peer, 'the store is shutting down')
+  for (const respond of turn.callbacks.splice(0)) respond()
 }
 
 /**
  * Shuts a store down gracefully: transfers its leaders, completes the requests in progress, and then waits until clients stop
  * sending requests that it must redirect. A client whose connection closes during a write cannot know the write's outcome.
+ * @param stats  the store heartbeat that makes PD stop moving leaders to this store
  */
-export function leave(shared: Shared, timeoutMs: number, { handOver, end, stats }: Leaving, done: () => void): void {
+export function leave(parts: StoreParts, timeoutMs: number, stats: () => StoreStats, done: () => void): void {
+  const { shared, handOver } = parts
   const { env, peers, ledger, applier, observers } = shared
   const deadlineMs = env.clock.monotonicMs() + timeoutMs
   const { stopQuietMs } = shared.config
@@ -45,7 +32,7 @@ export function leave(shared: Shared, timeoutMs: number, { handOver, end, stats 
   })
   const finish = (): void => {
     shared.guarded(() => {
-      end()
+      end(parts)
       // Applied entries are committed, and closing the engine waits for them, so they can be acknowledged.
       applier.flush()
       for (const respond of applier.takeOwed()) respond()
@@ -75,7 +62,7 @@ export function leave(shared: Shared, timeoutMs: number, { handOver, end, stats 
     const ids = tried.get(peer) ?? []
     const spent = new Set(ids.filter(id => ids.filter(other => other === id).length >= storeLimits.transferTriesMax))
     for (const one of peer.region?.peers ?? []) if (isOnOwnNode(one)) spent.add(one.peerId)
-    const transferee = handOver(peer, spent)
+    const transferee = handOver.handOverToAny(peer, true, spent)
     if (transferee !== undefined) tried.set(peer, [...ids, transferee])
   }
   // Observers also replicate their state for regions that keep their leader, which recovers it from the log after the restart.

@@ -118,7 +118,7 @@ export class StoreParts {
       arrivingIn: wanted => this.snapshots.receiver.arrivingIn(wanted),
       afterIngests,
     }))
-    const merges = (this.merges = new Merges({ shared, turn, lifecycle, handOver, changed }))
+    const merges = (this.merges = new Merges(shared, turn, { lifecycle, handOver, changed }))
     const operators = new Operators(shared, { turn, splits, loads, handOver, merges, changed })
     const heartbeats = (this.heartbeats = new RegionHeartbeats(shared, sizes, {
       snapshotBytesTo: (peer, to) => this.snapshots.sender.bytesSentTo(peer, to.peerId),

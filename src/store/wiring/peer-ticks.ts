@@ -1,22 +1,13 @@
 import { DiskState } from '../../meta/conditions.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
-import type { StoreLeases } from '../liveness/store-leases.js'
-import type { Lifecycle } from '../membership/lifecycle.js'
 import type { Peer } from '../replica/peer.js'
-import type { Quarantine } from '../health/quarantine.js'
-import type { RegionHeartbeats } from '../heartbeat/region-heartbeats.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Lateness } from '../context/timetable.js'
-import type { Turn } from '../loop/turn.js'
+import type { StoreParts } from './parts.js'
 
-export interface TickPorts {
+export interface TickPorts extends Pick<StoreParts, 'heartbeats' | 'leases' | 'lifecycle' | 'quarantine' | 'turn'> {
   readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'disks' | 'elections' | 'env' | 'timetable'>
-  readonly turn: Turn
-  readonly leases: StoreLeases
-  readonly quarantine: Quarantine
-  readonly heartbeats: RegionHeartbeats
-  readonly lifecycle: Lifecycle
 }
 
 /** A sync that takes seconds counts as hung while it lasts. */

@@ -118,23 +118,7 @@ class Store implements StoreApi {
   }
 
   stop(timeoutMs: number, done: () => void): void {
-    leave(
-      this.#shared,
-      timeoutMs,
-      {
-        stats: () => this.stats(),
-        handOver: (peer, but) => this.#parts.handOver.handOverToAny(peer, true, but),
-        end: () => {
-          this.#parts.snapshots.sender.stop()
-          this.#parts.snapshots.receiver.stop()
-          this.#parts.leases.abandonReads()
-          for (const peer of this.#shared.peers.values())
-            this.#parts.lifecycle.abandon(peer, 'the store is shutting down')
-          for (const respond of this.#parts.turn.callbacks.splice(0)) respond()
-        },
-      },
-      done,
-    )
+    leave(this.#parts, timeoutMs, () => this.stats(), done)
   }
 
   // --- requests -----------------------------------------------------------------------------------------------------

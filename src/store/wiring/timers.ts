@@ -37,9 +37,7 @@ export class StoreTimers {
     const borders = new FileBorders(shared.engine, shared.table)
     borders.run()
     shared.backlog.update(shared.engine.stats())
-    shared.voteGuard.start(run => {
-      shared.guarded(run)
-    })
+    shared.voteGuard.start(shared.guarded)
     this.#scheduleTick(shared.env.clock.monotonicMs())
     this.#every('logGcTickMs', () => {
       this.#logGc.run()
@@ -50,9 +48,7 @@ export class StoreTimers {
     this.#every('gcCheckMs', () => {
       versions?.run()
     })
-    this.#every(storeLimits.pollMs, () => {
-      this.#poll()
-    })
+    this.#every(storeLimits.pollMs, this.#poll)
     this.#every('splitCheckMs', () => {
       splitChecker.run()
     })
@@ -66,12 +62,8 @@ export class StoreTimers {
       heartbeats.report()
     })
     const heartbeatMs = (): number => Math.min(shared.config.storeHeartbeatMs, storeLimits.storeHeartbeatMsMax)
-    this.#every(heartbeatMs, () => {
-      this.#sendStoreHeartbeat()
-    })
-    shared.guarded(() => {
-      this.#sendStoreHeartbeat()
-    })
+    this.#every(heartbeatMs, this.#sendStoreHeartbeat)
+    shared.guarded(this.#sendStoreHeartbeat)
   }
 
   resumeTicks(): void {
@@ -116,7 +108,7 @@ export class StoreTimers {
     )
   }
 
-  #sendStoreHeartbeat(): void {
+  readonly #sendStoreHeartbeat = (): void => {
     this.#parts.shared.deps.pd.storeHeartbeat(this.#stats())
   }
 
@@ -134,7 +126,7 @@ export class StoreTimers {
     return this.#parts.leases.tick() || pressure.refusal !== undefined
   }
 
-  #poll(): void {
+  readonly #poll = (): void => {
     const { shared, turn, applyWatch, quarantine, disk, snapshots, ingests, checks, lifecycle, catchUp } = this.#parts
     const { env, engine } = shared
     const now = env.clock.monotonicMs()

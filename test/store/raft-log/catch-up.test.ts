@@ -27,6 +27,7 @@ function leaders(count: number) {
     deps: {},
     log: { firstCached: () => 1 },
     neighbours: { rttMs: () => 0, farthestMs: 0 },
+    guarded: (run: () => void) => run(),
     later: (ms: number, run: () => void) => env.setTimer(ms, run),
   }
   const catchUp = new CatchUp(shared as unknown as StoreShared, { markDirty: () => {}, onPendingChanged: () => {} })

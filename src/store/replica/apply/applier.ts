@@ -234,16 +234,9 @@ export class Applier {
   /** Creates the state of a region that a split has just produced. It becomes visible with the current batch. */
   createRegion(region: Region, parent: MergeFacts, ingests: IngestHistory): ReplicaState {
     const { index, term: inTerm } = initialApplied
-    const merge = inheritedFacts(parent)
-    const state = {
-      region,
-      merge,
-      ingests: historyWithin(ingests, region),
-      appliedIndex: index,
-      appliedTerm: inTerm,
-      visibleIndex: logIndex(0),
-      visibleTerm: term(0),
-    }
+    const state = visibleState(region, index, inTerm, inheritedFacts(parent), historyWithin(ingests, region))
+    state.visibleIndex = logIndex(0)
+    state.visibleTerm = term(0)
     this.#touched.add(state)
     return state
   }
@@ -390,7 +383,7 @@ export class Applier {
     const evaluation = isResumed ? waiting : new ConditionalEntry(this.#ports, entry, wallMs, this.#isReplaying)
     if (waiting !== undefined) this.#waitingForRows.delete(state)
     try {
-      if (!evaluation.advance(this.#wake)) return void this.#waitingForRows.set(state, evaluation)
+      if (!evaluation.advance(this.#ports.onVisible)) return void this.#waitingForRows.set(state, evaluation)
     } catch (error) {
       if (!isUnreadable(error)) throw error
       return { kind: 'unreadable', error }
@@ -404,10 +397,6 @@ export class Applier {
     }
     this.#setIngests(state, ingests)
     return { kind: 'data', results: evaluation.results, replayedTs }
-  }
-
-  readonly #wake = (): void => {
-    this.#ports.onVisible()
   }
 
   #setIngests(state: ReplicaState, ingests: IngestHistory): void {
