@@ -2325,6 +2325,7 @@ interface SurveyKeyspacesResponse {
     readonly sizes: readonly number[];
     readonly usedIds: readonly number[];
     readonly feeds: readonly string[];
+    readonly nextId?: number | undefined;
 }
 interface RestoreKeyspaceRequest {
     readonly action: string;
@@ -2627,6 +2628,7 @@ interface TsoResponse {
     readonly logical: number;
     readonly count: number;
     readonly historyMark?: number | undefined;
+    readonly wallMs?: number | undefined;
 }
 interface AddOperatorRequest {
     readonly operator: ReceivedOperator;
@@ -4769,6 +4771,8 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly logical: number;
         readonly count: number;
         readonly historyMark?: number | undefined;
+        /** The time by the wall clocks of most hosts. Absent while the leader knows only its own. */
+        readonly wallMs?: number | undefined;
     };
     AddOperator: Empty;
     GetHealth: ClusterHealth;
@@ -4940,6 +4944,18 @@ interface KeyspaceChange {
     /** For the steps of a removal, which are refused if a restore has changed the keyspace since the command chose it. */
     readonly incarnation?: string | undefined;
 }
+/** The physical part of a timestamp, and the time of day at which PD issued it. */
+interface WallSample {
+    readonly physicalMs: number;
+    readonly wallMs: number;
+    /** When the timestamp was requested, on the client's monotonic clock. */
+    readonly sentAtMs: number;
+    /** The last time of day that came from PD, and when it arrived. Undefined if `wallMs` is from the client's own clock. */
+    readonly confirmed: {
+        readonly wallMs: number;
+        readonly atMs: number;
+    } | undefined;
+}
 /** What a client knows about its network path to the PD leader. */
 interface PdPath {
     /** The round-trip time to the leader; undefined until it has been measured. */
@@ -4948,6 +4964,8 @@ interface PdPath {
     readonly overload?: string | undefined;
     /** The leader's last `history_mark`, which changes with every restore or rewind. */
     readonly historyMark?: number | undefined;
+    /** From the latest batch of timestamps. */
+    readonly wallSample?: WallSample | undefined;
     /** Why PD refuses this client's certificate; undefined if a member has responded since. */
     readonly certificateRefusal?: string | undefined;
     /** How many requests went through another member. */
@@ -6256,6 +6274,8 @@ declare class TxnCalls {
     timestamp(deadline: Deadline, count?: number): Promise<Ts>;
     /** Changes when the client learns that a history of any keyspace has ended. */
     get historyMark(): number | undefined;
+    /** Undefined before the first timestamp from PD. */
+    get wallSample(): WallSample | undefined;
     /** The keyspace's history as of the last timestamp from PD, or later. */
     history(keyspace: number, deadline: Deadline): Promise<History>;
     /** The GC safe point. No store has collected versions above it. */
@@ -6617,10 +6637,16 @@ interface CheckedReads {
 declare class ReadSet {
     /** The caller wrote `serializable`, so a feature that skips the check is refused. */
     isRequested: boolean;
+    /** The first of the rows that were read to expire. The reads do not hold from then on. */
+    expiry: {
+        readonly atMs: number;
+        readonly table: string;
+    } | undefined;
     constructor(bytesMax?: number);
     addKey(key: Uint8Array): void;
     /** Adds a key that many transactions read and hardly any writes, such as a table's definition. A retry must not lock it. */
     addShared(key: Uint8Array): void;
+    expiresAt(atMs: number, table: string): void;
     isShared(key: Uint8Array): boolean;
     addRange(start: Uint8Array, end: Uint8Array): void;
     /** @param name  a wire key, with one character for each byte */
@@ -6683,6 +6709,8 @@ declare class SnapshotReads implements Passes {
     resolved: readonly Ts[];
     committed: readonly Ts[];
     constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, source?: SnapshotSource);
+    /** The time of day of the snapshot, by which rows expire. */
+    get wallTimeMs(): number;
     get(key: Uint8Array, deadline: Deadline, { isExplained, withCommitTs }?: Extras): Promise<Found>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]>;

@@ -31,6 +31,7 @@ import { isOverload } from './flow/flight.js'
 import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
 import { PdWrites } from './pd-writes.js'
+import { nextSample } from './wall-time.js'
 import { RetryBudget } from './flow/retry-budget.js'
 import { WindowSize } from './flow/window-size.js'
 
@@ -349,7 +350,9 @@ class RemotePdClient extends PdWrites implements PdClient {
     try {
       response = await this.#call('Tso', { count })
       this.#leader.historyMark = response.historyMark
-      const tookMs = this.#nowMs - sentAtMs
+      const times = { sentAtMs, nowMs: this.#nowMs, ownWallMs: this.#env.clock.wallMs() }
+      this.#leader.wallSample = nextSample(this.#leader.wallSample, response, times)
+      const tookMs = times.nowMs - sentAtMs
       const serverMs = Math.max(0, tookMs - (this.#leader.roundTripMs ?? 0))
       this.#tsoWindow.observe(this.#nowMs, { ahead, tookMs, serverMs, hasBase: true, targetMs: tsoWindow.targetMs })
     } finally {

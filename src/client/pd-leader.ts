@@ -3,6 +3,7 @@ import { RoundTrip } from '../common/cluster/round-trip.js'
 import { refusesCertificate } from '../common/errors.js'
 import type { DialRefusal } from '../common/errors.js'
 import { memberRefreshMs } from '../pd/api.js'
+import type { WallSample } from '../pd/api.js'
 import { anyMember, expecting, memberRef } from '../transport/api.js'
 import type { CallFailure, CallResult, NodeRef, RpcChannel } from '../transport/api.js'
 import type { Member, Responses, RpcResult, StoreMeta } from '../wire/messages.js'
@@ -103,6 +104,7 @@ export class PdLeader {
   #samples = 0
   forwardedRequests = 0
   historyMark: number | undefined
+  wallSample: WallSample | undefined
   /** How long the latest response of the leader took. */
   lastResponseMs = 0
   #addresses: readonly string[]

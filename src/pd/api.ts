@@ -109,6 +109,16 @@ export interface KeyspaceChange {
   readonly incarnation?: string | undefined
 }
 
+/** The physical part of a timestamp, and the time of day at which PD issued it. */
+export interface WallSample {
+  readonly physicalMs: number
+  readonly wallMs: number
+  /** When the timestamp was requested, on the client's monotonic clock. */
+  readonly sentAtMs: number
+  /** The last time of day that came from PD, and when it arrived. Undefined if `wallMs` is from the client's own clock. */
+  readonly confirmed: { readonly wallMs: number; readonly atMs: number } | undefined
+}
+
 /** What a client knows about its network path to the PD leader. */
 export interface PdPath {
   /** The round-trip time to the leader; undefined until it has been measured. */
@@ -117,6 +127,8 @@ export interface PdPath {
   readonly overload?: string | undefined
   /** The leader's last `history_mark`, which changes with every restore or rewind. */
   readonly historyMark?: number | undefined
+  /** From the latest batch of timestamps. */
+  readonly wallSample?: WallSample | undefined
   /** Why PD refuses this client's certificate; undefined if a member has responded since. */
   readonly certificateRefusal?: string | undefined
   /** How many requests went through another member. */

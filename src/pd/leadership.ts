@@ -27,6 +27,7 @@ import { RegionTree } from './core/regions/region-tree.js'
 import type { Steps } from './core/steps.js'
 import { StoreLiveness } from './core/stores/store-liveness.js'
 import type { TsoOracle } from './core/tso.js'
+import { WallClocks } from './core/wall-clocks.js'
 import { FeatureSurvey } from './feature-survey.js'
 import { GcKeeper } from './gc-keeper.js'
 import { Health } from './health.js'
@@ -58,6 +59,8 @@ export interface LeadershipPort {
   /** Monotonic time since this member last heard a leader or led, as of the election; undefined if not since the process started. */
   readonly sinceContactMs: number | undefined
   readonly notLeader: () => ServerError
+  /** One of this member's client addresses, which names its host. */
+  readonly ownAddress?: string | undefined
   /** The features of this build, and those that the members have reported (undefined if a member has not). */
   readonly ownFeatures: bigint
   readonly memberFeatures: () => readonly (bigint | undefined)[]
@@ -76,6 +79,7 @@ export class Leadership {
   readonly routes: Routes
   readonly lockout = new Lockout()
   readonly liveness: StoreLiveness
+  readonly wallClocks: WallClocks
   readonly flows = new Flows(store => this.liveness.of(store, this.#nowMs) === 'up')
   readonly scheduler: ReplicaScheduler
   readonly slices: Slices
@@ -121,6 +125,7 @@ export class Leadership {
     this.placement = new PlacementKeeper({ ...port, validateKey: this.validateKey })
     const config = (this.config = this.placement.config)
     this.liveness = new StoreLiveness(config, this.#nowMs)
+    this.wallClocks = new WallClocks(port.ownAddress ?? '', () => state().stores.values())
     const { tree, liveness } = this
     this.scheduler = new ReplicaScheduler({
       env,
@@ -371,6 +376,7 @@ export class Leadership {
     this.flows.onHeartbeat(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.onHeartbeat(stats.storeId, incarnation, traffic)
     this.liveness.onHeartbeat({ ...rest, load: load && { ...load, busiest: [] } }, monotonicMs, wallMs)
+    this.wallClocks.onHeartbeat(known.address, stats.wallMs, monotonicMs)
     this.coordinator.onStoreHeartbeat(stats.storeId, load)
     return undefined
   }

@@ -462,6 +462,7 @@ export class PdNode implements MemberNode, RegistrySource {
         slackMs: () => this.#group.slackMs,
         sinceContactMs: this.#group.sinceContactMs,
         notLeader: () => this.notLeader(),
+        ownAddress: this.directory.describe(this.memberId).clientUrls[0],
         ownFeatures: this.#features,
         memberFindings: () => memberFindingsOf(this),
         memberFeatures: () => this.#membersFeatures(),

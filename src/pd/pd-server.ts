@@ -268,7 +268,12 @@ export class PdServer {
         leadership.timestamps.request(count, context, result => {
           if (!result.ok) return respond(result)
           const { physicalMs, logical } = result.value
-          respond(ok({ physicalMs, logical, count, historyMark: historyMarkOf(this.#node.state) }))
+          const { env, state } = this.#node
+          const wallMs = leadership.wallClocks.nowMs({
+            wallMs: env.clock.wallMs(),
+            monotonicMs: env.clock.monotonicMs(),
+          })
+          respond(ok({ physicalMs, logical, count, historyMark: historyMarkOf(state), wallMs }))
         })
       }),
     })

@@ -562,6 +562,8 @@ interface NarrowedResponses
     readonly logical: number
     readonly count: number
     readonly historyMark?: number | undefined
+    /** The time by the wall clocks of most hosts. Absent while the leader knows only its own. */
+    readonly wallMs?: number | undefined
   }
   AddOperator: Empty
   GetHealth: ClusterHealth

@@ -36,6 +36,8 @@ export interface SimClusterOptions {
   readonly nodes?: number
   /** From `drawKnobs`. Default: the usual values, unless the file calls `useDrawnKnobs`. */
   readonly knobs?: DrawnKnobs
+  /** PD deletes expired rows. */
+  readonly sweepsRows?: boolean
   /** `simulatedQueries`, for tests that query tables. */
   readonly queries?: StoreHost['queries']
 }
@@ -77,6 +79,7 @@ export class SimCluster {
     pd = {},
     hasDiskSpace,
     nodes,
+    sweepsRows,
     knobs = fixtureKnobs(),
   }: SimClusterOptions) {
     const random = new SimRandom(seed, 'test')
@@ -88,7 +91,7 @@ export class SimCluster {
     // A plan with full disks makes the stores measure theirs. No fault is injected, because the nemesis is not started.
     const diskFaults = { ...calm.diskFaults, full: Number(hasDiskSpace === true) }
     this.#world = new ClusterWorld(
-      { ...calm, ...hosts, stores, diskFaults, store: { ...defaultStoreConfig, ...store }, pd, geo, knobs },
+      { ...calm, ...hosts, stores, diskFaults, store: { ...defaultStoreConfig, ...store }, pd, geo, knobs, sweepsRows },
       random,
       new Trace(undefined),
     )

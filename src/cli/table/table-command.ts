@@ -78,7 +78,8 @@ const describeTable = (name: string, options: TableOptions): Promise<void> =>
     const { definition } = table
     if (options.json) return printJson(definition)
     const indexes = await table.indexes()
-    printLine(`table ${safe(name)}${definition.alterable === true ? ', alterable' : ''}\n`)
+    const expiry = definition.expiresAt === undefined ? '' : `, rows expire at ${safe(definition.expiresAt)}`
+    printLine(`table ${safe(name)}${definition.alterable === true ? ', alterable' : ''}${expiry}\n`)
     printTable(['column', 'type'], Object.entries(definition.columns))
     printLine('')
     printTable(

@@ -144,7 +144,7 @@ const set = (name: string, words: readonly string[], options: RowOptions & { nul
         throw usageError(`table ${name} has no row with ${valuesText(key)}, and a new one also needs ${needed}`)
       }
       await table.insert(txn, values)
-      return { row: (await table.get(txn, key))!, inserted: true }
+      return { row: (await table.get(txn, key, { withExpired: true }))!, inserted: true }
     })
     if (options.json) printJson({ ok: true, inserted, row: rowJson(shape.columns, row) })
     else printLine(inserted ? 'inserted' : 'updated')

@@ -14,12 +14,14 @@ import { InvalidArgumentError } from '../errors.js'
 import { backfill, droppedMeanwhile } from './backfill.js'
 import { Batches } from './batches.js'
 import type { BatchOptions } from './batches.js'
-import { checkCount, checkName, indexText } from './catalog.js'
+import { checkCount, checkName, columnsOf, indexText, schemaOf } from './catalog.js'
 import type { DeclaredIndex } from './catalog.js'
 import { TableDroppedError } from './errors.js'
-import { catalogKey, indexPrefix, rowsPrefix, tablePrefix } from './keys.js'
+import { expiryOf } from './expiry.js'
+import { catalogKey, indexPrefix, queueKey, rowsPrefix, tablePrefix } from './keys.js'
 import { tableLimits } from './schema.js'
 import type { Schema } from './schema.js'
+import { StoredRow } from './stored-row.js'
 import { readTable, writeTable } from './stored-table.js'
 import type { StoredIndex, StoredTable } from './stored-table.js'
 import { bytesOf } from './values.js'
@@ -114,7 +116,7 @@ export async function dropTable(client: KarstClient, name: string, options?: Bat
   if (foreign !== undefined) return await foreign(client, name, options)
   checkName(name, 'a table')
   const batches = new Batches(client, 'dropTable', options)
-  const id = await batches.transact(async txn => {
+  const stored = await batches.transact(async txn => {
     const table = await readTable(txn, name)
     if (table?.isAlterable === false) {
       throw new InvalidArgumentError(
@@ -122,14 +124,20 @@ export async function dropTable(client: KarstClient, name: string, options?: Bat
       )
     }
     if (table?.isDropped === false) writeTable(txn, name, { ...table, isDropped: true })
-    return table?.id
+    return table
   })
-  if (id === undefined) return false
+  if (stored === undefined) return false
+  const { id } = stored
   // No row has this key. Its deletion ends the table's watches.
   await batches.transact(txn => {
     txn.delete(bytesOf(rowsPrefix(id)))
   })
-  await batches.deleteAll([tablePrefix(id)])
+  const schema = schemaOf(name, stored, columnsOf(stored))
+  await batches.deleteAll([tablePrefix(id)], ({ key, value }) =>
+    schema.expiresAt && key.startsWith(rowsPrefix(id))
+      ? queueKey(expiryOf(schema, StoredRow.decode(value)), key)
+      : undefined,
+  )
   await batches.transact(async txn => {
     if ((await readTable(txn, name))?.id === id) txn.delete(bytesOf(catalogKey(name)))
   })

@@ -7,12 +7,13 @@
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
-import type { Transaction } from '../txn/transaction.js'
+import { Transaction } from '../txn/transaction.js'
 import type { Batch, Batches } from './batches.js'
 import { IndexBuildError, valuesText } from './errors.js'
 import type { Duplicate } from './errors.js'
+import { isReplaceable } from './expiry.js'
 import type { KeyOrder, Layout } from './keys.js'
-import { present } from './row-writes.js'
+import { present, RowWrites } from './row-writes.js'
 import { tableLimits } from './schema.js'
 import { namedValues, StoredRow } from './stored-row.js'
 import { bytesOf, latin1Of } from './values.js'
@@ -65,7 +66,7 @@ async function advance(batches: Batches, txn: Transaction, layout: Layout, order
   if (progress.next === undefined && !hasEarlierFindings) return progress
   if (progress.next !== undefined) {
     const { rows, next } = await batches.read(txn, prefix, progress.next)
-    await addEntries(txn, order, rows, progress)
+    await addEntries(txn, layout, order, rows, progress)
     const hasFailed = progress.oversized !== undefined || progress.duplicates.length >= tableLimits.findingsMax
     progress.next = hasFailed ? undefined : next
     progress.rows += rows.length
@@ -90,12 +91,56 @@ async function recheck(txn: Transaction, layout: Layout, order: KeyOrder, found:
     const part = keys.slice(from, from + recheckRows)
     const values = await txn.batchGet(part.map(bytesOf))
     const rows = values.flatMap((value, at) => (value === undefined ? [] : [{ key: part[at]!, value }]))
-    await addEntries(txn, order, rows, progress)
+    await addEntries(txn, layout, order, rows, progress)
   }
   return hasFindings(progress) ? progress : { ...progress, next: layout.rows.prefix }
 }
 
-async function addEntries(txn: Transaction, order: KeyOrder, rows: Batch['rows'], progress: Progress): Promise<void> {
+/**
+ * Deletes the expired rows that would make the build fail: those whose entry is too long, and those that share their unique values with
+ * another row. Other expired rows get their entries, like any row that is still stored.
+ * @returns the remaining rows of the batch
+ */
+async function withoutExpiredRivals(
+  txn: Transaction,
+  layout: Layout,
+  order: KeyOrder,
+  rows: Batch['rows'],
+): Promise<Batch['rows']> {
+  const suspects = new Set(rows.filter(row => isOversized(order, row)).map(({ key }) => key))
+  const byClaim = Map.groupBy(
+    rows.filter(({ key }) => !suspects.has(key)),
+    ({ value }) => order.claimOf(StoredRow.decode(value).get),
+  )
+  const claims = [...byClaim.keys()].filter(claim => claim !== undefined)
+  for (const [at, owner] of (await txn.batchGet(claims.map(bytesOf))).entries()) {
+    const rivals = new Set(byClaim.get(claims[at])!.map(({ key }) => key))
+    if (owner !== undefined) rivals.add(latin1Of(owner))
+    if (rivals.size > 1) for (const key of rivals) suspects.add(key)
+  }
+  const [access, writes, deleted] = [Transaction.accessOf(txn), new RowWrites(layout), new Set<string>()]
+  for (const key of suspects) {
+    const stored = await txn.get(bytesOf(key))
+    const before = stored && StoredRow.decode(stored)
+    if (before === undefined || !(await isReplaceable(layout, before, access))) continue
+    writes.add({ before })
+    deleted.add(key)
+  }
+  await writes.apply(txn, access, undefined)
+  return rows.filter(({ key }) => !deleted.has(key))
+}
+
+const isOversized = (order: KeyOrder, { value }: Batch['rows'][number]): boolean =>
+  order.keyOf(StoredRow.decode(value).get).length > limits.keyBytesMax
+
+async function addEntries(
+  txn: Transaction,
+  layout: Layout,
+  order: KeyOrder,
+  batch: Batch['rows'],
+  progress: Progress,
+): Promise<void> {
+  const rows = layout.expiresAt === undefined ? batch : await withoutExpiredRivals(txn, layout, order, batch)
   const wanted = rows.map(({ key, value }) => {
     const { get } = StoredRow.decode(value)
     return { row: key, entry: order.keyOf(get), claim: order.claimOf(get) }

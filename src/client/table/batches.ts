@@ -96,15 +96,22 @@ export class Batches {
     return { rows, next: undefined }
   }
 
-  /** Deletes the keys with these prefixes, which nobody writes any more. Older snapshots, backups and feeds stay correct. */
-  async deleteAll(prefixes: readonly string[]): Promise<void> {
+  /**
+   * Deletes the keys with these prefixes, which nobody writes any more. Older snapshots, backups and feeds stay correct.
+   * @param companionOf  gives another key to delete with one of them
+   */
+  async deleteAll(
+    prefixes: readonly string[],
+    companionOf?: (row: Batch['rows'][number]) => string | undefined,
+  ): Promise<void> {
     let done = 0
     for (const prefix of prefixes) {
       for (let from: string | undefined = prefix; from !== undefined;) {
         const start: string = from
         const { rows, next } = await this.transact(async txn => {
           const batch = await this.read(txn, prefix, start)
-          for (const { key } of batch.rows) txn.delete(bytesOf(key))
+          for (const key of batch.rows.flatMap(row => [row.key, companionOf?.(row) ?? []].flat()))
+            txn.delete(bytesOf(key))
           return batch
         })
         from = next

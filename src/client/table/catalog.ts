@@ -16,7 +16,7 @@ import { takeNewId } from './table-ids.js'
 import { bytesOf, describe, isColumnType, isRecord } from './values.js'
 
 export type DeclaredIndex = readonly [name: string, columns: readonly string[], isUnique: boolean]
-export interface Declared extends Pick<StoredTable, 'columns' | 'primaryKey' | 'isAlterable'> {
+export interface Declared extends Pick<StoredTable, 'columns' | 'primaryKey' | 'isAlterable' | 'expiresAt'> {
   readonly name: string
   readonly indexes: readonly DeclaredIndex[]
 }
@@ -32,6 +32,7 @@ const tableNames = optionNames<TableDefinition>('a table definition', {
   primaryKey: true,
   indexes: true,
   alterable: true,
+  expiresAt: true,
 })
 const indexNames = optionNames<IndexDefinition>('an index definition', { columns: true, unique: true })
 
@@ -76,7 +77,15 @@ export function checkDefinition(definition: TableDefinition, warnings?: Warnings
   const { alterable = false } = definition
   if (typeof alterable !== 'boolean')
     throw new InvalidArgumentError(`alterable must be true or false, not ${describe(alterable)}`)
-  return { name, columns, primaryKey, indexes, isAlterable: alterable }
+  const { expiresAt } = definition
+  if (
+    expiresAt !== undefined &&
+    !columns.some(([column, spec]) => column === expiresAt && spec.startsWith('timestamp'))
+  )
+    throw new InvalidArgumentError(
+      `expiresAt must name a timestamp column of table ${name}, not ${describe(expiresAt)}`,
+    )
+  return { name, columns, primaryKey, indexes, isAlterable: alterable, expiresAt }
 }
 
 function checkKey(names: unknown, what: string, columns: Readonly<Record<string, string>>): string[] {
@@ -143,7 +152,7 @@ export async function storedDefinitions(snapshot: Snapshot, options?: ReadOption
 }
 
 /** The definition that opens this table, or creates an equal one. */
-export function definitionOf({ name, columns, primaryKey, indexes, isAlterable }: Schema): TableDefinition {
+export function definitionOf({ name, columns, primaryKey, indexes, isAlterable, expiresAt }: Schema): TableDefinition {
   const namesOf = (some: readonly Column[]): string[] => some.map(column => column.name)
   const specOf = ({ type, isNullable }: Column): ColumnSpec => (isNullable ? `${type}?` : type)
   const ready = indexes.filter(({ isReady }) => isReady)
@@ -153,6 +162,7 @@ export function definitionOf({ name, columns, primaryKey, indexes, isAlterable }
     primaryKey: namesOf(primaryKey),
     indexes: Object.fromEntries(ready.map(one => [one.name, { columns: namesOf(one.columns), unique: one.isUnique }])),
     alterable: isAlterable,
+    ...(expiresAt && { expiresAt: expiresAt.name }),
   }
 }
 
@@ -177,6 +187,8 @@ function extended(stored: StoredTable, declared: Declared, warnings: Warnings | 
     )
   }
   if (declared.isAlterable && !stored.isAlterable) refuse('it is not alterable')
+  if (declared.expiresAt !== stored.expiresAt)
+    refuse(stored.expiresAt === undefined ? 'its rows do not expire' : `it has expiresAt: '${stored.expiresAt}'`)
   const [has, wants] = [new Map(stored.columns), new Map(declared.columns)]
   for (const name of new Set([...has.keys(), ...wants.keys()])) {
     const [was, is] = [has.get(name), wants.get(name)]
@@ -226,5 +238,6 @@ export function schemaOf(name: string, stored: StoredTable, columns: readonly Co
   const named = (names: readonly string[]): Column[] => names.map(one => byName.get(one)!)
   const indexes = stored.indexes.map((index): Index => ({ ...index, columns: named(index.columns) }))
   const { id, isAlterable } = stored
-  return { name, id, isAlterable, columns, primaryKey: named(stored.primaryKey), indexes }
+  const expiresAt = stored.expiresAt === undefined ? undefined : byName.get(stored.expiresAt)
+  return { name, id, isAlterable, columns, primaryKey: named(stored.primaryKey), indexes, expiresAt }
 }

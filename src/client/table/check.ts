@@ -7,7 +7,8 @@ import { limits } from '../../common/flow/limits.js'
 import { Snapshot } from '../txn/snapshot.js'
 import type { Batch, Batches } from './batches.js'
 import type { NamedValues } from './errors.js'
-import { prefixEnd } from './keys.js'
+import { expiryOf, isDue } from './expiry.js'
+import { prefixEnd, queueKey } from './keys.js'
 import type { KeyOrder, Layout } from './keys.js'
 import { claimValueOf } from './row-writes.js'
 import { tableLimits } from './schema.js'
@@ -16,6 +17,7 @@ import { bytesOf, latin1Of } from './values.js'
 import type { TableVersions } from './versions.js'
 
 export interface TableProblem {
+  /** The index's name, or `(expiry)` for the queue from which the cluster deletes expired rows. */
   readonly index: string
   /**
    * - `missingEntry`: the index lacks a row. `staleEntry`: it has an entry that matches no row.
@@ -29,6 +31,7 @@ export interface TableProblem {
 
 export interface TableCheck {
   readonly isConsistent: boolean
+  /** Rows that have expired are checked, but not counted. */
   readonly rows: number
   /** The indexes that were checked: those that were complete from the start of the check to its end. */
   readonly indexes: readonly string[]
@@ -47,6 +50,7 @@ export class TableChecker {
   /** The indexes that have been complete at every snapshot so far. */
   #orders: readonly KeyOrder[] | undefined
   #done = 0
+  #expired = 0
 
   constructor(
     readonly batches: Batches,
@@ -57,7 +61,7 @@ export class TableChecker {
 
   async run(): Promise<TableCheck> {
     await this.#walk(this.#layout.rows.prefix, undefined, (snapshot, batch) => this.#checkRows(snapshot, batch))
-    const rows = this.#done
+    const rows = this.#done - this.#expired
     for (const order of this.#orders!) {
       await this.#walk(order.prefix, order, (snapshot, batch) => this.#checkEntries(snapshot, order, batch))
       if (order.index!.isUnique)
@@ -83,7 +87,7 @@ export class TableChecker {
     }
   }
 
-  #found(order: KeyOrder, kind: TableProblem['kind'], values: NamedValues): void {
+  #found(order: Pick<KeyOrder, 'name'>, kind: TableProblem['kind'], values: NamedValues): void {
     if (this.#problems.length < tableLimits.findingsMax) this.#problems.push({ index: order.name, kind, values })
   }
 
@@ -96,6 +100,7 @@ export class TableChecker {
 
   async #checkRows(snapshot: Snapshot, batch: Batch['rows']): Promise<void> {
     const rows = batch.map(({ key, value }) => ({ key, cellOf: StoredRow.decode(value).get }))
+    if (this.#layout.expiresAt !== undefined) await this.#checkQueue(snapshot, rows)
     for (const order of this.#orders!) {
       const wanted = rows.map(row => ({ ...row, entry: order.keyOf(row.cellOf), claim: order.claimOf(row.cellOf) }))
       const found = await this.#get(
@@ -109,6 +114,25 @@ export class TableChecker {
         if (owner === undefined || !equalBytes(owner, claimValueOf(this.#layout, key)))
           this.#found(order, 'missingClaim', namedValues(order.columns, cellOf))
       }
+    }
+  }
+
+  /** An entry of the queue without a row is no problem: the sweeper removes it. */
+  async #checkQueue(snapshot: Snapshot, rows: readonly { key: string; cellOf: StoredRow['get'] }[]): Promise<void> {
+    const { wallTimeMs } = await Snapshot.accessOf(snapshot).reads(this.batches.each)
+    const wanted = rows.flatMap(({ key, cellOf }) => {
+      const expiryMs = expiryOf(this.#layout, { get: cellOf })
+      if (isDue(expiryMs, wallTimeMs)) this.#expired++
+      const entry = queueKey(expiryMs, key)
+      return entry === undefined ? [] : [{ entry, cellOf }]
+    })
+    const found = await this.#get(
+      snapshot,
+      wanted.map(({ entry }) => entry),
+    )
+    for (const { entry, cellOf } of wanted) {
+      if (found.get(entry) === undefined)
+        this.#found({ name: '(expiry)' }, 'missingEntry', namedValues(this.#layout.primaryKey, cellOf))
     }
   }
 

@@ -6,8 +6,10 @@
  *   t <table id> _u <index id> <columns>                    the claim on a value of a unique index
  *   t <table id> _p <index id>                              the progress of an index's build
  *   t <table id> _c <source's table id>                     the progress of a copy
+ *   t <catalog's id> _e <expiry> <the row's key>            an entry of the expiry queue, whose value is the table's name
  */
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import { expiryQueuePrefix } from '../../meta/expiry-queue.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { Column, Index, Schema } from './schema.js'
 import { bytesOf, latin1Of, narrowed } from './values.js'
@@ -85,6 +87,11 @@ export const copyKey = (tableId: number, sourceId: number): string =>
 export const lastTableIdKey = `t${orderedInteger(catalogId)}_n`
 export const catalogKey = (name: string): string =>
   `t${orderedInteger(catalogId)}_m${Buffer.from(name).toString('latin1')}`
+
+/** A row's entry in the expiry queue. @returns undefined if the row never expires */
+export const queueKey = (expiryMs: number, rowKey: string): string | undefined =>
+  expiryMs === Infinity ? undefined : expiryQueuePrefix + orderedInteger(expiryMs) + rowKey
+export const rowKeyInQueue = (entry: string): string => entry.slice(expiryQueuePrefix.length + 8)
 
 /** The first string above all that start with `prefix`. Empty if there is none. */
 export function prefixEnd(prefix: string): string {

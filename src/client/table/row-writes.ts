@@ -10,9 +10,10 @@ import type { ReadAccess } from '../txn/snapshot-reads.js'
 import type { LockOptions, Transaction } from '../txn/transaction.js'
 import { entryOverheadBytes, txnBytesMax } from '../txn/write-buffer.js'
 import { atRow, valuesText } from './errors.js'
+import { expiryOf, isLive, isReplaceable } from './expiry.js'
+import { queueKey } from './keys.js'
 import type { KeyOrder, Layout } from './keys.js'
-import { namedValues } from './stored-row.js'
-import type { StoredRow } from './stored-row.js'
+import { namedValues, StoredRow } from './stored-row.js'
 import { bytesOf, latin1Of } from './values.js'
 
 /** A row would repeat a primary key, or the values of a unique index. Nothing of the call was written, and the transaction stays open. */
@@ -23,9 +24,11 @@ export class DuplicateRowError extends KeyExistsError {
     readonly index: string,
     values: string,
     key: Uint8Array,
+    note = '',
   ) {
     super(key)
-    this.message = `table ${table} already has a row with ${values} (${index === 'primary' ? 'primary key' : `unique index ${index}`})`
+    const which = index === 'primary' ? 'primary key' : `unique index ${index}`
+    this.message = `table ${table} already has a row with ${values} (${which})${note}`
   }
 }
 
@@ -50,15 +53,18 @@ interface Claim {
   readonly rowIndex: number | undefined
 }
 
+const clockIsBehind =
+  ". It has expired by the cluster's time, but not by this machine's clock: check the time synchronisation of both"
+
 /** TiDB's value of an index entry. */
 export const present = Uint8Array.of(0x30)
 
 /**
  * The value of a row's claim in a unique index. In an alterable table it names the row: while an index is built, two rows can have the
- * same values, and the one without the claim must not release it.
+ * same values, and the one without the claim must not release it. So it does if rows expire: an insert must find the row to delete it.
  */
-export const claimValueOf = ({ isAlterable }: Layout, rowKey: string): Uint8Array =>
-  isAlterable ? bytesOf(rowKey) : present
+export const claimValueOf = ({ isAlterable, expiresAt }: Layout, rowKey: string): Uint8Array =>
+  isAlterable || expiresAt !== undefined ? bytesOf(rowKey) : present
 
 export class RowWrites {
   readonly #writes: Write[] = []
@@ -67,6 +73,8 @@ export class RowWrites {
   readonly #released = new Set<string>()
   /** The same in indexes that are being built, where a claim may belong to another row. */
   readonly #doubtful: { readonly claim: string; readonly rowKey: string }[] = []
+  /** The rows that the call updates or deletes, in a table whose rows expire. */
+  readonly #changed = new Set<string>()
   /** That of the change that is being added. */
   #rowIndex: number | undefined
 
@@ -79,6 +87,7 @@ export class RowWrites {
     const key = rows.keyOf((after ?? before)!.get)
     const bytes = this.#write(key, after?.encode())
     if (before === undefined) this.#claim(key, bytes, rows, after!)
+    if (this.layout.expiresAt !== undefined) this.#queue(key, before, after)
     for (const order of entries) {
       const [was, is] = [before && order.keyOf(before.get), after && order.keyOf(after.get)]
       if (was === is) continue
@@ -90,6 +99,14 @@ export class RowWrites {
         this.#claim(claimed, this.#write(claimed, claimValueOf(this.layout, key)), order, after!)
     }
     return this
+  }
+
+  #queue(key: string, before: StoredRow | undefined, after: StoredRow | undefined): void {
+    if (before !== undefined) this.#changed.add(key)
+    const [was, is] = [before, after].map(row => row && queueKey(expiryOf(this.layout, row), key))
+    if (was === is) return
+    if (was !== undefined) this.#write(was, undefined)
+    if (is !== undefined) this.#write(is, Buffer.from(this.layout.name))
   }
 
   /** Deletes an entry even if a build has not written it yet, so that this transaction conflicts with the batch that does. */
@@ -138,8 +155,15 @@ export class RowWrites {
       const owner = found[claims.length + at]
       if (owner !== undefined && latin1Of(owner) === rowKey) this.#released.add(claim)
     }
-    const taken = claims.find(({ key }, at) => found[at] !== undefined && !this.#released.has(latin1Of(key)))
-    if (taken !== undefined) throw this.#duplicate(taken)
+    const taken = claims.flatMap((claim, at) =>
+      found[at] === undefined || this.#released.has(latin1Of(claim.key))
+        ? []
+        : [{ claim, owner: claim.order.index === undefined ? claim.key : found[at] }],
+    )
+    if (taken.length > 0) {
+      await this.#displace(taken, txn, access, options)
+      return await this.apply(txn, access, options)
+    }
     bytes += access.bufferedBytes()
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
     // One row may claim what another releases, so the releases come first.
@@ -148,6 +172,37 @@ export class RowWrites {
       if (value === undefined) txn.delete(key)
       else txn.put(key, value)
     }
+  }
+
+  /**
+   * Adds the deletion of the expired rows that have the claimed keys, ahead of the other changes.
+   * @throws DuplicateRowError if any of those rows must stay
+   */
+  async #displace(
+    taken: readonly { readonly claim: Claim; readonly owner: Uint8Array }[],
+    txn: Transaction,
+    access: ReadAccess,
+    options: LockOptions | undefined,
+  ): Promise<void> {
+    const { layout } = this
+    if (layout.expiresAt === undefined) throw this.#duplicate(taken[0]!.claim)
+    const owners = taken.map(({ owner }) => owner)
+    // These reads are not the program's.
+    for (const key of owners) access.plainReads?.onWrite(toTxnKey(access.keyspace, key))
+    await txn.lock(owners, options)
+    const { waitMs: _, ...readOptions } = options ?? {}
+    const values = await txn.batchGet(owners, readOptions)
+    const expired = new Map<string, StoredRow>()
+    for (const [at, { claim, owner }] of taken.entries()) {
+      const [key, row] = [latin1Of(owner), values[at] && StoredRow.decode(values[at])]
+      if (row === undefined || this.#changed.has(key) || (await isLive(layout, row, access, readOptions)))
+        throw this.#duplicate(claim)
+      if (!(await isReplaceable(layout, row, access, readOptions))) throw this.#duplicate(claim, clockIsBehind)
+      expired.set(key, row)
+    }
+    const others = this.#writes.splice(0)
+    for (const [key, before] of expired) this.add({ before }).#released.add(key)
+    for (const write of others) this.#writes.push(write)
   }
 
   #write(text: string, value: Uint8Array | undefined): Uint8Array {
@@ -162,9 +217,9 @@ export class RowWrites {
     this.#claims.set(text, claim)
   }
 
-  #duplicate({ key, order, row, rowIndex }: Claim): DuplicateRowError {
+  #duplicate({ key, order, row, rowIndex }: Claim, note = ''): DuplicateRowError {
     const values = valuesText(namedValues(order.index?.columns ?? order.columns, row.get))
-    return atRow(new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(key)), rowIndex)
+    return atRow(new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(key), note), rowIndex)
   }
 }
 

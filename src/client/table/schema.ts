@@ -22,6 +22,8 @@ export interface TableDefinition<Columns extends ColumnSpecs = ColumnSpecs, Key 
    * and always commit in two phases. Default false.
    */
   readonly alterable?: boolean
+  /** A timestamp column. From that time on a row is absent, and the cluster deletes it. A row with null there does not expire. */
+  readonly expiresAt?: keyof Columns & string
 }
 
 export type Flat<T> = { -readonly [Name in keyof T]: T[Name] } & unknown
@@ -60,6 +62,7 @@ export interface Schema {
   readonly columns: readonly Column[]
   readonly primaryKey: readonly Column[]
   readonly indexes: readonly Index[]
+  readonly expiresAt?: Column | undefined
 }
 
 export const tableLimits = {

@@ -1,9 +1,11 @@
 /**
- * A table's record in the catalog, which is JSON in one of two formats.
+ * A table's record in the catalog, which is JSON in one of three formats.
  *
  * A table that is not alterable has the first, in which an index's id is its position. An alterable table has the second, which keeps the
  * definition in the field `table`. It also lists one required column, `refusedColumn`, which nobody declares. That column makes a client
  * up to 0.5.0, which checks no format number, refuse the table instead of damaging its indexes.
+ *
+ * A table whose rows expire has the third. It differs from the second only in its number, which makes a client up to 0.8.0 refuse it.
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { KarstError } from '../errors.js'
@@ -28,6 +30,8 @@ export interface StoredTable {
   /** In the order of their ids. */
   readonly indexes: readonly StoredIndex[]
   readonly isAlterable: boolean
+  /** The column at whose time a row expires. */
+  readonly expiresAt?: string | undefined
   /** Index ids are never reused. */
   readonly lastIndexId: number
   /** The ids of dropped indexes whose keys have not all been deleted yet. */
@@ -38,16 +42,21 @@ export interface StoredTable {
   readonly isDropped: boolean
 }
 
-interface FirstFormat extends Pick<StoredTable, 'id' | 'columns' | 'primaryKey'> {
+interface FirstFormat extends Pick<StoredTable, 'id' | 'columns' | 'primaryKey' | 'expiresAt'> {
   readonly format?: undefined
   readonly indexes: readonly (readonly [name: string, columns: readonly string[], isUnique: boolean])[]
 }
 
-const format = 2
-const refusedColumn = ['(format)', `${format}, which needs a client of karst 0.6.0 or later`]
+const formats = {
+  alterable: { format: 2, columns: [['(format)', '2, which needs a client of karst 0.6.0 or later']] },
+  expiring: { format: 3, columns: [['(format)', '3, which needs a client of karst 0.9.0 or later']] },
+} as const
 
 /** The record of a table whose indexes are those that it was created with. */
-export const newTable = ({ id, columns, primaryKey, indexes }: FirstFormat, isAlterable: boolean): StoredTable => ({
+export const newTable = (
+  { id, columns, primaryKey, indexes, expiresAt }: FirstFormat,
+  isAlterable: boolean,
+): StoredTable => ({
   id,
   columns,
   primaryKey,
@@ -59,6 +68,7 @@ export const newTable = ({ id, columns, primaryKey, indexes }: FirstFormat, isAl
     isReady: true,
   })),
   isAlterable,
+  ...(expiresAt !== undefined && { expiresAt }),
   lastIndexId: indexes.length,
   droppedIndexIds: [],
   isDropped: false,
@@ -68,16 +78,17 @@ export const newTable = ({ id, columns, primaryKey, indexes }: FirstFormat, isAl
 export function decodeTable(name: string, record: Uint8Array): StoredTable {
   const found = JSON.parse(fromUtf8(record)) as FirstFormat | { readonly format: number; readonly table: StoredTable }
   if (found.format === undefined) return newTable(found, false)
-  if (found.format === format) return found.table
+  if (Object.values(formats).some(({ format }) => format === found.format)) return found.table
   throw new KarstError(
     'Unsupported',
-    `table ${name} has format ${found.format}, and this client knows ${format}: upgrade it`,
+    `table ${name} has format ${found.format}, and this client knows up to ${formats.expiring.format}: upgrade it`,
   )
 }
 
 export function encodeTable(table: StoredTable): string {
   const { id, columns, primaryKey, indexes, isAlterable } = table
-  if (isAlterable) return JSON.stringify({ id, columns: [refusedColumn], format, table })
+  const later = table.expiresAt === undefined ? isAlterable && formats.alterable : formats.expiring
+  if (later) return JSON.stringify({ id, columns: later.columns, format: later.format, table })
   return JSON.stringify({ id, columns, primaryKey, indexes: indexes.map(one => [one.name, one.columns, one.isUnique]) })
 }
 

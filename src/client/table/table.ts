@@ -1,4 +1,5 @@
 import { limits } from '../../common/flow/limits.js'
+import { checkOptions } from '../arguments.js'
 import { inCaller } from '../caller-stack.js'
 import { KarstClient } from '../client.js'
 import { foreignFunction, shareFunction } from '../copies.js'
@@ -34,6 +35,8 @@ import { TableChecker } from './check.js'
 import type { TableCheck } from './check.js'
 import { TableCopy } from './copy.js'
 import { atRow, valuesText } from './errors.js'
+import { isLive, isReplaceable, wantsExpired } from './expiry.js'
+import type { ExpiredOption } from './expiry.js'
 import type { Layout } from './keys.js'
 import { Query } from './query.js'
 import { watchRows } from './row-watch.js'
@@ -46,12 +49,14 @@ import { bytesOf, describe, isRecord, toCell } from './values.js'
 import type { Cell, Value } from './values.js'
 import { TableVersions } from './versions.js'
 
+export interface RowReadOptions extends TxnReadOptions, ExpiredOption {}
+
 const names = {
   open: optionNames<TransactOptions>('openTable', transactFields),
   list: optionNames<ReadOptions>('listTables', readFields),
   insert: writeOptionNames<LockOptions>('table.insert', lockFields),
   upsert: writeOptionNames<LockOptions>('table.upsert', lockFields),
-  get: optionNames<TxnReadOptions>('table.get', txnReadFields),
+  get: optionNames<RowReadOptions>('table.get', { ...txnReadFields, withExpired: true }),
   getForUpdate: optionNames<LockOptions>('table.getForUpdate', lockFields),
   update: writeOptionNames<LockOptions>('table.update', lockFields),
   delete: writeOptionNames<LockOptions>('table.delete', lockFields),
@@ -185,7 +190,7 @@ export class Table<Row, Key extends keyof Row> {
 
   async #upsert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
     const access = this.#writable(txn)
-    const { columns, primaryKey, rows: order } = this.#layout
+    const { columns, primaryKey, expiresAt, rows: order } = this.#layout
     const given = new Map<string, Insertion>()
     for (const insertion of this.#newRows(rows)) {
       const { after, rowIndex } = insertion
@@ -206,13 +211,19 @@ export class Table<Row, Key extends keyof Row> {
       await txn.lock(keys, options)
       const { waitMs: _, ...readOptions } = options ?? {}
       const found = await txn.batchGet(keys, readOptions)
-      const changes = Array.from(given.values(), ({ after: row, rowIndex }, at): RowChange => {
+      const changes: RowChange[] = []
+      for (const [at, { after: row, rowIndex }] of [...given.values()].entries()) {
         const stored = found[at]
-        if (stored === undefined) return { after: row, rowIndex }
-        const after = StoredRow.decode(stored)
+        const before = stored && StoredRow.decode(stored)
+        // An expired row is deleted whole, as by an insert.
+        if (before === undefined || (expiresAt && (await isReplaceable(this.#layout, before, access, readOptions)))) {
+          changes.push({ after: row, rowIndex })
+          continue
+        }
+        const after = StoredRow.decode(stored!)
         for (const column of columns) after.set(column, row.get(column))
-        return { before: StoredRow.decode(stored), after, rowIndex }
-      })
+        changes.push({ before, after, rowIndex })
+      }
       await this.#apply(txn, access, changes, options)
     })
   }
@@ -232,18 +243,24 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   /** @returns undefined if no row has this primary key */
-  async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: TxnReadOptions): Promise<Row | undefined> {
-    const [access, known] = [this.#accessOf(source), this.#warningsOf(source).knownOptions(names.get, options)]
+  async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: RowReadOptions): Promise<Row | undefined> {
+    const [access, given] = [this.#accessOf(source), this.#warningsOf(source).knownOptions(names.get, options)]
+    checkOptions(given)
+    const { withExpired: _, ...known } = given ?? {}
+    const isAnyRow = wantsExpired(given) || this.#layout.expiresAt === undefined
     const stored = await source.get(this.#keyOf(key), known)
     if (this.#versions.mayHaveChanged) await tracked(source, () => this.#versions.forReads(access, known))
-    return stored && this.#rowOf(StoredRow.decode(stored))
+    const row = stored && StoredRow.decode(stored)
+    return row && (isAnyRow || (await tracked(source, () => isLive(this.#layout, row, access, known))))
+      ? this.#rowOf(row)
+      : undefined
   }
 
   /** Like `get`, and protects the row from other writers as `Transaction.getForUpdate` does. */
   getForUpdate(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<Row | undefined> {
     return tracked(txn, async () => {
       const [access, known] = [this.#writable(txn), this.#warningsOf(txn).knownOptions(names.getForUpdate, options)]
-      const stored = await txn.getForUpdate(this.#keyOf(key), known)
+      const stored = await this.#lockLive(txn, access, this.#keyOf(key), known)
       if (this.#versions.mayHaveChanged) await this.#versions.forReads(access, known)
       return stored && this.#rowOf(StoredRow.decode(stored))
     })
@@ -382,12 +399,24 @@ export class Table<Row, Key extends keyof Row> {
     return inTurn(txn, async () => {
       // This read is not the program's, whose changes may come from an earlier one without a lock.
       access.plainReads?.onWrite(toTxnKey(this.#keyspace, rowKey))
-      const stored = await txn.getForUpdate(rowKey, options)
+      const stored = await this.#lockLive(txn, access, rowKey, options)
       const change = stored && changeOf(stored)
       if (change !== undefined) await this.#apply(txn, access, [change], options)
       else await this.#versions.forReads(access, options)
       return change
     })
+  }
+
+  /** @returns undefined if the row does not exist, or has expired */
+  async #lockLive(
+    txn: Transaction,
+    access: ReadAccess,
+    rowKey: Uint8Array,
+    options: LockOptions | undefined,
+  ): Promise<Uint8Array | undefined> {
+    const stored = await txn.getForUpdate(rowKey, options)
+    if (stored === undefined || this.#layout.expiresAt === undefined) return stored
+    return (await isLive(this.#layout, StoredRow.decode(stored), access, options)) ? stored : undefined
   }
 
   async #apply(

@@ -33,11 +33,12 @@ const indexIdsOf = ({ indexes }: Layout): string => indexes.map(({ id }) => id).
 
 function isStoredAs(opened: Layout, stored: StoredTable): boolean {
   const all = columnsOf(stored)
-  const shapeOf = ({ id, isAlterable, primaryKey, indexes }: Layout): string =>
+  const shapeOf = ({ id, isAlterable, primaryKey, indexes, expiresAt }: Layout): string =>
     JSON.stringify([
       id,
       isAlterable,
       primaryKey,
+      expiresAt,
       isAlterable ? [] : indexes.map(index => [index.id, index.isUnique, index.columns]),
     ])
   return (

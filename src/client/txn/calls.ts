@@ -3,7 +3,7 @@ import { tsLogicalBits } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { PdUnavailableError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import type { PdClient, WallSample } from '../../pd/api.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { GcStatus, RequestContext, Requests, Responses } from '../../wire/messages.js'
@@ -268,6 +268,11 @@ export class TxnCalls {
   /** Changes when the client learns that a history of any keyspace has ended. */
   get historyMark(): number | undefined {
     return this.#parts.pd.path?.historyMark
+  }
+
+  /** Undefined before the first timestamp from PD. */
+  get wallSample(): WallSample | undefined {
+    return this.#parts.pd.path?.wallSample
   }
 
   /** The keyspace's history as of the last timestamp from PD, or later. */

@@ -5,6 +5,7 @@ import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
 import { carriedReads } from './carried-reads.js'
+import { commitBoundOf } from './commit-bound.js'
 import type { CommitPlan } from './committer.js'
 import { KeyExistsError, userKey } from './errors.js'
 import type { PlainReads } from './plain-reads.js'
@@ -60,6 +61,7 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
     onPrimaryLocked: atMs => primaryLock.keepPrewritten(startTs, primary, atMs),
     checkAt: checks && (ts => Promise.all(checks.map(check => check(timestamps.readsAt(ts), deadline)))),
     carried: reads && txn.checks === undefined ? carriedReads(context.calls.router, reads, mutations) : undefined,
+    bound: commitBoundOf(txn.readSet, timestamps),
     forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
   }
 }

@@ -11,6 +11,7 @@ import type { CarriedReads } from '../../wire/txn-messages.js'
 import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
+import type { CommitBound } from './commit-bound.js'
 import { mayBeDestroyed, mayHaveLostRecord, tracesAt } from './commit-records.js'
 import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, isBulkWriteConflict, lockOf, txnErrorOf, TxnLostError, userKey } from './errors.js'
@@ -42,6 +43,8 @@ export interface CommitPlan {
   readonly checkAt?: ((commitTs: Ts) => Promise<unknown>) | undefined
   /** All that `checkAt` checks, if the leader of the written keys can do that instead. */
   readonly carried?: CarriedReads | undefined
+  /** Limits the commit timestamp. A store that would exceed its `safeTs` falls back to two phases. */
+  readonly bound?: CommitBound | undefined
 }
 
 export interface CommitParts {
@@ -177,7 +180,9 @@ export class Committer {
   async #run(deadline: Deadline): Promise<Ts> {
     try {
       if (this.#isAsync || this.#tryOnePc) {
-        this.#obtainsTs = this.#plan.minCommitTs === undefined && this.#calls.isShortcutFor(this.#locking)
+        // A store that obtains the timestamp ignores `maxCommitTs`.
+        this.#obtainsTs =
+          (this.#plan.minCommitTs ?? this.#plan.bound) === undefined && this.#calls.isShortcutFor(this.#locking)
         if (this.#obtainsTs) this.#calls.router.counts.add('client_store_timestamps_total')
         this.#minCommitTs =
           this.#plan.minCommitTs ?? tsNext(this.#obtainsTs ? this.#plan.startTs : await this.#calls.timestamp(deadline))
@@ -193,7 +198,10 @@ export class Committer {
     }
     if (this.#onePcCommitTs !== tsZero) return this.#onePcCommitTs
     if (this.#locking.length === 0) {
-      await this.#plan.checkAt?.(await this.#calls.timestamp(deadline))
+      const { checkAt, bound } = this.#plan
+      const now = (checkAt ?? bound) === undefined ? tsZero : await this.#calls.timestamp(deadline)
+      bound?.check(now)
+      await checkAt?.(now)
       return this.#plan.startTs
     }
     if (!this.#isAsync) return (await this.#committedInOnePhase(deadline)) ?? (await this.#commitPrimary(deadline))
@@ -353,7 +361,7 @@ export class Committer {
       txnSize: BigInt(this.#locking.length),
       minCommitTs: this.#minCommitTs,
       obtainsTs: this.#obtainsTs,
-      maxCommitTs: this.#obtainsTs ? tooLow : tsZero,
+      maxCommitTs: this.#obtainsTs ? tooLow : (this.#plan.bound?.safeTs ?? tsZero),
       txnSource: 0n,
       waitMs: (this.#hotKeys?.size ?? 0) > 0 ? queueMsWithin(deadline, this.#calls.nowMs) : undefined,
       secondaries: tryOnePc || this.#secondaries === undefined ? undefined : hasPrimary ? this.#secondaries : [],
@@ -440,6 +448,7 @@ export class Committer {
         const commitTs = await this.#commitTs(deadline)
         if (this.#mayHaveExpired(commitTs) && (await mayHaveLostRecord(this.#calls, this.#plan, deadline)))
           throw new TxnLostError(startTs, 'its locks had expired, and its primary key was destroyed or ingested')
+        this.#plan.bound?.check(commitTs)
         if (this.#plan.checkAt !== undefined) await this.#plan.checkAt(commitTs)
         const {
           errors: [error],

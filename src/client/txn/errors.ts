@@ -1,4 +1,4 @@
-import { copyBytes, fromHex } from '../../common/encoding/bytes.js'
+import { copyBytes, emptyBytes, fromHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
@@ -57,6 +57,18 @@ export class StaleReadError extends WriteConflictError {
     extendMessage(
       this,
       `. It is serializable, and has read ${what}. If its writes do not depend on that read, pass { snapshot: true } to the read${less}`,
+    )
+  }
+}
+
+/** A row that a serializable transaction has read has expired since. It is no public class: programs see a WriteConflictError. */
+export class ExpiredReadError extends WriteConflictError {
+  constructor(table: string, startTs: bigint, expiryMs: number) {
+    super(emptyBytes, startTs, 0n)
+    const when = new Date(expiryMs).toISOString()
+    setMessage(
+      this,
+      `a row of table ${table} that this transaction has read expires at ${when}, before the commit: run it again`,
     )
   }
 }

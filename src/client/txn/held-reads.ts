@@ -2,6 +2,7 @@
 import type { Ts } from '../../common/ids.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 import { keyText } from '../errors.js'
+import { commitBoundOf } from './commit-bound.js'
 import type { Committing } from './commit-plan.js'
 import { StaleReadError, TxnLostError, WriteConflictError } from './errors.js'
 import type { PlainReads } from './plain-reads.js'
@@ -53,6 +54,7 @@ export async function checkHeldReads(
   const held = buffer.all()
   const lockedTs = laterTs(buffer.latestLockTs(), readTs)
   const now = await timestamps.latest(deadline, lockedTs)
+  commitBoundOf(readSet, timestamps)?.check(now.ts)
   await Promise.all([
     readCheck(context, { ...reads, startTs, readTs })(now, deadline),
     // This raises the leaders' `max_ts`, so that the next writer of a locked key commits above the timestamp.

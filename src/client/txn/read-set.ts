@@ -42,6 +42,8 @@ export class ReadSet {
   #bytes = 0
   /** The caller wrote `serializable`, so a feature that skips the check is refused. */
   isRequested = false
+  /** The first of the rows that were read to expire. The reads do not hold from then on. */
+  expiry: { readonly atMs: number; readonly table: string } | undefined
 
   constructor(bytesMax = readSetBytesMax) {
     this.#bytesMax = bytesMax
@@ -58,6 +60,10 @@ export class ReadSet {
   addShared(key: Uint8Array): void {
     this.#shared.add(textKey(key))
     this.addKey(key)
+  }
+
+  expiresAt(atMs: number, table: string): void {
+    if (atMs < (this.expiry?.atMs ?? Infinity)) this.expiry = { atMs, table }
   }
 
   isShared(key: Uint8Array): boolean {

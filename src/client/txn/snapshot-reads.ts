@@ -1,10 +1,11 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { tsLogicalBits } from '../../common/ids.js'
+import { physicalOf, tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { rowHeaderBytes } from '../../common/encoding/rows.js'
 import type { PackedRows, Row } from '../../common/encoding/rows.js'
 import { readU32 } from '../../common/encoding/u32.js'
+import type { WallSample } from '../../pd/api.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
@@ -15,6 +16,7 @@ import type { ReadOptions } from '../raw-client.js'
 import type { CallSettings, ReadSource } from '../routing/region-call.js'
 import type { Route } from '../routing/route.js'
 import type { Place } from '../routing/route-finder.js'
+import { wallTimeOf } from '../wall-time.js'
 import type { Warnings } from '../warnings.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { lockOf } from './errors.js'
@@ -90,6 +92,9 @@ export class SnapshotReads implements Passes {
   readonly #own: readonly Ts[]
   readonly #readFrom: ReadFrom | undefined
   readonly #isEstimated: true | undefined
+  /** PD's lead changes, so the sample from the snapshot's beginning is kept. */
+  readonly #wallSample: WallSample | undefined
+  #wallTimeMs: number | undefined
 
   constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, source: SnapshotSource = {}) {
     const { isOwn = false, isEstimated = false, readFrom } = source
@@ -99,6 +104,15 @@ export class SnapshotReads implements Passes {
     this.calls = calls
     this.#resolver = resolver
     this.ts = ts
+    this.#wallSample = calls.wallSample
+  }
+
+  /** The time of day of the snapshot, by which rows expire. */
+  get wallTimeMs(): number {
+    const { calls, ts } = this
+    const sample = this.#wallSample ?? calls.wallSample
+    return (this.#wallTimeMs ??=
+      sample === undefined ? Math.min(physicalOf(ts), calls.env.clock.wallMs()) : wallTimeOf(ts, sample, calls.nowMs))
   }
 
   /** The replica to read from. A client that has no timestamp from PD yet may be partitioned from it, so it also reads locally. */

@@ -6,6 +6,7 @@ import type { TransactionMessage } from '../tracing.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
 import {
+  ExpiredReadError,
   extendMessage,
   LockTimeoutError,
   RetryableTxnError,
@@ -76,7 +77,11 @@ export async function transact<T>(
       error.attempts = count
       if (error instanceof StaleReadError) staleRead = error
       if (error instanceof TxnLostError) hasShortLocks = false
-      if (error instanceof WriteConflictError && attempt.written !== undefined) {
+      if (
+        error instanceof WriteConflictError &&
+        !(error instanceof ExpiredReadError) &&
+        attempt.written !== undefined
+      ) {
         const conflict = toTxnKey(services.keyspace, error.key)
         if (error instanceof StaleReadError) hotReads = hotReadsAfter(error, conflict, attempt.checked ?? [], hotReads)
         // A body that locks its keys would deadlock with its rivals if one of them were locked out of order.

@@ -195,6 +195,7 @@ const sentences: Readonly<Record<string, string>> = {
   pd_store_requests_per_second: 'Reads and writes that the leaders on a store serve.',
   pd_store_slow_score:
     'Disk latency of a store relative to the others, from 1 to 100. It is 100 for any store that is slow.',
+  pd_expired_rows_total: 'Expired rows of tables that this member has deleted while it was the leader.',
   pd_stores: 'Registered stores, including tombstones.',
   pd_stores_by_state: 'Stores by administrative state and liveness.',
   pd_stores_disk_full: 'Stores with less free space than their reserve; they reject writes.',

@@ -31,7 +31,9 @@ import { warnIfExposed } from '../../security/node-tls.js'
 import type { NodeTls } from '../../security/node-tls.js'
 import { PdPorts } from '../network/pd-ports.js'
 import { ProcessEvents, sendAsMember } from '../../health/events/process-events.js'
+import { ExpiryWorker } from './expiry-worker.js'
 import { GcWorker } from './gc-worker.js'
+import { SweeperThread } from './sweeper-thread.js'
 import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from '../../runtime/process/logging.js'
 import { NodeMetrics } from '../../metrics/metrics.js'
@@ -98,6 +100,7 @@ export class PdProcess implements PdPageSource {
   #servers: RpcServer[] = []
   #clusterLogLevel: LogLevel | undefined
   #status: StatusServer | undefined
+  #expiredRows = 0
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
 
@@ -361,6 +364,7 @@ export class PdProcess implements PdPageSource {
     const diagnosed = { folder: storage.folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile }
     this.#ports.serve({ name, node, handlers, diagnosed, status, clientAddresses, tidbHosts: settings.tidbHosts })
     this.#collectVersions(node)
+    this.#deleteExpiredRows(node)
     this.#followClusterLogLevel()
     this.#state = 'serving'
     this.#events.onStarted(storage.folder)
@@ -443,11 +447,22 @@ export class PdProcess implements PdPageSource {
     })
   }
 
+  #deleteExpiredRows(node: PdNode): void {
+    const worker = new ExpiryWorker(node, this.#assembly.registry!, () => {
+      const data = { pdAddresses: this.clientAddresses, clusterId: this.clusterId, tls: this.#options.tls }
+      return new SweeperThread(this.env, data, rows => (this.#expiredRows += rows))
+    })
+    this.#closers.add(() => {
+      worker.close()
+    })
+  }
+
   #servePages(status: StatusServer, { folder, encryption }: LogStorage): HandlersOf<PageRequest> {
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketMetrics)
+    metrics.add(() => ({ pd_expired_rows_total: this.#expiredRows }))
     const dashboard = openDashboard(this.node, this.timings, {
       folder,
       channelTo: id => this.node.channelTo(id),

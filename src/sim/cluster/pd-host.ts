@@ -1,11 +1,14 @@
+import type { ClientParts } from '../../client/client.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { LockCleaner } from '../../client/lock-cleaner.js'
+import { RowSweeper } from '../../client/table/sweeper.js'
 import { defaultPdConfig } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'
 import { RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RaftLinks, RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
+import { ExpiryWorker } from '../../server/pd/expiry-worker.js'
 import { GcWorker } from '../../server/pd/gc-worker.js'
 import { PdAssembly } from '../../server/pd/pd-assembly.js'
 import { RevertedMemberError } from '../../server/pd/member-guard.js'
@@ -40,6 +43,8 @@ export class PdHost {
   leaseMs = 0
   /** Set while the disk holds an earlier copy. The process then exits if it is refused, and nothing restarts it. */
   isReverted = false
+  /** The rows that the sweepers of this machine have deleted. */
+  expiredRows = 0
   readonly #founders: readonly PdMember[]
 
   /** @param own  this member, with the id it has if it is a founder */
@@ -144,7 +149,7 @@ export class PdHost {
       onFatal,
     })
     assembly.serve()
-    this.#collectVersions(env, this.pd)
+    this.#runWorkers(env, this.pd, assembly)
     await world.gateway?.servePd(env, `${node.name}:${pdClientPort}`, assembly.handlers)
   }
 
@@ -178,19 +183,17 @@ export class PdHost {
     return { members: [...others, { ...own, memberId }], founderIds }
   }
 
-  #collectVersions(env: SimEnv, node: PdNode): void {
+  #runWorkers(env: SimEnv, node: PdNode, { registry }: PdAssembly): void {
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
     const open = (address: string): RpcChannel => openChannel({ env, address, hello })
-    void new GcWorker({
+    const parts = (): ClientParts => ({
       env,
-      node,
-      openCleaner: () =>
-        new LockCleaner({
-          env,
-          openChannel: open,
-          pd: createPdClient({ env, addresses: this.world.pdAddresses, channelFor: open }),
-        }),
+      openChannel: open,
+      pd: createPdClient({ env, addresses: this.world.pdAddresses, channelFor: open }),
     })
+    void new GcWorker({ env, node, openCleaner: () => new LockCleaner(parts()) })
+    if (this.world.plan.sweepsRows === true)
+      void new ExpiryWorker(node, registry!, () => new RowSweeper(parts(), rows => (this.expiredRows += rows)))
   }
 }
 

@@ -83,6 +83,8 @@ export interface ClusterPlan {
   readonly feed?: FeedPlan
   /** With leases between stores: whether some processes start with the setting off, and the regions without requests. */
   readonly storeLeases?: { readonly isMixed: boolean; readonly quietRegions: number }
+  /** PD deletes the expired rows of tables. */
+  readonly sweepsRows?: boolean | undefined
   /** If undefined, all knobs have their usual values. */
   readonly knobs?: DrawnKnobs | undefined
 }

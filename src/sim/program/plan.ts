@@ -94,6 +94,7 @@ export function drawProgramPlan(
     schedulersMs: 0,
     pdMembersMs: 0,
     checksMs: 0,
+    sweepsRows: true,
   }
 }
 

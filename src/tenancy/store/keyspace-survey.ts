@@ -1,9 +1,11 @@
 /** What a store knows about keyspaces. Small keyspaces share regions, so PD's sizes of regions say nothing about them. */
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
-import { keyspaceRanges } from '../../meta/keyspaces.js'
+import { expiryQueuePrefix } from '../../meta/expiry-queue.js'
+import { keyspaceIdOf, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Region } from '../../common/cluster/region.js'
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, concatBytes, prefixEnd } from '../../common/encoding/bytes.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
@@ -14,6 +16,7 @@ import { keyspaceMax } from '../../rawkv/codec.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { ChangeStream } from '../../txn/stream/api.js'
+import type { Responses } from '../../wire/messages.js'
 
 export interface SurveyPorts {
   readonly engine: Engine
@@ -21,10 +24,15 @@ export interface SurveyPorts {
   readonly changes: ChangeStream
 }
 
+type Found = Pick<Responses['SurveyKeyspaces'], 'usedIds' | 'nextId'>
+
 const idsMax = 1_000
 const feedsMax = 16
 /** The keyspaces whose rows are looked for at the same time. */
 const idsAtOnce = 16
+/** The most seeks of one search for expiry queues. */
+const seeksMax = 512
+const firstKey = { rowsMax: 1, bytesMax: 1 << 16, valueTailBytes: 0, isOnce: true }
 const families = [Cf.Default, Cf.Write, Cf.Lock]
 const nothing = { sizes: [], usedIds: [], feeds: [] }
 
@@ -86,8 +94,7 @@ async function sizesOf(engine: Engine, store: StoreApi, ids: readonly number[]):
 }
 
 /** The keyspaces that have a row on this store. @returns undefined if the read queue is full */
-async function usedAmong(engine: Engine, ids: readonly number[]): Promise<number[] | undefined> {
-  const firstKey = { rowsMax: 1, bytesMax: 1 << 16, valueTailBytes: 0, isOnce: true }
+async function usedAmong(engine: Engine, ids: readonly number[]): Promise<Found | undefined> {
   const pagesOf = (id: number) =>
     Promise.all(
       keyspaceRanges(id)
@@ -101,7 +108,26 @@ async function usedAmong(engine: Engine, ids: readonly number[]): Promise<number
     if (pages.flat().includes(undefined)) return undefined
     used.push(...part.filter((_, at) => pages[at]!.some(page => page!.rows.length > 0)))
   }
-  return used
+  return { usedIds: used }
+}
+
+/**
+ * The keyspaces from `fromId` on whose expiry queue has a record. Each seek also shows the next keyspace that has any data.
+ * @returns undefined if the read queue is full
+ */
+async function withQueues(engine: Engine, fromId: number): Promise<Found | undefined> {
+  const [usedIds, { end }] = [[] as number[], keyspaceRanges(keyspaceMax)[1]]
+  for (let [id, seeks] = [fromId, 0]; id <= keyspaceMax; seeks++) {
+    if (seeks === seeksMax) return { usedIds, nextId: id }
+    const prefix = concatBytes(Uint8Array.of(0x78, id >>> 16, id >>> 8, id), Buffer.from(expiryQueuePrefix, 'latin1'))
+    const page = await scannedPage(engine, { cf: Cf.Write, start: encodeBytes(prefix), end, ...firstKey })
+    if (page === undefined) return undefined
+    const key = page.rows[0]?.key
+    if (key === undefined) break
+    if (compareBytes(key, encodeBytes(prefixEnd(prefix))) < 0) usedIds.push(id)
+    id = Math.max(id + 1, keyspaceIdOf(key)!)
+  }
+  return { usedIds }
 }
 
 export const surveyKeyspaces =
@@ -109,17 +135,16 @@ export const surveyKeyspaces =
   ({ ids, subject }, respond) => {
     const max = subject === 'feeds' ? 1 : idsMax
     if (ids.length > max) return respond(err({ kind: 'LimitExceeded', limit: 'keyspacesMax', actual: ids.length, max }))
-    if (ids.some(id => id > keyspaceMax) || !['sizes', 'use', 'feeds'].includes(subject)) {
-      const reason = `the subject must be sizes, use or feeds, and a keyspace's number at most ${keyspaceMax}`
+    if (ids.some(id => id > keyspaceMax) || !['sizes', 'use', 'feeds', 'expiry'].includes(subject)) {
+      const reason = `the subject must be sizes, use, feeds or expiry, and a keyspace's number at most ${keyspaceMax}`
       return respond(err({ kind: 'InvalidArgument', reason }))
     }
     if (subject === 'feeds') return respond(ok({ ...nothing, feeds: feedsIn(changes, ids) }))
     const survey = async (): Promise<void> => {
       if (subject === 'sizes') return respond(ok({ ...nothing, sizes: await sizesOf(engine, store, ids) }))
-      const usedIds = await usedAmong(engine, ids)
-      respond(
-        usedIds === undefined ? err(busy('too many reads are waiting for the disk')) : ok({ ...nothing, usedIds }),
-      )
+      const found = subject === 'use' ? await usedAmong(engine, ids) : await withQueues(engine, ids[0] ?? 0)
+      if (found === undefined) respond(err(busy('too many reads are waiting for the disk')))
+      else respond(ok({ ...nothing, ...found }))
     }
     survey().catch((error: unknown) => {
       if (!(error instanceof StorageError)) throw error

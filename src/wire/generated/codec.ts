@@ -1283,9 +1283,11 @@ export function readSurveyKeyspacesRequest(r: BodyReader, t: number): Requests['
 export function writeSurveyKeyspacesResponse(w: FrameWriter, v: Responses['SurveyKeyspaces']): number {
   const t = w.table(layouts.surveyKeyspacesResponseLayout)
   w.absent(t, 4)
-  w.u64s(t + 8, v.sizes)
-  w.u64s(t + 12, v.usedIds)
-  w.strings(t + 16, v.feeds)
+  w.u64s(t + 16, v.sizes)
+  w.u64s(t + 20, v.usedIds)
+  w.strings(t + 24, v.feeds)
+  if (v.nextId === undefined) w.absent(t, 12)
+  else w.setU64(t + 4, v.nextId)
   return t
 }
 
@@ -1295,6 +1297,7 @@ export function readSurveyKeyspacesResponse(r: BodyReader, t: number): Responses
     sizes: r.u64s(t, vt, 6) as never,
     usedIds: r.u64s(t, vt, 8) as never,
     feeds: r.strings(t, vt, 10),
+    nextId: r.fieldU64OrNone(t, vt, 12) as never,
   }
 }
 
@@ -3057,10 +3060,12 @@ export function writeTsoResponse(w: FrameWriter, v: Responses['Tso']): number {
   const t = w.table(layouts.tsoResponseLayout)
   w.absent(t, 4)
   w.setU64(t + 4, v.physicalMs)
-  w.setU32(t + 24, v.logical)
-  w.setU32(t + 28, v.count)
+  w.setU32(t + 32, v.logical)
+  w.setU32(t + 36, v.count)
   if (v.historyMark === undefined) w.absent(t, 12)
   else w.setU64(t + 12, v.historyMark)
+  if (v.wallMs === undefined) w.absent(t, 14)
+  else w.setU64(t + 20, v.wallMs)
   return t
 }
 
@@ -3071,6 +3076,7 @@ export function readTsoResponse(r: BodyReader, t: number): Responses['Tso'] {
     logical: r.fieldU32(t, vt, 8),
     count: r.fieldU32(t, vt, 10),
     historyMark: r.fieldU64OrNone(t, vt, 12) as never,
+    wallMs: r.fieldU64OrNone(t, vt, 14) as never,
   }
 }
 

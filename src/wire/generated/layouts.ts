@@ -825,12 +825,13 @@ export const surveyKeyspacesRequestLayout: Layout = {
 }
 
 export const surveyKeyspacesResponseLayout: Layout = {
-  name: 'SurveyKeyspacesResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  name: 'SurveyKeyspacesResponse', isResponse: true, tableBytes: 28, vtable: [14, 28, 12, 16, 20, 24, 4],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'sizes', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'usedIds', slot: 8, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'feeds', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'nextId', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1678,13 +1679,14 @@ export const tsoRequestLayout: Layout = {
 }
 
 export const tsoResponseLayout: Layout = {
-  name: 'TsoResponse', isResponse: true, tableBytes: 32, vtable: [14, 32, 20, 4, 24, 28, 12],
+  name: 'TsoResponse', isResponse: true, tableBytes: 40, vtable: [16, 40, 28, 4, 32, 36, 12, 20],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'physicalMs', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'logical', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'count', slot: 10, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'historyMark', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'wallMs', slot: 14, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

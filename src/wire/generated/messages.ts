@@ -601,6 +601,7 @@ export interface SurveyKeyspacesResponse {
   readonly sizes: readonly number[]
   readonly usedIds: readonly number[]
   readonly feeds: readonly string[]
+  readonly nextId?: number | undefined
 }
 export interface RestoreKeyspaceRequest {
   readonly action: string
@@ -915,6 +916,7 @@ export interface TsoResponse {
   readonly logical: number
   readonly count: number
   readonly historyMark?: number | undefined
+  readonly wallMs?: number | undefined
 }
 export interface AddOperatorRequest {
   readonly operator: ReceivedOperator

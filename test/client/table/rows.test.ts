@@ -390,9 +390,9 @@ void t.test('the catalog has the record of 0.5.0, or one with a required column 
   await openTable(client, { ...first, name: 'alterable', alterable: true })
   t.match(await recordOf('alterable'), /^"columns":\[\["\(format\)","2, which needs [^"]*later"\]\]/)
   await client.transact(txn => {
-    txn.put(bytesOf(catalogKey('future')), '{"format":3}')
+    txn.put(bytesOf(catalogKey('future')), '{"format":4}')
   })
-  await t.rejects(openTable(client, { ...first, name: 'future' }), { code: 'Unsupported', message: /format 3/ })
+  await t.rejects(openTable(client, { ...first, name: 'future' }), { code: 'Unsupported', message: /format 4/ })
 })
 
 void t.test('a failed insert or upsert of many rows names the row', async t => {

@@ -1,0 +1,29 @@
+/** Keeps a serializable transaction from committing after a row that it has read has expired (docs/design/expiry.md). */
+import { composeTs } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { ExpiredReadError } from './errors.js'
+import type { ReadSet } from './read-set.js'
+import type { Timestamps } from './timestamps.js'
+
+/** Clients may round PD's lead differently, so a commit must be this much earlier than the expiry. */
+const marginMs = 5
+
+export interface CommitBound {
+  /** Every timestamp up to this one passes `check`, because none is earlier than its time of day. Stores may commit up to it. */
+  readonly safeTs: Ts
+  /** @throws ExpiredReadError */
+  check(commitTs: Ts): void
+}
+
+export function commitBoundOf(readSet: ReadSet | undefined, timestamps: Timestamps): CommitBound | undefined {
+  if (readSet?.expiry === undefined) return undefined
+  const { atMs, table } = readSet.expiry
+  // A Date can be later than any timestamp.
+  const lastMs = Math.min(atMs - marginMs, 2 ** 44)
+  return {
+    safeTs: composeTs(lastMs, 0),
+    check: commitTs => {
+      if (timestamps.readsAt(commitTs).wallTimeMs > lastMs) throw new ExpiredReadError(table, timestamps.startTs!, atMs)
+    },
+  }
+}

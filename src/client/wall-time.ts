@@ -1,0 +1,33 @@
+/** Translates timestamps into the time of day. PD sends that of the cluster's wall clocks with each batch of timestamps. */
+import { physicalOf } from '../common/ids.js'
+import type { Ts } from '../common/ids.js'
+import type { WallSample } from '../pd/api.js'
+
+/** A new leader of PD needs some seconds to hear from the stores. The last time from PD is extrapolated for at most this long. */
+const extrapolatedMsMax = 60_000
+
+interface Batch {
+  readonly physicalMs: number
+  readonly wallMs?: number | undefined
+}
+
+/** @param times  when the batch was requested and received, on the monotonic clock, and the client's wall clock now */
+export function nextSample(
+  last: WallSample | undefined,
+  { physicalMs, wallMs }: Batch,
+  { sentAtMs, nowMs, ownWallMs }: { readonly sentAtMs: number; readonly nowMs: number; readonly ownWallMs: number },
+): WallSample {
+  if (last !== undefined && physicalMs < last.physicalMs) return last
+  if (wallMs !== undefined) return { physicalMs, wallMs, sentAtMs, confirmed: { wallMs, atMs: nowMs } }
+  const confirmed = last?.confirmed && nowMs - last.confirmed.atMs <= extrapolatedMsMax ? last.confirmed : undefined
+  const estimateMs = confirmed === undefined ? ownWallMs : Math.floor(confirmed.wallMs + nowMs - confirmed.atMs)
+  return { physicalMs, wallMs: estimateMs, sentAtMs, confirmed }
+}
+
+/**
+ * A timestamp's physical part, less PD's lead over the wall clocks. It is never later than the present, because a timestamp that a store
+ * has obtained may come from after a jump that the sample does not show.
+ */
+export function wallTimeOf(ts: Ts, { physicalMs, wallMs, sentAtMs }: WallSample, nowMs: number): number {
+  return Math.min(physicalOf(ts) - Math.max(0, physicalMs - wallMs), Math.ceil(wallMs + nowMs - sentAtMs))
+}
