@@ -6712,6 +6712,8 @@ declare class SnapshotReads implements Passes {
     /** The time of day of the snapshot, by which rows expire. */
     get wallTimeMs(): number;
     get(key: Uint8Array, deadline: Deadline, { isExplained, withCommitTs }?: Extras): Promise<Found>;
+    /** Reads from the leaders at a new timestamp. */
+    renewed(deadline: Deadline): Promise<SnapshotReads>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]>;
     /** Rows of a range, page by page; keys without their prefix. No page is empty. @param first  if it has been read already */

@@ -1,26 +1,33 @@
 /**
  * Copies the rows of one table into an empty one, which is how a table becomes alterable.
  *
- * Nothing keeps other clients from writing the source, so the copy is compared with the source before it counts as done. The
- * comparison takes many snapshots, so a watch of the source reports the writes to rows that it has passed. The copy's state is stored in
- * the target. A repeated call therefore resumes, and one after the end does nothing, however the target has changed since.
+ * Until its end, nothing keeps other clients from writing the source, so the copy is compared with it before it counts as done.
+ * The comparison takes many snapshots, so a watch of the source reports the writes to rows that it has passed.
+ * The copy's state is stored in the target. A repeated call therefore resumes, and one after the end does nothing,
+ * however the target has changed since.
  */
 import { equalBytes, fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError } from '../errors.js'
 import { Snapshot } from '../txn/snapshot.js'
 import { Transaction } from '../txn/transaction.js'
 import type { Watch } from '../txn/watch.js'
-import type { Batches } from './batches.js'
+import type { Batches, BatchOptions } from './batches.js'
 import { columnsOf } from './catalog.js'
 import { TableDroppedError, valuesText } from './errors.js'
 import { copyKey } from './keys.js'
 import type { Layout } from './keys.js'
+import { probeAgeMsMax } from './presence.js'
 import { RowWrites } from './row-writes.js'
 import type { Column } from './schema.js'
 import { namedValues, StoredRow } from './stored-row.js'
-import { readTable } from './stored-table.js'
+import { readTable, writeTable } from './stored-table.js'
 import { bytesOf, latin1Of } from './values.js'
 import type { Source, TableVersions } from './versions.js'
+
+export interface CopyOptions extends BatchOptions {
+  /** The source stays in use, and accepts writes after the copy. They do not reach the target. Default false. */
+  readonly keepWritable?: boolean
+}
 
 /** The state of a copy, stored as JSON. */
 interface Progress {
@@ -44,6 +51,7 @@ export class TableCopy {
     readonly batches: Batches,
     readonly from: TableVersions,
     readonly to: TableVersions,
+    readonly keepsWritable: boolean,
   ) {
     this.#key = bytesOf(copyKey(to.opened.id, from.opened.id))
   }
@@ -102,6 +110,7 @@ export class TableCopy {
       await batches.report('copying', progress.rows)
     } while (progress.next !== undefined)
     await this.#compare()
+    if (!this.keepsWritable && this.#failure === undefined) await this.#markSource()
     await this.#catchUp(watch)
     await batches.transact(async txn => {
       await to.forWrites(txn)
@@ -111,6 +120,20 @@ export class TableCopy {
       txn.put(this.#key, JSON.stringify({ ...progress, isChecked: true }))
     })
     return progress.rows
+  }
+
+  /** Resolves when every write that begins sees the mark. The watch reports those that commit until then. */
+  async #markSource(): Promise<void> {
+    const { batches, from, to } = this
+    await batches.transact(async txn => {
+      const source = await readTable(txn, from.opened.name)
+      const copiedTo = { name: to.opened.name, id: to.opened.id }
+      if (source?.id === from.opened.id) writeTable(txn, from.opened.name, { ...source, copiedTo })
+    })
+    if (from.opened.isAlterable) return
+    const { calls } = await Snapshot.accessOf(batches.client.snapshot()).reads(batches.each)
+    // The margin is for clocks that run at different rates.
+    await calls.router.sleep(1.1 * probeAgeMsMax, batches.each.signal)
   }
 
   async #progress(source: Source): Promise<Progress | undefined> {

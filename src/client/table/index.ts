@@ -1,6 +1,7 @@
 /** The public API of tables. */
 export { dropTable } from './alter.js'
 export type { BatchOptions, TableProgress } from './batches.js'
+export type { CopyOptions } from './copy.js'
 export type { TableCheck, TableProblem } from './check.js'
 export { IndexBuildError, InvalidCursorError, TableChangedError, TableDroppedError } from './errors.js'
 export type { Duplicate } from './errors.js'

@@ -1,8 +1,8 @@
 /**
  * Checks that a table which is not alterable still has its catalog record. Nothing but the destruction of its keys removes that.
  *
- * A destruction removes all versions, so a read at an old timestamp detects it. The check therefore needs no new timestamp and no
- * transaction: it runs beside a writer's own first requests, and concurrent writers share it.
+ * A destruction removes all versions, so a read at an old timestamp detects it. The check therefore needs no transaction, and a new
+ * timestamp only now and then: it runs beside a writer's own first requests, and concurrent writers share it.
  */
 import { ignore } from '../../common/assert.js'
 import type { Deadline } from '../txn/calls.js'
@@ -10,11 +10,11 @@ import type { SnapshotReads } from '../txn/snapshot-reads.js'
 
 /** Reads trust a check for this long. */
 const trustedMs = 1_000
-/** A timestamp is used for this long, which is far less than GC's usual life time. */
-const timestampMsMax = 60_000
+/** A writer's check uses a timestamp for this long. So every write that begins this long after a change of the record sees it. */
+export const probeAgeMsMax = 1_000
 
 export class Presence {
-  /** The reads that have found the record, and when they first did. */
+  /** The reads of the writers' checks, and when their timestamp was requested. */
   #seen: { readonly reads: SnapshotReads; readonly atMs: number }
   #foundAtMs: number
   #running: Promise<unknown> = Promise.resolve()
@@ -27,7 +27,7 @@ export class Presence {
     readonly has: (reads: SnapshotReads, deadline: Deadline) => Promise<boolean>,
   ) {
     this.#foundAtMs = reads.calls.nowMs
-    this.#seen = { reads, atMs: this.#foundAtMs }
+    this.#seen = { reads, atMs: -Infinity }
   }
 
   get #nowMs(): number {
@@ -45,19 +45,25 @@ export class Presence {
 
   /** Whether a request that is sent after this call finds the record. It never rejects: after false, the caller uses `findAt`. */
   probe(deadline: Deadline): Promise<boolean> {
-    if (this.#nowMs - this.#seen.atMs >= timestampMsMax) return Promise.resolve(false)
     this.#next ??= this.#running.then(() => {
       this.#next = undefined
-      const found = this.find(this.#seen.reads, deadline).catch(notFound)
+      const found = this.#findRecent(deadline).catch(notFound)
       this.#running = found
       return found
     })
     return this.#seen.reads.calls.within(this.#next, deadline, 'the catalog has not responded').catch(notFound)
   }
 
+  async #findRecent(deadline: Deadline): Promise<boolean> {
+    const atMs = this.#nowMs
+    if (atMs - this.#seen.atMs >= probeAgeMsMax) this.#seen = { reads: await this.#seen.reads.renewed(deadline), atMs }
+    return await this.find(this.#seen.reads, deadline)
+  }
+
+  /** Later probes go through the client of these reads, because the earlier one may be closed. */
   async findAt(reads: SnapshotReads, deadline: Deadline): Promise<boolean> {
     const isFound = await this.find(reads, deadline)
-    if (isFound) this.#seen = { reads, atMs: reads.calls.nowMs }
+    if (isFound) this.#seen = { reads, atMs: -Infinity }
     return isFound
   }
 

@@ -40,10 +40,13 @@ export interface StoredTable {
   readonly formerIndexes?: readonly StoredIndex[]
   /** The table was dropped. Its record is deleted after its keys. */
   readonly isDropped: boolean
+  /** The table that has replaced this one (copy-mark.ts). Clients up to 0.8.0 ignore it. */
+  readonly copiedTo?: { readonly name: string; readonly id: number } | undefined
 }
 
 interface FirstFormat extends Pick<StoredTable, 'id' | 'columns' | 'primaryKey' | 'expiresAt'> {
   readonly format?: undefined
+  readonly copiedTo?: StoredTable['copiedTo']
   readonly indexes: readonly (readonly [name: string, columns: readonly string[], isUnique: boolean])[]
 }
 
@@ -77,7 +80,7 @@ export const newTable = (
 /** @throws KarstError with the code Unsupported */
 export function decodeTable(name: string, record: Uint8Array): StoredTable {
   const found = JSON.parse(fromUtf8(record)) as FirstFormat | { readonly format: number; readonly table: StoredTable }
-  if (found.format === undefined) return newTable(found, false)
+  if (found.format === undefined) return { ...newTable(found, false), copiedTo: found.copiedTo }
   if (Object.values(formats).some(({ format }) => format === found.format)) return found.table
   throw new KarstError(
     'Unsupported',
@@ -89,7 +92,8 @@ export function encodeTable(table: StoredTable): string {
   const { id, columns, primaryKey, indexes, isAlterable } = table
   const later = table.expiresAt === undefined ? isAlterable && formats.alterable : formats.expiring
   if (later) return JSON.stringify({ id, columns: later.columns, format: later.format, table })
-  return JSON.stringify({ id, columns, primaryKey, indexes: indexes.map(one => [one.name, one.columns, one.isUnique]) })
+  const listed = indexes.map(one => [one.name, one.columns, one.isUnique])
+  return JSON.stringify({ id, columns, primaryKey, indexes: listed, copiedTo: table.copiedTo })
 }
 
 export async function readTable(txn: Transaction, name: string): Promise<StoredTable | undefined> {

@@ -34,6 +34,7 @@ import {
 import { TableChecker } from './check.js'
 import type { TableCheck } from './check.js'
 import { TableCopy } from './copy.js'
+import type { CopyOptions } from './copy.js'
 import { atRow, valuesText } from './errors.js'
 import { isLive, isReplaceable, wantsExpired } from './expiry.js'
 import type { ExpiredOption } from './expiry.js'
@@ -375,17 +376,22 @@ export class Table<Row, Key extends keyof Row> {
 
   /**
    * Copies all rows of another table into this one, which must be alterable and empty, and then compares the two. Nobody may write either
-   * table meanwhile. Repeating the call resumes an interrupted copy, and does nothing after a finished one.
+   * table meanwhile. Repeating the call resumes an interrupted copy, and does nothing after a finished one. Afterwards the source
+   * refuses inserts and updates with InvalidArgumentError, for as long as this table exists.
    * @returns the number of rows
    */
   async copyFrom<Other, OtherKey extends keyof Other>(
     source: Table<Other, OtherKey>,
-    options?: BatchOptions,
+    options: CopyOptions = {},
   ): Promise<number> {
     if (!(source instanceof Table)) throw new InvalidArgumentError(`copyFrom needs a Table, not ${describe(source)}`)
     source.#accessOf(this.#client.snapshot())
-    const batches = new Batches(this.#client, 'table.copyFrom', options)
-    return await new TableCopy(batches, source.#versions, this.#versions).run()
+    checkOptions(options)
+    const { keepWritable = false, ...batchOptions } = options
+    if (typeof keepWritable !== 'boolean')
+      throw new InvalidArgumentError(`keepWritable must be true or false, not ${describe(keepWritable)}`)
+    const batches = new Batches(this.#client, 'table.copyFrom', batchOptions)
+    return await new TableCopy(batches, source.#versions, this.#versions, keepWritable).run()
   }
 
   #change(
@@ -427,7 +433,10 @@ export class Table<Row, Key extends keyof Row> {
   ): Promise<void> {
     const writes = new RowWrites(await this.#versions.forWrites(txn, options))
     for (const change of changes) writes.add(change)
-    await writes.apply(txn, access, options, () => this.#versions.confirmWrite(txn, options))
+    await writes.apply(txn, access, options, async () => {
+      await this.#versions.confirmWrite(txn, options)
+      if (changes.some(({ after }) => after !== undefined)) await this.#versions.copyMark.checkWrite(txn, options)
+    })
   }
 
   #accessOf(source: unknown): ReadAccess {

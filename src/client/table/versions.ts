@@ -5,7 +5,8 @@
  * the index lacks. Locking the record would prevent that, but all writers would then contend for it. Instead, a writer reads the record
  * again at its commit timestamp, after all its prewrites, and rolls back if the indexes differ. So a writer either maintains a new index,
  * or commits below the index's creation and had its locks in place by then, where the build finds them. No lease is involved, so a writer
- * may pause anywhere for any time. docs/design/table-changes.md has the whole argument.
+ * may pause anywhere for any time. In a one-phase commit, the leader checks instead that the record has not changed at all.
+ * docs/design/table-changes.md has the whole argument.
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import type { PdPath } from '../../pd/api.js'
@@ -14,10 +15,11 @@ import type { ReadOptions } from '../raw-client.js'
 import type { Deadline } from '../txn/calls.js'
 import { toTxnKey } from '../txn/keys.js'
 import type { Snapshot } from '../txn/snapshot.js'
-import type { ReadAccess, SnapshotReads } from '../txn/snapshot-reads.js'
+import type { CommitCheck, ReadAccess, SnapshotReads } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import { columnsOf, schemaOf } from './catalog.js'
 import type { Registered } from './catalog.js'
+import { CopyMark } from './copy-mark.js'
 import { TableChangedError, TableDroppedError } from './errors.js'
 import { catalogKey, layoutOf, tablePrefix } from './keys.js'
 import type { Layout } from './keys.js'
@@ -54,6 +56,7 @@ const destroyed = 'was destroyed after it was opened: call openTable again'
 export class TableVersions {
   /** The layout that `openTable` found. All later ones share its columns. */
   readonly opened: Layout
+  readonly copyMark: CopyMark
   readonly #stored: StoredTable
   /** The table was created at or before this timestamp. */
   readonly #openedTs: bigint
@@ -66,7 +69,7 @@ export class TableVersions {
   #record = ''
   /** The last record that was found to be this table's. */
   #ownRecord: string | undefined
-  readonly #keyspace: number
+  readonly #recordKey: Uint8Array
   readonly #client: KarstClient
   /** The history in which `opened` is known to be right (history.ts). */
   #historyMark: number
@@ -83,7 +86,8 @@ export class TableVersions {
     this.#client = client
     this.#path = client.pd.path
     this.#historyMark = this.#presentMark
-    this.#keyspace = keyspace
+    this.#recordKey = toTxnKey(keyspace, bytesOf(catalogKey(schema.name)))
+    this.copyMark = new CopyMark(keyspace, schema.name)
   }
 
   get #presentMark(): number {
@@ -96,13 +100,16 @@ export class TableVersions {
   }
 
   async #recordAt(reads: SnapshotReads, deadline: Deadline): Promise<Uint8Array | undefined> {
-    return (await reads.get(toTxnKey(this.#keyspace, bytesOf(catalogKey(this.opened.name))), deadline)).value
+    return (await reads.get(this.#recordKey, deadline)).value
   }
 
   #isOwn(record: Uint8Array | undefined): boolean {
     if (record === undefined) return false
     const text = fromUtf8(record)
-    if (text !== this.#ownRecord && !isStoredAs(this.opened, decodeTable(this.opened.name, record))) return false
+    if (text === this.#ownRecord) return true
+    const stored = decodeTable(this.opened.name, record)
+    if (!isStoredAs(this.opened, stored)) return false
+    this.copyMark.observe(stored)
     this.#ownRecord = text
     return true
   }
@@ -181,12 +188,15 @@ export class TableVersions {
     const known = this.opened.isAlterable ? this.#ofWriters.get(txn) : this.opened
     if (known !== undefined) return known
     const access = Transaction.accessOf(txn)
-    const layout = await this.#read(await access.reads(options), access.deadline(options))
+    const snapshot = await access.reads(options)
+    const layout = await this.#read(snapshot, access.deadline(options))
     if (layout === undefined) throw new TableChangedError(this.opened.name)
     this.#ofWriters.set(txn, layout)
-    Transaction.checkAtCommit(txn, async (reads, deadline) => {
+    const check: CommitCheck = async (reads, deadline) => {
       if (indexIdsOf(await this.at(reads, deadline)) !== indexIdsOf(layout)) throw new TableChangedError(layout.name)
-    })
+      await this.copyMark.checkCommit(txn, reads, deadline)
+    }
+    Transaction.checkAtCommit(txn, Object.assign(check, { premise: { key: this.#recordKey, readTs: snapshot.ts } }))
     return layout
   }
 
@@ -214,6 +224,7 @@ export class TableVersions {
       if (stored.id !== id || stored.isDropped) return undefined
       // After a destruction, another client may have stored the record again as it knew it, without the columns that were added since.
       if (ts >= this.#openedTs && !isStoredAs(this.opened, stored)) return undefined
+      this.copyMark.observe(stored)
       layout = layoutOf(schemaOf(name, stored, columns))
     }
     if (ts >= this.#latestTs) [this.latest, this.#latestTs, this.#record] = [layout, ts, text]

@@ -1,7 +1,7 @@
 /** Decides what a transaction's commit writes and checks. committer.ts carries it out. */
-import { textKey } from '../../common/encoding/bytes.js'
+import { compareBytes, equalBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
+import { laterTs, tsMax, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
 import { carriedReads } from './carried-reads.js'
@@ -48,6 +48,7 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
   // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
   const isKnown = (txn.isFresh || causal) && options.isolation !== 'committed'
   const reads = txn.readSet && readsToCheck(txn, txn.readSet)
+  const toCarry = txn.checks === undefined ? reads : withPremises(startTs, reads, txn.checks)
   const checks = reads === undefined ? txn.checks : [...(txn.checks ?? []), readCheck(context, reads)]
   return {
     startTs,
@@ -60,7 +61,7 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
     minCommitTs: isKnown ? tsNext(laterTs(startTs, timestamps.readTs ?? tsZero)) : undefined,
     onPrimaryLocked: atMs => primaryLock.keepPrewritten(startTs, primary, atMs),
     checkAt: checks && (ts => Promise.all(checks.map(check => check(timestamps.readsAt(ts), deadline)))),
-    carried: reads && txn.checks === undefined ? carriedReads(context.calls.router, reads, mutations) : undefined,
+    carried: toCarry && carriedReads(context.calls.router, toCarry, mutations),
     bound: commitBoundOf(txn.readSet, timestamps),
     forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
   }
@@ -68,6 +69,22 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
 
 const hasRead = ({ readSet, plainReads }: Committing, name: string): boolean =>
   readSet?.has(name) === true || plainReads?.has(name) === true
+
+/** The reads that stand for all checks of a commit; undefined if one has no premise. An earlier `readTs` only makes them stricter. */
+function withPremises(
+  startTs: Ts,
+  reads: ReadsToCheck | undefined,
+  checks: readonly CommitCheck[],
+): ReadsToCheck | undefined {
+  const keys = [...(reads?.keys ?? [])]
+  let readTs = reads?.readTs ?? tsMax
+  for (const { premise } of checks) {
+    if (premise === undefined) return undefined
+    if (!keys.some(key => equalBytes(key, premise.key))) keys.push(premise.key)
+    if (premise.readTs < readTs) readTs = premise.readTs
+  }
+  return { startTs, readTs, keys: keys.sort(compareBytes), ranges: reads?.ranges ?? [] }
+}
 
 /** The reads that a serializable commit must check; undefined if its prewrites cover them all. */
 function readsToCheck(txn: Committing, readSet: ReadSet): ReadsToCheck | undefined {

@@ -69,7 +69,11 @@ export interface ReadAccess {
 }
 
 /** Reads at a transaction's commit timestamp, and throws to roll the transaction back. */
-export type CommitCheck = (reads: SnapshotReads, deadline: Deadline) => Promise<void>
+export interface CommitCheck {
+  (reads: SnapshotReads, deadline: Deadline): Promise<void>
+  /** The check passes if this wire key has not changed since `readTs`. A leader can verify that, so one phase stays possible. */
+  readonly premise?: { readonly key: Uint8Array; readonly readTs: Ts }
+}
 
 type ReadAt = Requests['KvGet']['at']
 
@@ -143,6 +147,11 @@ export class SnapshotReads implements Passes {
         await this.#resolver.clear([lock], deadline, backoff ?? this.calls.backoff())
       else await this.#resolver.pass(response.errors, this, deadline, backoff ?? this.calls.backoff())
     }
+  }
+
+  /** Reads from the leaders at a new timestamp. */
+  async renewed(deadline: Deadline): Promise<SnapshotReads> {
+    return new SnapshotReads(this.calls, this.#resolver, await this.calls.timestamp(deadline))
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */

@@ -7,6 +7,7 @@ import { bytesOf } from '../../../src/client/table/values.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
 import { simulatedQueries } from '../../../src/sim/cluster/queries.js'
 import { Snapshot } from '../../../src/client/txn/snapshot.js'
+import type { Transaction, TxnOptions } from '../../../src/client/txn/transaction.js'
 import { TxnWorld } from '../txn-kit.js'
 import {
   byCode,
@@ -21,6 +22,7 @@ import {
   partsDefinition,
   prefixOf,
 } from './alter-kit.js'
+import type { Parts } from './alter-kit.js'
 import { range } from './kit.js'
 
 const world = await TxnWorld.start({ queries: simulatedQueries })
@@ -70,6 +72,79 @@ test('a commit that stalls at any of its requests is either refused or found by 
     t.equal(ids.length, error === undefined ? 3 : 2)
     if (error !== undefined) t.match(error, changed)
     slow.close()
+  }
+})
+
+test('a writer commits with one request, wherever the catalog is, and in two phases after any change of the record', async t => {
+  const parts = await createParts(client, 'one-phase', 0)
+  const sent: string[] = []
+  const counted = world.client(name => (sent.push(name), 'served'))
+  const own = await openTable(counted, { ...partsDefinition, name: 'one-phase' })
+  let id = 0
+  const commit = async (options: TxnOptions, meanwhile?: () => Promise<unknown>): Promise<string> => {
+    const txn = counted.begin(options)
+    await own.insert(txn, partOf(id++))
+    await meanwhile?.()
+    await pause(50)
+    sent.length = 0
+    await txn.commit()
+    return sent.join()
+  }
+  const kinds = [
+    {},
+    { isolation: 'snapshot' },
+    { isolation: 'committed' },
+    { pessimistic: true },
+    { causal: true },
+  ] as const
+  for (const options of kinds) t.equal(await commit(options), 'KvPrewrite', JSON.stringify(options))
+  await world.split(engineKeyOf(wireKeyOf(0, await prefixOf(client, 'one-phase'))))
+  await commit({})
+  for (const options of kinds) t.equal(await commit(options), 'KvPrewrite', JSON.stringify(options))
+  const columns = { ...partsDefinition.columns, added: 'text?' } as const
+  const addColumn = (): Promise<unknown> => openTable(other, { ...partsDefinition, name: 'one-phase', columns })
+  t.equal(await commit({}, addColumn), 'KvPrewrite,KvGet,KvCommit')
+  await t.rejects(
+    commit({}, () => parts.addIndex('byShelf', byShelf)),
+    changed,
+  )
+  await t.rejects(
+    commit({}, () => dropTable(other, 'one-phase')),
+    dropped,
+  )
+})
+
+test('a table that was copied refuses to store rows, until the target is dropped', async t => {
+  const copied = invalid(/was copied to new-.*drop new-/)
+  for (const alterable of [false, true]) {
+    const [name, newName] = [`old-${alterable}`, `new-${alterable}`]
+    const source = await createParts(client, name, 3, alterable)
+    const open = (): Promise<Parts> => openTable(other, { ...partsDefinition, name, alterable })
+    const [remote, early, running] = [await open(), other.begin(), other.begin()]
+    await early.get('anything')
+    await remote.insert(running, partOf(7))
+    t.equal(await (await createParts(client, `clone-${alterable}`, 0)).copyFrom(source, { keepWritable: true }), 3)
+    await other.transact(txn => remote.insert(txn, partOf(3)))
+    t.equal(await (await createParts(client, newName, 0)).copyFrom(source), 4)
+    for (const parts of [remote, source, await open()]) {
+      const writes = [
+        (txn: Transaction) => parts.insert(txn, partOf(4)),
+        (txn: Transaction) => parts.upsert(txn, partOf(0)),
+        (txn: Transaction) => parts.update(txn, { id: 0 }, { shelf: 9 }),
+      ]
+      for (const write of writes) await t.rejects(other.transact<unknown>(write), copied)
+    }
+    const late = await open()
+    await t.rejects(
+      late.insert(early, partOf(5)).then(() => early.commit()),
+      alterable ? { code: /InvalidArgument|TableChanged/ } : copied,
+    )
+    if (alterable) await t.rejects(running.commit(), copied)
+    t.ok(await other.transact(txn => remote.delete(txn, { id: 3 })))
+    t.same(await idsBy(remote.query(), 'primary'), [0, 1, 2])
+    await dropTable(client, newName)
+    await createParts(client, newName, 0)
+    await t.resolves(other.transact(txn => remote.insert(txn, partOf(4))))
   }
 })
 
