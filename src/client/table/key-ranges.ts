@@ -10,7 +10,7 @@ import type { KeyOrder, TextRange } from './keys.js'
 import type { Predicate } from './predicate.js'
 import { tableLimits } from './schema.js'
 import type { Column } from './schema.js'
-import { intersection, isNearlyAll, isPoint, union } from './value-sets.js'
+import { intersection, isNearlyAll, isPoint, union, withEndsApart } from './value-sets.js'
 import type { Cut, Interval, ValueSet } from './value-sets.js'
 
 /** The most intervals that are combined to find the alternatives for one key. */
@@ -114,6 +114,7 @@ export function keyRangesOf(predicate: Predicate, order: KeyOrder): KeyRanges {
     narrowing = Math.min(narrowing, 4 * depth + bounds)
   }
   for (const column of order.columns) {
+    const next = order.columns[depth + 1]
     let [count, bytes] = [ranges.length, 0]
     for (const { prefix, alternative } of open) {
       const intervals = alternative.get(column)?.length ?? 1
@@ -127,7 +128,9 @@ export function keyRangesOf(predicate: Predicate, order: KeyOrder): KeyRanges {
       const values = alternative.get(column)
       if (values === undefined) addRange(prefix, prefixEnd(prefix), 0)
       const isSlight = values !== undefined && !isPoint(values.at(-1)!) && isNearlyAll(values)
-      for (const interval of values ?? []) {
+      // In `a >= x and b > y`, the range starts at (x, y).
+      const intervals = next !== undefined && alternative.has(next) ? values?.flatMap(withEndsApart) : values
+      for (const interval of intervals ?? []) {
         const { from, to } = interval
         if (isPoint(interval)) longer.push({ prefix: prefix + order.part(column, from.cell ?? null), alternative })
         else {

@@ -59,6 +59,15 @@ export function complement(values: ValueSet, lowest: Cut): ValueSet {
     .filter(({ from, to }) => compareCuts(from, to) < 0)
 }
 
+/** Divides an interval into the values at its ends, if it includes them, and what lies between. Null is not such an end. */
+export function withEndsApart(interval: Interval): Interval[] {
+  if (isPoint(interval)) return [interval]
+  const { from, to } = interval
+  const first = from.cell === undefined || from.cell === null || from.isAfter ? undefined : pointOf(from.cell)
+  const last = to.cell === undefined || !to.isAfter ? undefined : pointOf(to.cell)
+  return [first, { from: first?.to ?? from, to: last?.from ?? to }, last].filter(part => part !== undefined)
+}
+
 export const hasValue = (values: ValueSet, cell: Cell): boolean => intersection(values, [pointOf(cell)]).length > 0
 
 /** Whether the set leaves out only single values, as `ne` and `isNotNull` do. */

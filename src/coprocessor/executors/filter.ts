@@ -1,15 +1,14 @@
 import type { Operand } from '../expr/signature.js'
-import { newSelection } from '../expr/vector.js'
+import { batchRowsMax, newSelection } from '../expr/vector.js'
 import type { Selection, Vector } from '../expr/vector.js'
 import type { FieldType } from '../types/field-type.js'
-import { grownBatchSize } from './executor.js'
 import type { Executor, Rows } from './executor.js'
 
 /** Keeps the rows for which every condition is true. */
 export class FilterExecutor implements Executor {
   readonly schema: readonly FieldType[]
   readonly #kept = newSelection()
-  #batchSize = 0
+  #droppedRows = 0
 
   /** @param conditions  integers or reals, where zero and NULL are false */
   constructor(
@@ -20,9 +19,11 @@ export class FilterExecutor implements Executor {
   }
 
   next(rowsWanted: number): Rows | undefined {
-    const rows = this.input.next((this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted)))
+    // Batches double while no row matches. A batch that was only short, as at the end of a cached one, is no reason to read ahead.
+    const rows = this.input.next(Math.min(batchRowsMax, Math.max(rowsWanted, this.#droppedRows)))
     if (rows === undefined) return undefined
     let { selection } = rows
+    const inputRows = selection.count
     for (const condition of this.conditions) {
       if (selection.count === 0) break
       const truth = condition.evaluate(rows.batch, selection)
@@ -32,6 +33,7 @@ export class FilterExecutor implements Executor {
           : keepTrue(truth, selection, this.#kept.rows)
       selection = { rows: this.#kept.rows, count }
     }
+    this.#droppedRows += inputRows - selection.count
     return { batch: rows.batch, selection }
   }
 }
