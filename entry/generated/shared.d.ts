@@ -6490,8 +6490,16 @@ interface TakenLock {
     readonly isKnown: boolean;
     readonly value: Uint8Array | undefined;
 }
+/** The write of a wire key that the transaction has not read. */
+interface BlindWrite {
+    readonly key: Uint8Array;
+    readonly value: Uint8Array;
+    /** The commit fails with KeyExistsError if the key exists. */
+    readonly isInsert: boolean;
+}
 /** A transaction's buffered writes and locks, which reads see on top of the snapshot. */
 declare class WriteBuffer {
+    get isLoaded(): boolean;
     get scanStarts(): ScanStarts;
     get(key: Uint8Array): Entry | undefined;
     /** All entries, in insertion order. */
@@ -6505,6 +6513,11 @@ declare class WriteBuffer {
     put(key: Uint8Array, value: Uint8Array): void;
     /** @throws KeyExistsError if the key is already known to exist; otherwise the commit reports it */
     insert(key: Uint8Array, value: Uint8Array): void;
+    /**
+     * Fills an empty buffer with guarded writes of distinct keys, which the caller keeps far below `txnBytesMax`. They are not indexed,
+     * so the transaction can only commit or roll back afterwards.
+     */
+    load(writes: readonly BlindWrite[]): void;
     delete(key: Uint8Array): void;
     /** An optimistic lock: the commit fails if the key has changed. A pessimistic lock on the key stays. */
     guard(key: Uint8Array): void;

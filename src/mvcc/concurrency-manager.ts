@@ -15,6 +15,9 @@ export interface MemoryLock {
   readonly lock: Lock
 }
 
+/** From this many locks of one command on, a pass over all locks is cheaper than a splice for each. */
+const manyLocks = 64
+
 /**
  * Tracks `max_ts` and memory locks, so that the store can calculate commit timestamps (async commit, 1PC). Such a timestamp
  * must be above every earlier read, and every later read must see the lock.
@@ -28,7 +31,7 @@ export class ConcurrencyManager {
   #maxTs: Ts
   #maxTsLimit: Ts = tsMax
   /** The locks of the async commit, 1PC and guarded prewrites in progress, sorted by engine key. */
-  readonly #locks: MemoryLock[] = []
+  #locks: MemoryLock[] = []
 
   /** @param maxTs  a timestamp from PD, fetched after this store became able to write the keys */
   constructor(maxTs: Ts = tsZero) {
@@ -78,6 +81,39 @@ export class ConcurrencyManager {
     this.#locks.splice(at, 1)
   }
 
+  /** Like `lock` for each. Many locks in ascending order are merged in, because each splice would move all later ones. */
+  lockAll(locks: readonly MemoryLock[]): void {
+    const isAscending = (lock: MemoryLock, at: number): boolean =>
+      at === 0 || compareBytes(locks[at - 1]!.engineKey, lock.engineKey) < 0
+    if (locks.length < manyLocks || !locks.every(isAscending)) {
+      for (const lock of locks) this.lock(lock)
+      return
+    }
+    const merged: MemoryLock[] = []
+    let from = 0
+    for (const lock of locks) {
+      const at = this.#indexAfter(lock.engineKey, from)
+      assert(!this.#isAt(at, lock.engineKey), 'one command at a time works on a key')
+      while (from < at) merged.push(this.#locks[from++]!)
+      merged.push(lock)
+    }
+    this.#locks = merged.concat(this.#locks.slice(from))
+  }
+
+  /** Like `unlock` for each. One pass removes those that are in ascending order. */
+  unlockAll(locks: readonly MemoryLock[]): void {
+    let done = 0
+    if (locks.length >= manyLocks) {
+      const kept: MemoryLock[] = []
+      for (const lock of this.#locks) {
+        if (lock === locks[done]) done++
+        else kept.push(lock)
+      }
+      this.#locks = kept
+    }
+    while (done < locks.length) this.unlock(locks[done++]!)
+  }
+
   /** All memory locks, sorted by engine key. */
   get held(): readonly MemoryLock[] {
     return this.#locks
@@ -120,11 +156,20 @@ export class ConcurrencyManager {
     return found !== undefined && compareBytes(found.engineKey, engineKey) === 0
   }
 
+  /** Like `#indexOf`, for a key that is probably just behind `from`. It doubles its steps, and then searches the last one. */
+  #indexAfter(engineKey: Uint8Array, from: number): number {
+    for (let low = from, step = 1; ; low += step, step *= 2) {
+      const high = Math.min(low + step - 1, this.#locks.length)
+      if (high === this.#locks.length || compareBytes(this.#locks[high]!.engineKey, engineKey) >= 0)
+        return this.#indexOf(engineKey, low, high)
+    }
+  }
+
   /** Binary search. Keys have long common prefixes, and what the key shares with both bounds is not compared again. */
   // Hot path: measure changes with bench txn-10.
-  #indexOf(engineKey: Uint8Array): number {
-    let low = 0
-    let high = this.#locks.length
+  #indexOf(engineKey: Uint8Array, from = 0, end = this.#locks.length): number {
+    let low = from
+    let high = end
     let sharedLow = 0
     let sharedHigh = 0
     while (low < high) {

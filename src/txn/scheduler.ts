@@ -281,7 +281,7 @@ export class Scheduler {
         // The view is out of date by now, so the command takes a new one.
         if (decision.kind === 'unread') return this.#begin(command, fullReads ?? decision.reads, held)
         if (!held.isConfirmed && isUnchecked(command, decision)) {
-          for (const lock of decision.memoryLocks) concurrency.unlock(lock)
+          concurrency.unlockAll(decision.memoryLocks)
           held.isConfirmed = true
           return this.#begin(command, reads, held)
         }
@@ -301,7 +301,7 @@ export class Scheduler {
           precondition.check(adapted.value, decision.outcome.value, holds => {
             try {
               if (holds) return this.#carryOut(command, decision, held, viewed.value, deletes)
-              for (const lock of held.memoryLocks) concurrency.unlock(lock)
+              concurrency.unlockAll(held.memoryLocks)
               held.memoryLocks = []
               this.#begin({ ...command, action: precondition.otherwise }, reads, held)
             } catch (thrown) {
@@ -343,7 +343,7 @@ export class Scheduler {
     if (held.isDecided) return
     held.isDecided = true
     this.#running--
-    for (const lock of held.memoryLocks) this.#ports.concurrency.unlock(lock)
+    this.#ports.concurrency.unlockAll(held.memoryLocks)
     contain(this.#ports.env, command.done, failed)(result)
     this.#latches.release(held.latch)
   }
@@ -365,7 +365,7 @@ export class Scheduler {
     this.#propose(write, {
       free: () => {
         this.#running--
-        for (const lock of held.memoryLocks) this.#ports.concurrency.unlock(lock)
+        this.#ports.concurrency.unlockAll(held.memoryLocks)
         this.#notifyReleased(decision)
         this.#latches.release(held.latch)
       },

@@ -1,4 +1,5 @@
 // An async commit or 1PC under way is a lock in memory, before the engine has it. Of several keys it blocks one.
+import assert from 'node:assert/strict'
 import t from 'tap'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
@@ -9,6 +10,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { Cf } from '../../src/engine/api.js'
 import { noIngests } from '../../src/meta/files/ingest-history.js'
 import { ConcurrencyManager } from '../../src/mvcc/concurrency-manager.js'
+import type { MemoryLock } from '../../src/mvcc/concurrency-manager.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { noChange } from '../../src/mvcc/last-change.js'
 import { LockType, newLock } from '../../src/mvcc/lock.js'
@@ -17,6 +19,7 @@ import type { RegionStore, RegionView } from '../../src/store/api.js'
 import { TxnReads } from '../../src/txn/read/txn-reads.js'
 import type { RequestContext, Responses } from '../../src/wire/messages.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
+import { fc } from '../fast-check.js'
 
 const ts = (value: number): Ts => BigInt(value) as Ts
 
@@ -70,4 +73,25 @@ t.test('other keys of the request are read, and none counts as absent', t => {
   }
   t.same(story, ['a=old', 'Locked b', 'Locked c', 'd=old'])
   t.end()
+})
+
+t.test('many locks are taken and released together, in any order', async t => {
+  const lock = newLock({ type: LockType.Put, primary: utf8('p'), startTs: ts(5), ttl: 3n, minCommitTs: ts(6) })
+  const lockAt = (id: number): MemoryLock => {
+    const key = utf8(String(id).padStart(4, '0'))
+    return { key, engineKey: encodeBytes(key), lock }
+  }
+  const owners = fc.array(fc.nat(3), { maxLength: 600, size: 'max' })
+  const property = fc.property(owners, fc.boolean(), (ownerOf, isGrouped) => {
+    const concurrency = new ConcurrencyManager()
+    const all = (isGrouped ? ownerOf.toSorted() : ownerOf).map((owner, id) => ({ owner, held: lockAt(id) }))
+    const of = (...some: number[]): MemoryLock[] => all.flatMap(({ owner, held }) => (some.includes(owner) ? held : []))
+    const commands = [of(1), of(3).toReversed(), of(0), of(2)]
+    for (const locks of commands) concurrency.lockAll(locks)
+    assert.deepEqual(concurrency.held, of(0, 1, 2, 3))
+    if (of(2).length > 0) assert.throws(() => concurrency.lockAll(of(2)))
+    for (const locks of commands.slice(0, 2)) concurrency.unlockAll(locks)
+    assert.deepEqual(concurrency.held, of(0, 2))
+  })
+  await t.resolves(fc.assert(property, { numRuns: 30 }))
 })

@@ -124,6 +124,7 @@ class CellReader {
   readonly #width: number
   /** The header has needless quotes around each name. A program that also quotes each cell may write null as `""`. */
   readonly #quotesTitles: boolean
+  readonly #nulls: Row
 
   /** @throws BadRow, CommandError */
   constructor(
@@ -132,6 +133,7 @@ class CellReader {
     readonly options: FileOptions,
     header: CellRecord | undefined,
   ) {
+    this.#nulls = Object.fromEntries(shape.columns.map(({ name }) => [name, null]))
     const titles = header?.cells.map(cell => cell?.text ?? '')
     const unknown = options.columns?.find(name => name !== '' && shape.find(name) === undefined)
     if (unknown !== undefined) throw usageError(`--columns: ${shape.noColumnText(unknown)}`)
@@ -170,11 +172,11 @@ class CellReader {
     // An editor leaves such lines behind, but PostgreSQL writes a key of spaces in the same way.
     if (cells.every(isBareBlank))
       throw new BadRow({ line }, 'the row has only spaces: put its key in quotes, or pass --trim to skip it')
-    const row: Row = {}
-    for (const { name } of this.shape.columns) row[name] = null
+    const row = { ...this.#nulls }
     const isAllQuoted = this.#quotesTitles && cells.every(cell => !cell!.isBare)
     let chars = 0
-    for (const [at, cell] of cells.entries()) {
+    for (let at = 0; at < cells.length; at++) {
+      const cell = cells[at] ?? null
       const field = this.#fields[at]
       chars += cell?.text.length ?? 0
       if (field !== undefined)

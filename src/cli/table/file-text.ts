@@ -1,4 +1,5 @@
 /** Reads the text of a file to import, in the encoding that the user has named. */
+import { isUtf8 } from 'node:buffer'
 import { createReadStream } from 'node:fs'
 import iconv from 'iconv-lite'
 import { textBytesMax, unreadable } from '../../runtime/files/text-file.js'
@@ -19,8 +20,17 @@ export const rowCharsMax = textBytesMax
 const lineFeed = 0x0a
 const carriageReturn = 0x0d
 
-/** Cuts bytes after each one that may end a line, with the zeros that follow it in UTF-16 and UTF-32. */
-function* pieces(bytes: Buffer): Generator<Buffer> {
+/**
+ * Cuts bytes after each one that may end a line, with the zeros that follow it in UTF-16 and UTF-32.
+ * @param isUtf8File  whole lines that are valid stay in one piece, because the decoder cannot fail on them
+ */
+function* pieces(bytes: Buffer, isUtf8File: boolean): Generator<Buffer> {
+  const [first, last] = [bytes.indexOf(lineFeed) + 1, bytes.lastIndexOf(lineFeed) + 1]
+  if (isUtf8File && isUtf8(bytes.subarray(first, last))) {
+    yield* pieces(bytes.subarray(0, first), false)
+    yield bytes.subarray(first, last)
+    return yield* pieces(bytes.subarray(last), false)
+  }
   let start = 0
   for (let at = 0; at < bytes.length; at++) {
     if (bytes[at] !== lineFeed && bytes[at] !== carriageReturn) continue
@@ -73,7 +83,7 @@ export async function* fileLines(path: string, encoding: string): AsyncGenerator
   }
   for await (const chunk of chunksOf(path)) {
     const known = unsplit.length
-    for (const piece of pieces(chunk)) decode(piece)
+    for (const piece of pieces(chunk, /^utf-?8$/i.test(encoding))) decode(piece)
     // Splitting a long line again for each chunk would take quadratic time.
     if (unsplit.slice(known).some(text => /[\r\n]/.test(text))) {
       yield split(unsplit.join(''), false)

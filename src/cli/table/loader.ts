@@ -3,24 +3,35 @@
  *
  * It stores no position. A row that the table already has with the same values is skipped, so a repeated import continues an interrupted
  * one. Two rows with the same primary key are never in flight together, so the later line of a file always meets the earlier one.
+ *
+ * Most rows are new, so a batch is first committed without reading anything, which takes one request if its keys lie in one region. If a
+ * key exists, the batch is written again with the reads that tell which row has it, and so are the next ones.
  */
 import type { KarstClient } from '../../client/client.js'
 import { KarstError } from '../../client/errors.js'
 import { rowPrefix } from '../../client/table/errors.js'
 import { DuplicateRowError } from '../../client/table/row-writes.js'
 import type { Column } from '../../client/table/schema.js'
+import { Table } from '../../client/table/table.js'
 import { textOf } from '../../client/table/text-forms.js'
+import { KeyExistsError, RetryableTxnError } from '../../client/txn/errors.js'
 import type { Transaction } from '../../client/txn/transaction.js'
 import { BadRow } from './bad-row.js'
 import type { FileRow } from './file-rows.js'
 import type { AnyTable, Row, Shape } from './shape.js'
 
-/** A batch ends with the row that reaches one of these. With 64 indexes, it still fits into a transaction. */
-const batchRowsMax = 1_000
-const batchChars = 512 << 10
+/**
+ * The keys of a batch. From 1,024 on they would need several requests, and a store would scan a region's locks to see that the transaction
+ * has ended.
+ */
+const batchKeysMax = 1_000
+/** A batch also ends with the row that reaches this length. */
+const batchChars = 128 << 10
 const batchesInFlightMax = 4
+/** After a batch has met an existing key, this many read before they write. */
+const readingBatches = 32
 /** A repeated import waits this long for the locks of a killed one. */
-const lockTtlMs = 3_000
+const txnOptions = { isolation: 'snapshot', lockTtlMs: 3_000 } as const
 
 export interface LoaderOptions {
   /** Opens or creates the table. It is called once, for the first batch. */
@@ -34,8 +45,9 @@ export interface LoaderOptions {
 }
 
 interface Batch {
-  /** By the text of their primary keys. */
-  readonly rows: Map<string, FileRow>
+  readonly rows: FileRow[]
+  /** The texts of their primary keys. */
+  readonly keys: string[]
   chars: number
 }
 
@@ -45,9 +57,12 @@ const cellText = ({ name, type }: Column, row: Row): string | null =>
 export class Loader {
   readonly counts = { written: 0, unchanged: 0 }
   #table: Promise<AnyTable> | undefined
-  #next: Batch = { rows: new Map(), chars: 0 }
+  #next: Batch = { rows: [], keys: [], chars: 0 }
   /** Each promise resolves when its batch has ended, also after a failure. */
   readonly #inFlight = new Map<Batch, Promise<void>>()
+  /** By the text of a primary key: the batch that has it, until that has ended. */
+  readonly #batchOf = new Map<string, Batch>()
+  #readingBatches = 0
   #failure: { readonly error: unknown } | undefined
 
   constructor(
@@ -56,14 +71,24 @@ export class Loader {
     readonly options: LoaderOptions,
   ) {}
 
-  /** Resolves when there is capacity for more rows. @throws the failure of an earlier batch */
-  async add(fileRow: FileRow): Promise<void> {
-    const key = JSON.stringify(this.shape.primaryKey.map(column => cellText(column, fileRow.row)))
-    if (this.#next.rows.has(key)) await this.#send()
-    for (const [batch, ended] of this.#inFlight) if (batch.rows.has(key)) await ended
-    this.#next.rows.set(key, fileRow)
-    this.#next.chars += fileRow.chars
-    if (this.#next.rows.size >= batchRowsMax || this.#next.chars >= batchChars) await this.#send()
+  /** @returns a promise if the next row has to wait. It rejects with the failure of an earlier batch */
+  add(fileRow: FileRow): Promise<void> | undefined {
+    const texts = this.shape.primaryKey.map(column => cellText(column, fileRow.row)!)
+    const key = texts.length === 1 ? texts[0]! : JSON.stringify(texts)
+    const earlier = this.#batchOf.get(key)
+    if (earlier !== undefined) return this.#waitFor(earlier).then(() => this.add(fileRow))
+    const batch = this.#next
+    this.#batchOf.set(key, batch)
+    batch.keys.push(key)
+    batch.rows.push(fileRow)
+    batch.chars += fileRow.chars
+    const isFull = (batch.rows.length + 1) * this.shape.keysPerRow > batchKeysMax || batch.chars >= batchChars
+    return isFull ? this.#send() : undefined
+  }
+
+  async #waitFor(batch: Batch): Promise<void> {
+    if (batch === this.#next) await this.#send()
+    await this.#inFlight.get(batch)
   }
 
   /** Writes the last rows. A file without rows still creates its table. */
@@ -82,17 +107,22 @@ export class Loader {
     if (this.#inFlight.size >= batchesInFlightMax) await Promise.race(this.#inFlight.values())
     if (this.#failure !== undefined) throw this.#failure.error
     const batch = this.#next
-    this.#next = { rows: new Map(), chars: 0 }
-    const ended = this.#write([...batch.rows.values()])
+    this.#next = { rows: [], keys: [], chars: 0 }
+    const ended = this.#write(batch.rows)
       .catch((error: unknown) => {
         this.#failure ??= { error }
       })
-      .finally(() => this.#inFlight.delete(batch))
+      .finally(() => {
+        this.#inFlight.delete(batch)
+        for (const key of batch.keys) this.#batchOf.delete(key)
+      })
     this.#inFlight.set(batch, ended)
   }
 
   async #write(given: readonly FileRow[]): Promise<void> {
     const table = await (this.#table ??= this.options.open())
+    if (given.length === 0) return
+    if (!this.options.isCheck && this.#readingBatches-- <= 0 && (await this.#load(table, given))) return
     for (let rows = given; ;) {
       try {
         const written = await this.#transact(txn => this.#put(table, txn, rows))
@@ -107,10 +137,29 @@ export class Loader {
     }
   }
 
+  /** @returns false if nothing was written, because of a row or a conflict that `#put` can name or overcome */
+  async #load(table: AnyTable, rows: readonly FileRow[]): Promise<boolean> {
+    await using txn = this.client.begin(txnOptions)
+    try {
+      await Table.load(
+        table,
+        txn,
+        rows.map(({ row }) => row),
+      )
+      await txn.commit()
+      this.counts.written += rows.length
+      return true
+    } catch (error) {
+      const isOfRow = error instanceof KarstError && error.rowIndex !== undefined
+      if (!(isOfRow || error instanceof KeyExistsError || error instanceof RetryableTxnError)) throw error
+      this.#readingBatches = readingBatches
+      return false
+    }
+  }
+
   async #transact(body: (txn: Transaction) => Promise<number>): Promise<number> {
-    const options = { isolation: 'snapshot', lockTtlMs } as const
-    if (!this.options.isCheck) return await this.client.transact(body, options)
-    const txn = this.client.begin(options)
+    if (!this.options.isCheck) return await this.client.transact(body, txnOptions)
+    const txn = this.client.begin(txnOptions)
     try {
       return await body(txn)
     } finally {
@@ -129,7 +178,8 @@ export class Loader {
       await write(rows).catch(async (error: unknown) => {
         if (this.options.replaces || !(error instanceof DuplicateRowError)) throw error
         rest = await this.#absent(table, txn, rows)
-        await write(rest)
+        // A commit would lock the keys that the failed insert has guarded.
+        await (rest.length === 0 ? txn.rollback() : write(rest))
       })
       return rest.length
     } catch (error) {

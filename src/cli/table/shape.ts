@@ -13,9 +13,15 @@ export class Shape {
   readonly name: string
   readonly columns: readonly Column[]
   readonly primaryKey: readonly Column[]
+  /** The most keys that a row has: its own, its index entries and claims, and its entry in the expiry queue. */
+  readonly keysPerRow: number
   readonly #byName: ReadonlyMap<string, Column>
 
-  constructor({ name, columns, primaryKey }: TableDefinition) {
+  constructor({ name, columns, primaryKey, indexes = {}, expiresAt }: TableDefinition) {
+    this.keysPerRow = Object.values(indexes).reduce(
+      (keys, { unique }) => keys + (unique === true ? 2 : 1),
+      expiresAt === undefined ? 1 : 2,
+    )
     this.name = name
     this.columns = columnsOf({ columns: Object.entries(columns) })
     this.#byName = new Map(this.columns.map(column => [column.name, column]))

@@ -145,7 +145,10 @@ class Import {
     for await (const rows of fileRows(shape, this.path, this.file)) {
       for (const row of rows) {
         if (row instanceof BadRow) this.#onBadRow(row)
-        else await add(row)
+        else {
+          const waiting = add(row)
+          if (waiting !== undefined) await waiting
+        }
       }
     }
   }

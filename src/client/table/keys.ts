@@ -8,7 +8,7 @@
  *   t <table id> _c <source's table id>                     the progress of a copy
  *   t <catalog's id> _e <expiry> <the row's key>            an entry of the expiry queue, whose value is the table's name
  */
-import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import { expiryQueuePrefix } from '../../meta/expiry-queue.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { Column, Index, Schema } from './schema.js'
@@ -19,8 +19,34 @@ import type { Cell } from './values.js'
 export const catalogId = 2 ** 50
 
 const word = Buffer.alloc(8)
+const double = new DataView(new ArrayBuffer(8))
+
+/** Eight bytes, most significant first. For so few, a Buffer's conversions cost several times as much. */
+const wordText = (high: number, low: number): string =>
+  String.fromCharCode(
+    high >>> 24,
+    (high >>> 16) & 255,
+    (high >>> 8) & 255,
+    high & 255,
+    low >>> 24,
+    (low >>> 16) & 255,
+    (low >>> 8) & 255,
+    low & 255,
+  )
+
+/** The padding and the marker of a text's last group, by the number of its bytes in that group. */
+const groupEnds = Array.from({ length: 8 }, (_, count) => '\0'.repeat(8 - count) + String.fromCharCode(0xf7 + count))
+
+/** `encodeBytes` for a string with one character per byte. */
+function orderedText(text: string): string {
+  let encoded = ''
+  let at = 0
+  for (; at + 8 <= text.length; at += 8) encoded += `${text.slice(at, at + 8)}\xff`
+  return encoded + text.slice(at) + groupEnds[text.length - at]!
+}
 
 function orderedInteger(value: number | bigint): string {
+  if (typeof value === 'number') return wordText(Math.floor(value / 2 ** 32) ^ (1 << 31), value | 0)
   word.writeBigInt64BE(BigInt(value))
   word[0]! ^= 0x80
   return word.toString('latin1')
@@ -33,22 +59,21 @@ function readOrderedInteger(encoded: string): Cell {
 }
 
 export function orderedDouble(value: number): string {
-  word.writeDoubleBE(value)
-  if (value >= 0) word[0]! |= 0x80
-  else for (let at = 0; at < 8; at++) word[at] = ~word[at]!
-  return word.toString('latin1')
+  double.setFloat64(0, value)
+  const [high, low] = [double.getInt32(0), double.getInt32(4)]
+  return value >= 0 ? wordText(high | (1 << 31), low) : wordText(~high, ~low)
 }
 
 export function readOrderedDouble(encoded: string): number {
-  word.write(encoded, 'latin1')
-  if (word[0]! >= 0x80) word[0]! &= 0x7f
-  else for (let at = 0; at < 8; at++) word[at] = ~word[at]!
-  return word.readDoubleBE()
+  const isPositive = encoded.charCodeAt(0) >= 0x80
+  for (let at = 0; at < 8; at++)
+    double.setUint8(at, encoded.charCodeAt(at) ^ (isPositive ? (at === 0 ? 0x80 : 0) : 0xff))
+  return double.getFloat64(0)
 }
 
 export function datum({ type }: Column, cell: Cell): string {
   if (cell === null) return '\x00'
-  if (typeof cell === 'string') return `\x01${latin1Of(encodeBytes(bytesOf(cell)))}`
+  if (typeof cell === 'string') return `\x01${orderedText(cell)}`
   return type === 'double' ? `\x05${orderedDouble(cell as number)}` : `\x03${orderedInteger(cell)}`
 }
 

@@ -1,14 +1,17 @@
 /** Changes rows together with their index entries. A change is checked in full before any of it is buffered. */
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
+import { wireKey } from '../../rawkv/codec.js'
 import { shareClasses } from '../copies.js'
 import { LimitExceededError } from '../errors.js'
 import { checkPut } from '../txn/entry-size.js'
 import { KeyExistsError } from '../txn/errors.js'
-import { toTxnKey } from '../txn/keys.js'
+import { inTxnMode, toTxnKey } from '../txn/keys.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
-import type { LockOptions, Transaction } from '../txn/transaction.js'
+import { Transaction } from '../txn/transaction.js'
+import type { LockOptions } from '../txn/transaction.js'
 import { entryOverheadBytes, txnBytesMax } from '../txn/write-buffer.js'
+import type { BlindWrite } from '../txn/write-buffer.js'
 import { atRow, valuesText } from './errors.js'
 import { expiryOf, isLive, isReplaceable } from './expiry.js'
 import { queueKey } from './keys.js'
@@ -41,13 +44,15 @@ export interface RowChange {
 }
 
 interface Write {
-  readonly key: Uint8Array
+  /** The key, with one character for each byte. */
+  readonly text: string
   readonly value: Uint8Array | undefined
-  readonly rowIndex?: number | undefined
+  readonly isClaim: boolean
+  readonly rowIndex: number | undefined
 }
 /** A key that must not exist yet. */
 interface Claim {
-  readonly key: Uint8Array
+  readonly text: string
   readonly order: KeyOrder
   readonly row: StoredRow
   readonly rowIndex: number | undefined
@@ -85,8 +90,8 @@ export class RowWrites {
     this.#rowIndex = rowIndex
     const { rows, entries } = this.layout
     const key = rows.keyOf((after ?? before)!.get)
-    const bytes = this.#write(key, after?.encode())
-    if (before === undefined) this.#claim(key, bytes, rows, after!)
+    if (before === undefined) this.#claim(key, after!.encode(), rows, after!)
+    else this.#write(key, after?.encode())
     if (this.layout.expiresAt !== undefined) this.#queue(key, before, after)
     for (const order of entries) {
       const [was, is] = [before && order.keyOf(before.get), after && order.keyOf(after.get)]
@@ -95,8 +100,7 @@ export class RowWrites {
       if (was !== undefined && was.length <= limits.keyBytesMax) this.#remove(was, order, before!, key)
       if (is !== undefined) this.#write(is, present)
       const claimed = after && order.claimOf(after.get)
-      if (claimed !== undefined)
-        this.#claim(claimed, this.#write(claimed, claimValueOf(this.layout, key)), order, after!)
+      if (claimed !== undefined) this.#claim(claimed, claimValueOf(this.layout, key), order, after!)
     }
     return this
   }
@@ -129,8 +133,13 @@ export class RowWrites {
     confirm?: () => Promise<void>,
   ): Promise<void> {
     const doubtful = this.#doubtful.map(({ claim }) => bytesOf(claim))
-    const releases = [...Array.from(this.#released, bytesOf), ...doubtful].map(key => ({ key, value: undefined }))
-    const all: Write[] = [...this.#writes, ...releases]
+    const releases = [...Array.from(this.#released, bytesOf), ...doubtful].map(key => ({
+      key,
+      value: undefined,
+      rowIndex: undefined,
+    }))
+    const writes = this.#writes.map(({ text, value, rowIndex }) => ({ key: bytesOf(text), value, rowIndex }))
+    const all = [...writes, ...releases]
     let bytes = 0
     for (const { key, value = emptyBytes, rowIndex } of all) {
       try {
@@ -149,16 +158,16 @@ export class RowWrites {
       options,
     )
     const { waitMs: _, ...readOptions } = options ?? {}
-    const found = await txn.batchGet([...claims.map(({ key }) => key), ...doubtful], readOptions)
+    const found = await txn.batchGet([...claims.map(({ text }) => bytesOf(text)), ...doubtful], readOptions)
     await confirm?.()
     for (const [at, { claim, rowKey }] of this.#doubtful.entries()) {
       const owner = found[claims.length + at]
       if (owner !== undefined && latin1Of(owner) === rowKey) this.#released.add(claim)
     }
     const taken = claims.flatMap((claim, at) =>
-      found[at] === undefined || this.#released.has(latin1Of(claim.key))
+      found[at] === undefined || this.#released.has(claim.text)
         ? []
-        : [{ claim, owner: claim.order.index === undefined ? claim.key : found[at] }],
+        : [{ claim, owner: claim.order.index === undefined ? bytesOf(claim.text) : found[at] }],
     )
     if (taken.length > 0) {
       await this.#displace(taken, txn, access, options)
@@ -168,7 +177,7 @@ export class RowWrites {
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
     // One row may claim what another releases, so the releases come first.
     for (const claim of this.#released) txn.delete(bytesOf(claim))
-    for (const { key, value } of this.#writes) {
+    for (const { key, value } of writes) {
       if (value === undefined) txn.delete(key)
       else txn.put(key, value)
     }
@@ -205,21 +214,48 @@ export class RowWrites {
     for (const write of others) this.#writes.push(write)
   }
 
-  #write(text: string, value: Uint8Array | undefined): Uint8Array {
-    const key = bytesOf(text)
-    this.#writes.push({ key, value, rowIndex: this.#rowIndex })
-    return key
+  /**
+   * Like `apply`, for the insertions that are the only writes of an optimistic transaction. It reads nothing: the prewrite checks the
+   * claims, and the commit fails with a KeyExistsError that names no row.
+   * @throws LimitExceededError
+   */
+  // Hot path: measure changes with bench postgres.
+  load(txn: Transaction, keyspace: number): void {
+    // Routing and the store both need the keys in order, and strings sort faster than bytes.
+    const writes = this.#writes.sort((left, right) => (left.text < right.text ? -1 : 1))
+    const prefix = latin1Of(inTxnMode(wireKey(keyspace, emptyBytes)))
+    const { buffer, byteOffset } = bytesOf(prefix + writes.map(({ text }) => text).join(prefix))
+    let at = byteOffset
+    const blind = writes.map(({ text, value = emptyBytes, isClaim, rowIndex }): BlindWrite => {
+      const key = new Uint8Array(buffer, at, prefix.length + text.length)
+      at += key.length
+      try {
+        checkPut(key.length > limits.keyBytesMax ? toTxnKey(keyspace, bytesOf(text)) : key, value.length)
+      } catch (error) {
+        throw atRow(error, rowIndex)
+      }
+      return { key, value, isInsert: isClaim }
+    })
+    Transaction.load(txn, blind)
   }
 
-  #claim(text: string, key: Uint8Array, order: KeyOrder, row: StoredRow): void {
-    const claim = { key, order, row, rowIndex: this.#rowIndex }
+  #write(text: string, value: Uint8Array | undefined, isClaim = false): void {
+    this.#writes.push({ text, value, isClaim, rowIndex: this.#rowIndex })
+  }
+
+  #claim(text: string, value: Uint8Array, order: KeyOrder, row: StoredRow): void {
+    const claim = { text, order, row, rowIndex: this.#rowIndex }
     if (this.#claims.has(text)) throw this.#duplicate(claim)
     this.#claims.set(text, claim)
+    this.#write(text, value, true)
   }
 
-  #duplicate({ key, order, row, rowIndex }: Claim, note = ''): DuplicateRowError {
+  #duplicate({ text, order, row, rowIndex }: Claim, note = ''): DuplicateRowError {
     const values = valuesText(namedValues(order.index?.columns ?? order.columns, row.get))
-    return atRow(new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(key), note), rowIndex)
+    return atRow(
+      new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(bytesOf(text)), note),
+      rowIndex,
+    )
   }
 }
 

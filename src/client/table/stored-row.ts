@@ -38,8 +38,7 @@ export class StoredRow {
     const encoded = this.#values.get(id)
     if (encoded === undefined || isString(type)) return encoded ?? null
     if (type === 'double') return readOrderedDouble(encoded)
-    word.write(encoded, 'latin1')
-    return encoded.length === 8 ? narrowed(word.readBigInt64LE()) : word.readIntLE(0, encoded.length)
+    return readCompactInteger(encoded)
   }
 
   set({ id, type }: Column, cell: Cell): void {
@@ -52,16 +51,18 @@ export class StoredRow {
   }
 
   encode(): Uint8Array {
-    const ids = [...this.#values.keys()].sort((left, right) => left - right)
-    const data = ids.map(id => this.#values.get(id)!).join('')
+    const ids = [...this.#values.keys()]
+    if (ids.some((id, at) => at > 0 && id < ids[at - 1]!)) ids.sort((left, right) => left - right)
+    const values = ids.map(id => this.#values.get(id)!)
+    const data = values.join('')
     const isLarge = data.length > 0xffff || ids.at(-1)! > 0xff
     const [idBytes, endBytes] = isLarge ? [4, 4] : [1, 2]
     const bytes = Buffer.allocUnsafe(headerBytes + ids.length * (idBytes + endBytes) + data.length)
-    bytes.writeUInt16LE(isLarge ? 0x100 | version : version)
-    let at = bytes.writeUInt32LE(ids.length, 2)
+    let at = writeLittle(bytes, 0, isLarge ? 0x100 | version : version, 2)
+    at = writeLittle(bytes, at, ids.length, 4)
     let end = 0
-    for (const id of ids) at = bytes.writeUIntLE(id, at, idBytes)
-    for (const id of ids) at = bytes.writeUIntLE((end += this.#values.get(id)!.length), at, endBytes)
+    for (const id of ids) at = writeLittle(bytes, at, id, idBytes)
+    for (const value of values) at = writeLittle(bytes, at, (end += value.length), endBytes)
     bytes.write(data, at, 'latin1')
     return bytes
   }
@@ -71,8 +72,27 @@ export class StoredRow {
 export const namedValues = (columns: readonly Column[], cellOf: (column: Column) => Cell): Record<string, Value> =>
   Object.fromEntries(columns.map(column => [column.name, toValue(column.type, cellOf(column), column.name)]))
 
+/** Writes a little-endian integer of up to four bytes. @returns the position after it */
+function writeLittle(bytes: Uint8Array, at: number, value: number, count: number): number {
+  for (let done = 0; done < count; done++) bytes[at + done] = value >>> (8 * done)
+  return at + count
+}
+
+function readCompactInteger(encoded: string): number | bigint {
+  let value = (encoded.charCodeAt(encoded.length - 1) << 24) >> 24
+  for (let at = encoded.length - 2; at >= 0; at--) value = value * 256 + encoded.charCodeAt(at)
+  if (Number.isSafeInteger(value)) return value
+  word.write(encoded, 'latin1')
+  return narrowed(word.readBigInt64LE())
+}
+
 function compactInteger(value: number | bigint): string {
+  if (typeof value === 'number' && (value | 0) === value) {
+    const magnitude = value < 0 ? ~value : value
+    if (magnitude < 2 ** 7) return String.fromCharCode(value & 255)
+    if (magnitude < 2 ** 15) return String.fromCharCode(value & 255, (value >>> 8) & 255)
+    return String.fromCharCode(value & 255, (value >>> 8) & 255, (value >>> 16) & 255, value >>> 24)
+  }
   word.writeBigInt64LE(BigInt(value))
-  const magnitude = value < 0 ? -Number(value) - 1 : value
-  return word.toString('latin1', 0, magnitude < 2 ** 7 ? 1 : magnitude < 2 ** 15 ? 2 : magnitude < 2 ** 31 ? 4 : 8)
+  return word.toString('latin1')
 }

@@ -181,6 +181,24 @@ export class Table<Row, Key extends keyof Row> {
     await inTurn(txn, () => this.#apply(txn, access, changes, options))
   }
 
+  /** @internal Inserts rows as the only writes of an optimistic transaction, without reading. See `RowWrites.load`. */
+  static async load<Row, Key extends keyof Row>(
+    table: Table<Row, Key>,
+    txn: Transaction,
+    rows: readonly Row[],
+  ): Promise<void> {
+    const [access, versions] = [table.#writable(txn), table.#versions]
+    versions.expectWrite(txn)
+    // With a snapshot, the commit conflicts with a destruction of the table after its check.
+    await access.reads({})
+    const layout = await versions.forWrites(txn)
+    await versions.confirmWrite(txn)
+    await versions.copyMark.checkWrite(txn)
+    const writes = new RowWrites(layout)
+    for (const change of table.#newRows(rows)) writes.add(change)
+    writes.load(txn, access.keyspace)
+  }
+
   /**
    * Like `insert`, but a row replaces the one with its primary key. A nullable column that is left out becomes null, and the columns
    * that this program does not declare are kept.

@@ -132,8 +132,8 @@ const parsers: Readonly<Record<Exclude<ColumnType, 'text'>, (text: string, optio
   bigint(text) {
     const digits = integerDigits(text)
     // The first test keeps a huge text from BigInt, whose time is not linear.
-    if (Math.abs(Number(digits)) <= 2 ** 63 && BigInt.asIntN(64, BigInt(digits)) === BigInt(digits))
-      return BigInt(digits)
+    const value = Math.abs(Number(digits)) <= 2 ** 63 ? BigInt(digits) : undefined
+    if (value !== undefined && BigInt.asIntN(64, value) === value) return value
     throw new TextFormError(`${describe(text)} does not fit into a signed 64-bit integer`)
   },
   double: parseDouble,
@@ -148,7 +148,11 @@ const parsers: Readonly<Record<Exclude<ColumnType, 'text'>, (text: string, optio
     throw new TextFormError(`${describe(text)} is not bytes: write \\x and two hex digits for each byte, as in \\x00ff`)
   },
   timestamp: parseTimestamp,
-  json: (text, options) => valueOfJson('json', parseJson(text), options),
+  json(text, options) {
+    const data = parseJson(text)
+    // A short text cannot be nested too deeply.
+    return text.length < 1_000 && !longNumber.test(text) ? (data as Value) : valueOfJson('json', data, options)
+  },
 }
 
 /** `12.0` is accepted. `1.000` may mean a thousand, and `1.2E+15` is how a spreadsheet writes a number whose digits it has dropped. */
@@ -169,7 +173,7 @@ function parseDouble(text: string, { allowsRounding = false }: TextOptions): num
     throw new TextFormError(`${describe(text)} is not a number: write it as -1234.5, without separators or a unit`)
   const value = Number(text)
   if (!Number.isFinite(value)) throw new TextFormError(`${describe(text)} is beyond the range of a double`)
-  if (allowsRounding || !longNumber.test(text)) return value
+  if (allowsRounding || !longNumber.test(text) || text === String(value)) return value
   const digits = significand(text)
   if (digits === significand(String(value))) return value
   // Other programs print a double with up to 17 digits, even if fewer identify it. A plain integer may be an id, and must stay as it is.
@@ -185,10 +189,11 @@ function timestampText(date: Date): string {
   return `${String(year > 0 ? year : 1 - year).padStart(4, '0')}${rest}${year > 0 ? '' : ' BC'}`
 }
 
+/** Its groups are the year, month, day, hour, minute, second, fraction, offset and era. */
 const timestampPattern = new RegExp(
-  String.raw`^(?<year>\d{4,6}|[-+]\d{6})-(?<month>\d\d)-(?<day>\d\d)` +
-    String.raw`(?:[T ](?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?` +
-    String.raw` ?(?<offset>Z|UTC|[-+]\d\d(?::?[0-5]\d){0,2})?)?(?<era> BC)?$`,
+  String.raw`^(\d{4,6}|[-+]\d{6})-(\d\d)-(\d\d)` +
+    String.raw`(?:[T ](\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?` +
+    String.raw` ?(Z|UTC|[-+]\d\d(?::?[0-5]\d){0,2})?)?( BC)?$`,
   'i',
 )
 const dayMs = 86_400_000
@@ -198,25 +203,20 @@ const cycle = { years: 400, ms: 146_097 * dayMs }
 const timestampMsMax = 100_000_000 * dayMs
 
 function parseTimestamp(text: string, { allowsRounding = false, localTime }: TextOptions): Date {
-  const parts = timestampPattern.exec(text)?.groups
-  if (parts === undefined)
-    throw new TextFormError(`${describe(text)} is not a timestamp: write it as 2026-01-31T14:30:00Z`)
-  const field = (name: string): number => Number(parts[name] ?? 0)
-  const { fraction = '', offset, era } = parts
-  const year = era === undefined ? field('year') : 1 - field('year')
+  const parts = timestampPattern.exec(text)
+  if (parts === null) throw new TextFormError(`${describe(text)} is not a timestamp: write it as 2026-01-31T14:30:00Z`)
+  const field = (group: number): number => Number(parts[group] ?? 0)
+  const [month, hour, minute, second] = [field(2) - 1, field(4), field(5), field(6)]
+  const { 7: fraction = '', 8: offset, 9: era } = parts
+  const year = era === undefined ? field(1) : 1 - field(1)
   // Date.UTC reads the years 0 to 99 as 1900 to 1999, and a local time may lie beyond its range. So compute in the years from 2000 on.
   const cycles = Math.floor((year - 2000) / cycle.years)
-  const midnight = new Date(Date.UTC(year - cycles * cycle.years, field('month') - 1, field('day')))
-  if (
-    midnight.getUTCMonth() !== field('month') - 1 ||
-    field('hour') > 23 ||
-    field('minute') > 59 ||
-    field('second') > 59
-  )
+  const midnight = new Date(Date.UTC(year - cycles * cycle.years, month, field(3)))
+  if (midnight.getUTCMonth() !== month || hour > 23 || minute > 59 || second > 59)
     throw new TextFormError(`${describe(text)} is not a valid date and time`)
   if (!allowsRounding && /[1-9]/.test(fraction.slice(3)))
     throw new TextFormError(`${describe(text)} is finer than a millisecond, which a timestamp keeps`, 'allowsRounding')
-  const seconds = (field('hour') * 60 + field('minute')) * 60 + field('second')
+  const seconds = (hour * 60 + minute) * 60 + second
   const asUtcMs = midnight.getTime() + cycles * cycle.ms + seconds * 1_000 + Number(fraction.slice(0, 3).padEnd(3, '0'))
   const inRange = (ms: number): number => {
     if (Math.abs(ms) <= timestampMsMax) return ms
@@ -229,6 +229,11 @@ function parseTimestamp(text: string, { allowsRounding = false, localTime }: Tex
 
 /** PostgreSQL writes offsets with seconds for the times before a zone was standardized. */
 function offsetMs(offset: string): number {
-  const [hours = 0, minutes = 0, seconds = 0] = offset.match(/\d\d/g)?.map(Number) ?? []
-  return (offset.startsWith('-') ? -1_000 : 1_000) * ((hours * 60 + minutes) * 60 + seconds)
+  if (!'+-'.includes(offset[0]!)) return 0
+  let seconds = 0
+  for (let at = 1, unit = 3_600; at < offset.length; at += 2, unit /= 60) {
+    if (offset[at] === ':') at++
+    seconds += unit * Number(offset.slice(at, at + 2))
+  }
+  return (offset.startsWith('-') ? -1_000 : 1_000) * seconds
 }

@@ -86,6 +86,16 @@ function isJsonData(value: unknown): boolean {
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
+/** A quick test of the usual case. False also for data that is nested more than `depth` deep, which ends a cycle. */
+function isPlainJson(value: unknown, depth: number): boolean {
+  if (!isJsonData(value)) return false
+  if (typeof value !== 'object' || value === null) return true
+  if (depth === 0 || 'toJSON' in value) return false
+  for (const part of Array.isArray(value) ? (value as unknown[]) : Object.values(value))
+    if (!isPlainJson(part, depth - 1)) return false
+  return true
+}
+
 /** Refuses what `JSON.stringify` would silently change, such as a Date, a Map or NaN. */
 function jsonText(value: unknown, what: string): string {
   function checked(this: Readonly<Record<string, unknown>>, name: string, part: unknown): unknown {
@@ -95,7 +105,7 @@ function jsonText(value: unknown, what: string): string {
     throw new InvalidArgumentError(`${what} must be JSON data, but has ${describe(given)}${where}`)
   }
   try {
-    return JSON.stringify(value, checked)
+    return isPlainJson(value, 32) ? JSON.stringify(value) : JSON.stringify(value, checked)
   } catch (error) {
     if (!(error instanceof TypeError || error instanceof RangeError)) throw error
     throw new InvalidArgumentError(`${what} must be JSON data, but is circular or nested too deeply: ${error.message}`)

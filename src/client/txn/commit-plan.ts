@@ -2,6 +2,9 @@
 import { compareBytes, equalBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsNext, tsZero } from '../../common/keys/ts-codec.js'
+import { engineKeyOf } from '../../rawkv/codec.js'
+import { requestBytesMax, requestKeysMax } from '../batch.js'
+import type { Router } from '../routing/router.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
 import { carriedReads } from './carried-reads.js'
@@ -18,7 +21,7 @@ import type { CommitCheck } from './snapshot-reads.js'
 import type { Timestamps } from './timestamps.js'
 import type { TxnOptions } from './txn-options.js'
 import { mutationOf, requiresAbsence } from './write-buffer.js'
-import type { WriteBuffer } from './write-buffer.js'
+import type { Mutation, WriteBuffer } from './write-buffer.js'
 
 export interface Committing {
   readonly startTs: Ts
@@ -42,7 +45,7 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
   const entries = txn.buffer.all()
   const duplicate = entries.find(entry => entry.existed && requiresAbsence(entry))
   if (duplicate !== undefined) throw new KeyExistsError(userKey(duplicate.key))
-  const mutations = entries.map(entry => mutationOf(entry, hasRead(txn, textKey(entry.key))))
+  const mutations = entries.map(entry => mutationOf(entry, entry.isReliedOn || hasRead(txn, textKey(entry.key))))
   const primary = primaryLock.key ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
   const { asyncCommit = true, onePc = true, causal = false } = options
   // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
@@ -58,6 +61,7 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
     primary,
     asyncCommit,
     onePc,
+    isOneRequest: txn.buffer.isLoaded && fitsOneRequest(context.calls.router, mutations),
     minCommitTs: isKnown ? tsNext(laterTs(startTs, timestamps.readTs ?? tsZero)) : undefined,
     onPrimaryLocked: atMs => primaryLock.keepPrewritten(startTs, primary, atMs),
     checkAt: checks && (ts => Promise.all(checks.map(check => check(timestamps.readsAt(ts), deadline)))),
@@ -65,6 +69,13 @@ export function planCommit(context: TxnContext, txn: Committing): CommitPlan {
     bound: commitBoundOf(txn.readSet, timestamps),
     forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
   }
+}
+
+function fitsOneRequest(router: Router, mutations: readonly Mutation[]): boolean {
+  const bytes = mutations.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
+  if (mutations.length > requestKeysMax || bytes > requestBytesMax) return false
+  const route = router.find({ key: engineKeyOf(mutations[0]!.key), isBefore: false })
+  return route !== undefined && mutations.every(({ key }) => route.holds(key))
 }
 
 const hasRead = ({ readSet, plainReads }: Committing, name: string): boolean =>

@@ -32,6 +32,8 @@ export interface CommitPlan {
   readonly forUpdateTs: Ts
   readonly asyncCommit: boolean
   readonly onePc: boolean
+  /** The mutations will probably go into one prewrite, which may then commit them beyond the size limits of async commit. */
+  readonly isOneRequest?: boolean
   /** A timestamp above every commit acknowledged before `commit` was called; undefined if one must be fetched from PD. */
   readonly minCommitTs: Ts | undefined
   /** Called whenever the primary key's prewrite may have left a lock, with the time from which its TTL counts at the earliest. */
@@ -122,9 +124,10 @@ export class Committer {
       this.#locking.reduce((sum, key) => sum + key.length, 0) <= asyncKeyBytesMax
     // CheckNotExists leaves no lock or record. A resolver would commit an async commit whose check failed, and a repeated one-phase
     // prewrite could fail the check after its first copy has committed.
-    const mayDecideEarly = isSmall && this.#locking.length === plan.mutations.length
+    const mayDecideEarly = (isSmall || plan.isOneRequest === true) && this.#locking.length === plan.mutations.length
     this.#isAsync =
       plan.asyncCommit &&
+      isSmall &&
       mayDecideEarly &&
       plan.checkAt === undefined &&
       plan.mutations.every(({ value }) => value.length <= asyncValueBytesMax)

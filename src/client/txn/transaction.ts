@@ -46,7 +46,7 @@ import type { Scanning } from './transaction-scan.js'
 import { isolationOf, txnNames, withTimeToWait } from './txn-options.js'
 import type { LockOptions, TxnOptions, TxnReadOptions } from './txn-options.js'
 import { requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
-import type { Entry, TakenLock } from './write-buffer.js'
+import type { BlindWrite, Entry, TakenLock } from './write-buffer.js'
 
 export type { LockOptions, TxnOptions } from './txn-options.js'
 
@@ -144,6 +144,12 @@ export class Transaction {
   /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
   static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T> {
     return txn.#track(call)
+  }
+
+  /** @internal Buffers the only writes of an optimistic transaction, whose sizes the caller has checked. */
+  static load(txn: Transaction, writes: readonly BlindWrite[]): void {
+    txn.#check()
+    txn.#buffer.load(writes)
   }
 
   /** @internal Makes the commit depend on what `check` reads at the commit timestamp. It must not read a key that `txn` writes. */

@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import { compareBytes, copyBytes, emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
@@ -36,6 +37,14 @@ export interface TakenLock {
   readonly value: Uint8Array | undefined
 }
 
+/** The write of a wire key that the transaction has not read. */
+export interface BlindWrite {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  /** The commit fails with KeyExistsError if the key exists. */
+  readonly isInsert: boolean
+}
+
 /** The size limit of one transaction, both in memory and on the wire. */
 export const txnBytesMax = 256 << 20
 /** The approximate overhead of a record beyond its key and value. */
@@ -50,16 +59,21 @@ export class WriteBuffer {
   readonly #unindexed = new Map<string, Entry>()
   #scanStarts: ScanStarts | undefined
   #bytes = 0
+  #loaded: readonly Entry[] | undefined
 
+  get isLoaded(): boolean {
+    return this.#loaded !== undefined
+  }
   get scanStarts(): ScanStarts {
     return (this.#scanStarts ??= new ScanStarts())
   }
   get(key: Uint8Array): Entry | undefined {
+    assert(!this.isLoaded, 'a transaction neither reads nor writes after a load')
     return this.isEmpty ? undefined : this.#entries.get(textKey(key))
   }
   /** All entries, in insertion order. */
   all(): Entry[] {
-    return [...this.#entries.values()]
+    return [...(this.#loaded ?? this.#entries.values())]
   }
   /** The keys that the commit writes or guards, or those with a pessimistic lock. */
   keysWith(field: 'op' | 'forUpdateTs'): Uint8Array[] {
@@ -70,7 +84,7 @@ export class WriteBuffer {
     return this.all().reduce((latest, { forUpdateTs = tsZero }) => laterTs(latest, forUpdateTs), tsZero)
   }
   get isEmpty(): boolean {
-    return this.#entries.size === 0
+    return this.#entries.size === 0 && !this.isLoaded
   }
   get bytes(): number {
     return this.#bytes
@@ -87,6 +101,23 @@ export class WriteBuffer {
     if (before?.isKnown && before.value !== undefined) throw new KeyExistsError(userKey(key))
     const isAbsent = before?.isKnown === true && before.op !== 'CheckNotExists'
     this.#write(key, isAbsent ? 'Put' : 'Insert', value, before)
+  }
+
+  /**
+   * Fills an empty buffer with guarded writes of distinct keys, which the caller keeps far below `txnBytesMax`. They are not indexed,
+   * so the transaction can only commit or roll back afterwards.
+   */
+  load(writes: readonly BlindWrite[]): void {
+    assert(this.isEmpty, 'a load is the only write of its transaction')
+    this.#loaded = writes.map(({ key, value, isInsert }) => ({
+      key,
+      op: isInsert ? 'Insert' : 'Put',
+      isKnown: true,
+      value,
+      forUpdateTs: undefined,
+      existed: false,
+      isReliedOn: true,
+    }))
   }
 
   delete(key: Uint8Array): void {

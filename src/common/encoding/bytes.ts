@@ -65,11 +65,15 @@ export function toHex(bytes: Uint8Array): string {
   return text
 }
 
+/** The value of a digit or of a letter in either case, from its ASCII code. */
+const hexDigit = (code: number): number => (code & 15) + 9 * (code >> 6)
+
 /** @returns undefined when the text is not an even number of hex digits. */
 export function fromHex(text: string): Uint8Array | undefined {
   if (text.length % 2 !== 0 || !/^[0-9a-fA-F]*$/.test(text)) return undefined
   const bytes = new Uint8Array(text.length / 2)
-  for (let i = 0; i < bytes.length; i++) bytes[i] = parseInt(text.substring(i * 2, i * 2 + 2), 16)
+  for (let i = 0; i < bytes.length; i++)
+    bytes[i] = (hexDigit(text.charCodeAt(2 * i)) << 4) | hexDigit(text.charCodeAt(2 * i + 1))
   return bytes
 }
 

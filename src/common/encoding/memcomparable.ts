@@ -18,9 +18,13 @@ export function encodeBytes(plain: Uint8Array): Uint8Array {
 /** @returns owned bytes: the prefix as it is, and then the encoding */
 export function encodeBehind(prefix: Uint8Array, plain: Uint8Array): Uint8Array {
   const encoded = new Uint8Array(prefix.length + encodedLength(plain.length))
-  let at = 0
-  for (; at < prefix.length; at++) encoded[at] = prefix[at]!
-  for (let from = 0; from <= plain.length; from += groupBytes) {
+  for (let at = 0; at < prefix.length; at++) encoded[at] = prefix[at]!
+  return encodeInto(encoded, prefix.length, plain)
+}
+
+/** Writes the encoding from `start` on. @param encoded  must be zeroed there, and is returned */
+export function encodeInto(encoded: Uint8Array, start: number, plain: Uint8Array): Uint8Array {
+  for (let from = 0, at = start; from <= plain.length; from += groupBytes) {
     const count = Math.min(groupBytes, plain.length - from)
     for (let i = 0; i < count; i++) encoded[at + i] = plain[from + i]!
     encoded[at + groupBytes] = marker - (groupBytes - count)

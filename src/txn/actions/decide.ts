@@ -2,7 +2,7 @@ import { assert } from '../../common/assert.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
-import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import { encodedLength, encodeInto } from '../../common/encoding/memcomparable.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
@@ -10,6 +10,7 @@ import type { Mutation } from '../../mvcc/commands.js'
 import type { ConcurrencyManager, MemoryLock } from '../../mvcc/concurrency-manager.js'
 import { KeyView, Unread } from '../../mvcc/key-view.js'
 import type { KeyMemory, KeyRead } from '../../mvcc/prefetch.js'
+import { recordBytes } from '../../mvcc/record-bytes.js'
 import { Changes } from './changes.js'
 import type { AcquiredLock, Modify, ReleasedLock } from './changes.js'
 import { abort, isAhead } from './key-errors.js'
@@ -110,7 +111,7 @@ export function decide<Request, Value>(
   }
   if (!outcome.ok) changes.clear()
   const { modifies, released, acquired, memoryLocks } = changes
-  for (const lock of memoryLocks) concurrency.lock(lock)
+  concurrency.lockAll(memoryLocks)
   return { kind: 'decided', outcome, modifies, released, acquired, memoryLocks }
 }
 
@@ -125,10 +126,13 @@ const refused = (error: KeyError): Decision<never> => ({
 
 // ---- prefetch requests ----
 
+/** A long key, such as an index entry, shares a slab. Whatever keeps it beyond its command must copy it. */
+const shortLivedEngineKey = (key: Uint8Array): Uint8Array => encodeInto(recordBytes(encodedLength(key.length)), 0, key)
+
 /** Reads only the key's lock. Its versions are fetched later if the command needs them. */
 export const readLock = (key: Uint8Array, startTs: Ts): KeyRead => ({
   key,
-  engineKey: encodeBytes(key),
+  engineKey: shortLivedEngineKey(key),
   startTs,
   withVersions: false,
   value: 'none',
@@ -137,7 +141,7 @@ export const readLock = (key: Uint8Array, startTs: Ts): KeyRead => ({
 /** Reads the key's lock and versions. */
 export const readVersions = (key: Uint8Array, startTs: Ts): KeyRead => ({
   key,
-  engineKey: encodeBytes(key),
+  engineKey: shortLivedEngineKey(key),
   startTs,
   withVersions: true,
   value: 'none',

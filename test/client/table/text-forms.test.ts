@@ -1,7 +1,11 @@
 import t from 'tap'
+import { KeyOrder } from '../../../src/client/table/keys.js'
+import type { Column, Schema } from '../../../src/client/table/schema.js'
+import { StoredRow } from '../../../src/client/table/stored-row.js'
 import { jsonOf, parseJson, textOf, valueOfJson, valueOfText } from '../../../src/client/table/text-forms.js'
-import { toCell } from '../../../src/client/table/values.js'
-import type { ColumnType, Value } from '../../../src/client/table/values.js'
+import { bytesOf, latin1Of, toCell } from '../../../src/client/table/values.js'
+import type { Cell, ColumnType, Value } from '../../../src/client/table/values.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { fc } from '../../fast-check.js'
 
 const values: Readonly<Record<ColumnType, fc.Arbitrary<unknown>>> = {
@@ -94,4 +98,44 @@ void t.test('the time to refuse a long text is linear', async t => {
   const texts = ['1'.repeat(1e6), `${'1'.repeat(1e6)}x`, `0.${'0'.repeat(1e6)}1`, `0.1${'0'.repeat(1e6)}1`]
   for (const type of ['integer', 'bigint', 'double', 'timestamp', 'json'] as const)
     for (const text of texts) t.throws(() => valueOfText(type, text), { code: 'InvalidArgument' })
+})
+
+void t.test("keys and rows have the bytes that Buffer's own conversions give", async t => {
+  const column = (type: ColumnType): Column => ({ name: 'c', id: 1, type, isNullable: false })
+  const word = Buffer.alloc(8)
+  const reference = (type: ColumnType, cell: NonNullable<Cell>): readonly [key: string, stored: string] => {
+    if (typeof cell === 'string') return [`\x01${latin1Of(encodeBytes(bytesOf(cell)))}`, cell]
+    if (type === 'double') {
+      word.writeDoubleBE(cell as number)
+      const ordered = latin1Of(word.map((byte, at) => (cell < 0 ? ~byte : at === 0 ? byte | 0x80 : byte)))
+      return [`\x05${ordered}`, ordered]
+    }
+    const value = BigInt(cell)
+    word.writeBigInt64LE(value)
+    const stored = word.toString(
+      'latin1',
+      0,
+      [1, 2, 4, 8].find(bytes => BigInt.asIntN(8 * bytes, value) === value),
+    )
+    word.writeBigUInt64BE(value + 2n ** 63n)
+    return [`\x03${latin1Of(word)}`, stored]
+  }
+  const edges = [7, 15, 31, 32, 53].flatMap(bits =>
+    [-1n, 0n, 1n].flatMap(by => [2n ** BigInt(bits) + by, by - 2n ** BigInt(bits)]),
+  )
+  const all = [...Object.entries(values), ['bigint', fc.constantFrom(...edges)]] as [
+    ColumnType,
+    fc.Arbitrary<unknown>,
+  ][]
+  for (const [type, arbitrary] of all) {
+    const order = new KeyOrder({ id: 1, primaryKey: [column(type), column(type)] } as unknown as Schema)
+    const agrees = (value: unknown): boolean => {
+      const [cell, row] = [toCell(type, value, type), new StoredRow()]
+      const [key, stored] = reference(type, cell)
+      row.set(column(type), cell)
+      const isRead = StoredRow.decode(row.encode()).get(column(type)) === cell
+      return isRead && order.part(column(type), cell) === key && latin1Of(row.encode()).slice(9) === stored
+    }
+    await t.resolves(fc.assert(fc.property(arbitrary, agrees), { numRuns: 300 }), type)
+  }
 })
