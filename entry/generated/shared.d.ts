@@ -6641,6 +6641,14 @@ declare class LockResolver {
     end(startTs: Ts, primary: Uint8Array, deadline: Deadline): Promise<Ts>;
 }
 
+/** Wire keys that a snapshot is known not to have, so that reading them needs no request. A snapshot never changes. */
+declare class AbsentKeys {
+    add(key: Uint8Array): void;
+    /** Records that [start, end) has only these keys. */
+    addAllBut(start: Uint8Array, end: Uint8Array, present: readonly Uint8Array[]): void;
+    has(key: Uint8Array): boolean;
+}
+
 /** Wire keys and ranges of them. The ranges are sorted and disjoint, and hold none of the keys. */
 interface CheckedReads {
     readonly keys: readonly Uint8Array[];
@@ -6721,6 +6729,8 @@ declare class SnapshotReads implements Passes {
     readonly ts: Ts;
     resolved: readonly Ts[];
     committed: readonly Ts[];
+    /** What a table has read ahead. `batchGet` requests none of these keys. */
+    absent: AbsentKeys | undefined;
     constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, source?: SnapshotSource);
     /** The time of day of the snapshot, by which rows expire. */
     get wallTimeMs(): number;
@@ -6728,7 +6738,7 @@ declare class SnapshotReads implements Passes {
     /** Reads from the leaders at a new timestamp. */
     renewed(deadline: Deadline): Promise<SnapshotReads>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]>;
     /** Rows of a range, page by page; keys without their prefix. No page is empty. @param first  if it has been read already */
     pages(range: PageRange, deadline: () => Deadline, first?: Page): AsyncGenerator<Row[], void, undefined>;
     /** The settings of a read that another module sends. */

@@ -432,6 +432,11 @@ interface TableCheck {
     readonly problems: readonly TableProblem[];
 }
 
+interface ExpiredOption {
+    /** Also return rows that have expired and are not deleted yet, as after a restore. Default false. */
+    readonly withExpired?: boolean;
+}
+
 interface Typed {
     readonly type: ColumnType;
     readonly size: number;
@@ -574,9 +579,11 @@ interface Statement {
     readonly indexName?: string;
     /** The program does not get all rows or fields of the result. */
     readonly hidesResults?: boolean;
+    /** `implicit` leaves out the rows that have expired. */
+    readonly hidesDueRows?: boolean;
 }
 
-interface QueryOptions extends SnapshotReadOption {
+interface QueryOptions extends SnapshotReadOption, ExpiredOption {
     /** The time limit for each request to a store, with its retries. Default: that of the transaction or the client. */
     readonly timeoutMs?: number;
     readonly signal?: AbortSignal;
@@ -709,11 +716,6 @@ declare class DuplicateRowError extends KeyExistsError {
     readonly index: string;
     /** @param index  the name of the unique index, or `primary` */
     constructor(table: string, index: string, values: string, key: Uint8Array, note?: string);
-}
-
-interface ExpiredOption {
-    /** Also return rows that have expired and are not deleted yet, as after a restore. Default false. */
-    readonly withExpired?: boolean;
 }
 
 interface RowReadOptions extends TxnReadOptions, ExpiredOption {

@@ -42,6 +42,7 @@ export const rows = [
   { name: 'sim-disks', minutes: 10, command: `${karst} sim --level cluster --seeds 50 --disks` },
   { name: 'sim-locks', minutes: 5, command: `${karst} sim scenario locks --seeds 100` },
   { name: 'sim-indexes', minutes: 5, command: `${karst} sim scenario indexes --seeds 100` },
+  { name: 'sim-expiry', minutes: 10, command: `${karst} sim scenario expiry --seeds 100` },
   // The bugs that are left out are compiled against the system's RocksDB, or compared with the addon for it.
   { name: 'injected-bugs', minutes: 25, command: "node scripts/hunt-plants.mjs --except '^(native|model|reads)-'" },
 

@@ -28,6 +28,7 @@ export const programs = {
       'backup-model': { path: 'dist/bench/backup-model/main.js' },
       'cold-reads': { path: 'dist/bench/cold-reads/main.js' },
       dashboard: { path: 'dist/bench/dashboard/screenshots.js', setUp: ['--browser'] },
+      expiry: { path: 'dist/bench/expiry/main.js' },
       figures: { path: 'dist/bench/figures/main.js', setUp: ['--pinned'] },
       micro: { path: 'dist/bench/micro/main.js' },
       postgres: { path: 'dist/bench/postgres/main.js' },

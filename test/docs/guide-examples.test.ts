@@ -8,6 +8,7 @@ for (const page of [
   'docs/develop/locks.md',
   'docs/develop/tables.md',
   'docs/develop/altering-tables.md',
+  'docs/develop/expiry.md',
   'docs/develop/simulation.md',
 ])
   testExamplesOf(page)

@@ -67,3 +67,16 @@ await t.test('the release tells a dropped table of this client from one that is 
   t.same(await parts.query(before).toArray(), [])
   await t.rejects(rowIds(parts), { code: 'TableDropped' })
 })
+
+await t.test(
+  'the previous release refuses a table whose rows expire, also with a definition that leaves that out',
+  async t => {
+    const columns = { id: 'integer', until: 'timestamp?' } as const
+    for (const alterable of [false, true]) {
+      const definition = { name: `expiring-${alterable}`, columns, primaryKey: ['id'], alterable } as const
+      await current.openTable(ours.client, { ...definition, expiresAt: 'until' })
+      await t.rejects(old.openTable(theirs.client, definition), { code: 'Unsupported', message: /format 3/ })
+      await t.rejects(old.dropTable(theirs.client, definition.name), { code: 'Unsupported' })
+    }
+  },
+)

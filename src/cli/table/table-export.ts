@@ -7,7 +7,7 @@ import { CommandError, usageError } from '../../runtime/process/command-error.js
 import { printJson, printLine, safeLines, writeSlowly } from '../output.js'
 import { withProgress } from './progress.js'
 import { namesOf } from './shape.js'
-import { delimiterOption, formatOf, onTable, rowsText } from './table-options.js'
+import { delimiterOption, formatOf, onTable, rowsText, withExpiredFlag } from './table-options.js'
 import type { TableOptions } from './table-options.js'
 
 interface ExportOptions extends TableOptions {
@@ -16,11 +16,11 @@ interface ExportOptions extends TableOptions {
   readonly escape: boolean
   readonly bom?: true
   readonly force?: true
+  readonly withExpired?: true
 }
 
 export function addExport(table: Command): void {
-  table
-    .command('export <table> [file]')
+  withExpiredFlag(table.command('export <table> [file]'))
     .description('write all rows of one snapshot as JSON Lines or CSV, to a file or to standard output')
     .addOption(
       new Option('--format <format>', 'default: csv for .csv and .tsv, otherwise jsonl').choices(['jsonl', 'csv']),
@@ -52,7 +52,7 @@ async function exportTable(name: string, path: string | undefined = '-', options
     let rows = 0
     async function* texts(): AsyncGenerator<string> {
       yield (options.bom ? '\ufeff' : '') + writer.head
-      for await (const page of query.pages({ cache: false })) {
+      for await (const page of query.pages({ cache: false, withExpired: options.withExpired === true })) {
         yield writer.linesOf(page)
         rows += page.length
       }

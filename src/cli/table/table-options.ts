@@ -53,6 +53,9 @@ export const withSpellings = (command: Command): Command =>
     .addOption(new Option('--date-order <order>', 'order of dates such as 01/02/2026').choices(['dmy', 'mdy']))
     .addOption(new Option('--decimal <mark>', 'decimal mark of numbers').choices(['point', 'comma']))
 
+export const withExpiredFlag = (command: Command): Command =>
+  command.option('--with-expired', 'also read rows that have expired and are not deleted yet, as after a restore')
+
 export function delimiterOption(text: string): string {
   if (text === 'tab' || text === '\\t') return '\t'
   if (/^[^"\r\n]$/u.test(text)) return text

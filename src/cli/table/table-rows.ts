@@ -1,6 +1,7 @@
 /** `table get`, `scan`, `set` and `delete`. */
 import type { Command } from 'commander'
 import { valuesText } from '../../client/table/errors.js'
+import type { ExpiredOption } from '../../client/table/expiry.js'
 import type { Condition, Expr } from '../../client/table/expressions.js'
 import type { Query } from '../../client/table/query.js'
 import type { Column } from '../../client/table/schema.js'
@@ -14,10 +15,10 @@ import { namesOf, rowJson } from './shape.js'
 import type { AnyTable, Row, Shape } from './shape.js'
 import { Spellings } from './spellings.js'
 import type { SpellingOptions } from './spellings.js'
-import { listOption, onTable, repeated, rowsText, withSpellings } from './table-options.js'
+import { listOption, onTable, repeated, rowsText, withExpiredFlag, withSpellings } from './table-options.js'
 import type { TableOptions } from './table-options.js'
 
-type RowOptions = TableOptions & SpellingOptions
+type RowOptions = TableOptions & SpellingOptions & ExpiredOption
 interface ScanOptions extends RowOptions {
   readonly where?: readonly string[]
   readonly columns?: readonly string[]
@@ -50,6 +51,7 @@ export function addRowCommands(table: Command): void {
       .action(remove),
   ]
   for (const command of commands) withSpellings(command)
+  for (const command of commands.slice(0, 2)) withExpiredFlag(command)
 }
 
 /** A value for people. Text is in JSON's quotes if it could be mistaken for null or for the layout. */
@@ -124,7 +126,7 @@ function notFound(shape: Shape, key: Row, { json }: TableOptions): void {
 const get = (name: string, words: readonly string[], options: RowOptions): Promise<void> =>
   onTable(name, options, async (table, shape, client) => {
     const key = keyOf(shape, words, options)
-    const row = await table.get(client.snapshot(), key)
+    const row = await table.get(client.snapshot(), key, { withExpired: options.withExpired === true })
     if (row === undefined) return notFound(shape, key, options)
     if (options.json) return printJson({ found: true, row: rowJson(shape.columns, row) })
     const lines = shape.columns.map(column => [column.name, shown(column, row)])
@@ -186,7 +188,7 @@ const scan = (name: string, options: ScanOptions): Promise<void> =>
     let found = 0
     async function* pages(): AsyncGenerator<Row[]> {
       // One row beyond the limit shows whether there are more.
-      for await (const page of query.limit(limit + 1).pages()) {
+      for await (const page of query.limit(limit + 1).pages({ withExpired: options.withExpired === true })) {
         yield page.slice(0, limit - found)
         found += page.length
       }

@@ -11,9 +11,10 @@ import { InvalidArgumentError } from '../errors.js'
 import { Snapshot } from '../txn/snapshot.js'
 import { Transaction } from '../txn/transaction.js'
 import type { Watch } from '../txn/watch.js'
-import type { Batches, BatchOptions } from './batches.js'
+import type { Batch, Batches, BatchOptions } from './batches.js'
 import { columnsOf } from './catalog.js'
 import { TableDroppedError, valuesText } from './errors.js'
+import { expiryOf, isDue } from './expiry.js'
 import { copyKey } from './keys.js'
 import type { Layout } from './keys.js'
 import { probeAgeMsMax } from './presence.js'
@@ -71,7 +72,11 @@ export class TableCopy {
       return progress
     })
     if (known?.isChecked === true) return known.rows
-    const watch = batches.client.watch({ prefix: bytesOf(from.opened.rows.prefix), from: start.ts })
+    const watch = batches.client.watch({
+      prefix: bytesOf(from.opened.rows.prefix),
+      from: start.ts,
+      withOldValues: from.opened.expiresAt !== undefined,
+    })
     void this.#observe(watch)
     try {
       return await this.#copy(watch)
@@ -83,7 +88,11 @@ export class TableCopy {
   async #observe(watch: Watch): Promise<void> {
     const { name, rows } = this.from.opened
     try {
-      for await (const { key } of watch) {
+      for await (const { key, value, oldValue, commitTs } of watch) {
+        if (value === undefined && oldValue !== undefined) {
+          const { wallTimeMs } = await Snapshot.accessOf(this.batches.client.snapshot(commitTs)).reads({})
+          if (this.#liveRow(oldValue, wallTimeMs) === undefined) continue
+        }
         const suffix = latin1Of(key).slice(rows.prefix.length)
         this.#failure = suffix === '' ? new TableDroppedError(name) : this.#difference(suffix)
         return
@@ -150,17 +159,20 @@ export class TableCopy {
       throw new InvalidArgumentError(`copyFrom needs an empty table, and ${target.name} has rows`)
     const { rows, next } = await this.batches.read(txn, source.rows.prefix, before?.next)
     const writes = new RowWrites(target)
-    for (const { value } of rows) writes.add({ after: this.#converted(value) })
+    const { wallTimeMs } = await access.reads({})
+    const live = rows.flatMap(({ value }) => this.#liveRow(value, wallTimeMs) ?? [])
+    for (const after of live) writes.add({ after })
     await writes.apply(txn, access, undefined)
-    const after = { next, rows: (before?.rows ?? 0) + rows.length, isChecked: false }
+    const after = { next, rows: (before?.rows ?? 0) + live.length, isChecked: false }
     txn.put(this.#key, JSON.stringify(after))
     return after
   }
 
-  #converted(value: Uint8Array): StoredRow {
+  /** Converts a row of the source. @returns undefined if it has expired by the target's definition, so that it may be deleted any time */
+  #liveRow(value: Uint8Array, timeMs: number): StoredRow | undefined {
     const [given, row] = [StoredRow.decode(value), new StoredRow()]
     for (const [from, to] of this.#pairs) row.set(to, given.get(from))
-    return row
+    return isDue(expiryOf(this.to.opened, row), timeMs) ? undefined : row
   }
 
   /** Walks both tables in step. They have the same primary key, so their row keys differ only in the prefix. */
@@ -175,16 +187,24 @@ export class TableCopy {
       for (const versions of [this.from, this.to]) await versions.forReads(Snapshot.accessOf(snapshot), batches.each)
       const left = await batches.read(snapshot, source.rows.prefix, source.rows.prefix + from)
       const right = await batches.read(snapshot, target.rows.prefix, target.rows.prefix + from)
-      const count = Math.min(...[left, right].map(({ rows, next }) => (next === undefined ? Infinity : rows.length)))
-      for (let at = 0; at < count; at++) {
-        const [one, other] = [left.rows[at], right.rows[at]]
-        const [first] = [one, other].flatMap(row => (row === undefined ? [] : [suffixOf(row.key)])).sort()
-        if (first === undefined) return await batches.report('checking', done + at)
-        if (one === undefined || other === undefined || !equalBytes(this.#converted(one.value).encode(), other.value))
-          throw this.#difference(first)
-        from = `${first}\0`
+      const [end] = [left, right].flatMap(({ next }) => (next === undefined ? [] : suffixOf(next))).sort()
+      const isRead = ({ key }: Batch['rows'][number]): boolean => end === undefined || suffixOf(key) < end
+      const { wallTimeMs } = await Snapshot.accessOf(snapshot).reads(batches.each)
+      const wanted = left.rows.filter(isRead).flatMap(({ key, value }) => {
+        const row = this.#liveRow(value, wallTimeMs)
+        return row === undefined ? [] : { key, value: row.encode() }
+      })
+      const isLive = ({ value }: Batch['rows'][number]): boolean =>
+        target.expiresAt === undefined || !isDue(expiryOf(target, StoredRow.decode(value)), wallTimeMs)
+      const found = right.rows.filter(isRead).filter(isLive)
+      for (let at = 0; at < Math.max(wanted.length, found.length); at++) {
+        const [one, other] = [wanted[at], found[at]]
+        if (one === undefined || other === undefined || !equalBytes(one.value, other.value))
+          throw this.#difference([one, other].flatMap(row => (row === undefined ? [] : suffixOf(row.key))).sort()[0]!)
       }
-      await batches.report('checking', (done += count))
+      await batches.report('checking', (done += wanted.length))
+      if (end === undefined) return
+      from = end
     }
   }
 
@@ -207,6 +227,8 @@ function pairsOf(source: Layout, stored: readonly Column[], target: Layout): (re
   if (source.id === target.id) refuse('they are the same table')
   if (!target.isAlterable) refuse('create the target with alterable: true')
   if (keyOf(source) !== keyOf(target)) refuse(`the target needs the primary key ${keyOf(source)}`)
+  if (source.expiresAt !== undefined && source.expiresAt.name !== target.expiresAt?.name)
+    refuse(`the target needs expiresAt: '${source.expiresAt.name}'`)
   const added = target.columns.find(({ name, isNullable }) => !isNullable && !stored.some(one => one.name === name))
   if (added !== undefined) refuse(`the source has no column ${added.name}, so that must be nullable`)
   return stored.map(from => [

@@ -12,8 +12,11 @@ import { ScanHold } from '../txn/scan-holds.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
+import { wantsExpired } from './expiry.js'
+import type { ExpiredOption } from './expiry.js'
 import { extremesOf } from './extremes.js'
 import { prefixEnd } from './keys.js'
+import { untilFirstExpiry, withoutDueRows } from './live-rows.js'
 import { lockedRows } from './locked-rows.js'
 import { comparatorOf, GroupMerger, mergedWith, resultTypeOf, Sorter } from './merging.js'
 import { recordingReads } from './query-reads.js'
@@ -26,7 +29,7 @@ import { readUniqueRow } from './unique-row.js'
 import { toValue, whole } from './values.js'
 import type { Cell, Value } from './values.js'
 
-export interface QueryOptions extends SnapshotReadOption {
+export interface QueryOptions extends SnapshotReadOption, ExpiredOption {
   /** The time limit for each request to a store, with its retries. Default: that of the transaction or the client. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
@@ -45,6 +48,7 @@ export const queryFields = {
   bufferRows: true,
   cache: true,
   snapshot: true,
+  withExpired: true,
 } as const
 const queryNames = optionNames<QueryOptions>('a query', queryFields)
 
@@ -65,6 +69,7 @@ export async function* execute(
   const { timeoutMs, signal, concurrency = 8, bufferRows = 2_000_000, cache = true } = options
   whole('concurrency', concurrency, concurrencyMax)
   whole('bufferRows', bufferRows, bufferRowsMax)
+  const withExpired = wantsExpired(options)
   const [access, left, { layout }] = [open(), new AbortController(), given]
   const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
   const each = { ...(timeoutMs !== undefined && { timeoutMs }), signal: either }
@@ -92,15 +97,18 @@ export async function* execute(
     hold.owner = access.owner
     hold.begin(run.reads)
     const current = given.versions.mayHaveChanged ? await given.versions.at(run.reads, run.deadline()) : layout
-    // Every way to read applies `implicit`, so a condition for all queries of a table belongs into this statement.
-    const statement = { ...given, layout: current }
+    const stored = { ...given, layout: current }
+    const statement = withExpired || !current.expiresAt ? stored : withoutDueRows(stored, run.reads.wallTimeMs)
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
     const { locking } = statement
     const search = (from: Sources): AsyncGenerator<Cell[][], void> => searchRows(from, readSet, bufferRows)
     let pages: AsyncIterable<Cell[][]>
     const reads = isPessimistic ? plainReads : undefined
-    if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search, reads })
+    if (locking !== undefined)
+      pages = untilFirstExpiry(sources, readSet, from =>
+        lockedRows({ sources: from, locking, each, bufferRows, search, reads }),
+      )
     else if (readSet !== undefined || recording === undefined) pages = search(sources)
     else pages = recordingReads(search(sources), sources, recording)
     for await (const page of access.pages(typedPages(statement, pages))) {
@@ -149,10 +157,14 @@ async function* searchRows(
       )
     return yield [cells]
   }
-  const { aggregation } = statement
-  const rowsFrom = (from: Sources): AsyncGenerator<Cell[][], void> =>
-    aggregation === undefined ? plainRows(from, bufferRows) : aggregatedRows(from, aggregation, bufferRows)
-  yield* readSet === undefined ? rowsFrom(sources) : serializableRows(sources, readSet, rowsFrom)
+  const rowsFrom = (from: Sources): AsyncGenerator<Cell[][], void> => {
+    const { aggregation } = from.statement
+    return aggregation === undefined ? plainRows(from, bufferRows) : aggregatedRows(from, aggregation, bufferRows)
+  }
+  if (readSet === undefined) return yield* rowsFrom(sources)
+  const recorded = (from: Sources): AsyncGenerator<Cell[][], void> => serializableRows(from, readSet, rowsFrom)
+  // A locking query only finds candidates here, and returns their latest versions.
+  yield* statement.locking === undefined ? untilFirstExpiry(sources, readSet, recorded) : recorded(sources)
 }
 
 async function firstCell(pages: AsyncIterable<Cell[][]>): Promise<Cell> {

@@ -13,6 +13,7 @@ import type { QueryOptions } from './execution.js'
 import { Aggregate, count, Expr, termOf } from './expressions.js'
 import type { Condition, Fields } from './expressions.js'
 import { extremesOf } from './extremes.js'
+import { withoutDueRows } from './live-rows.js'
 import { checkLocking } from './locked-rows.js'
 import type { ForUpdateOptions } from './locked-rows.js'
 import { readPage } from './page.js'
@@ -106,7 +107,10 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
 
   /** It reads nothing. For an alterable table it assumes the indexes that the `Table` has last seen. */
   explain(): QueryExplanation {
-    const statement = { ...this.statement, layout: this.statement.versions.latest }
+    const statement = withoutDueRows(
+      { ...this.statement, layout: this.statement.versions.latest },
+      Number.MIN_SAFE_INTEGER,
+    )
     const path = choosePath(statement, false)
     const { order, looksUpRows, ranges, isFullScan, direction } = extremesOf(statement, path, false)?.[0]!.path ?? path
     return { index: order.name, looksUpRows, ranges: ranges.length, isFullScan, isOrdered: direction !== undefined }

@@ -50,6 +50,8 @@ export interface Statement {
   readonly indexName?: string
   /** The program does not get all rows or fields of the result. */
   readonly hidesResults?: boolean
+  /** `implicit` leaves out the rows that have expired. */
+  readonly hidesDueRows?: boolean
 }
 
 /** All conditions that a row must satisfy. */

@@ -33,6 +33,8 @@ import {
 } from './catalog.js'
 import { TableChecker } from './check.js'
 import type { TableCheck } from './check.js'
+import { ClaimReads, sharingRowsMax } from './claim-reads.js'
+import type { ClaimedKey } from './claim-reads.js'
 import { TableCopy } from './copy.js'
 import type { CopyOptions } from './copy.js'
 import { atRow, valuesText } from './errors.js'
@@ -138,6 +140,7 @@ type Insertion = RowChange & { readonly after: StoredRow }
 
 /** The last write of each transaction. The next one waits for it, so that it checks uniqueness against it. */
 const lastWrites = new WeakMap<Transaction, Promise<unknown>>()
+const claimReads = new WeakMap<Transaction, ClaimReads>()
 
 /** Typed rows with indexes, stored among the transactional keys. `openTable` returns one. */
 export class Table<Row, Key extends keyof Row> {
@@ -178,7 +181,33 @@ export class Table<Row, Key extends keyof Row> {
     const access = this.#writable(txn)
     const changes = this.#newRows(rows)
     this.#versions.expectWrite(txn, options)
-    await inTurn(txn, () => this.#apply(txn, access, changes, options))
+    const readAhead = this.#expectClaims(txn, access, changes, options)
+    await inTurn(txn, async () => {
+      await readAhead()
+      await this.#apply(txn, access, changes, options)
+    })
+  }
+
+  /** The indexes that this object has last seen are a guess, which only decides what is read ahead. */
+  #expectClaims(
+    txn: Transaction,
+    access: ReadAccess,
+    rows: readonly Insertion[],
+    options: LockOptions | undefined,
+  ): () => Promise<void> {
+    if (rows.length > sharingRowsMax) return () => Promise.resolve()
+    const claimsOf = (): ClaimedKey[] => {
+      const { rows: order, entries } = this.#versions.latest
+      return rows.flatMap(({ after: { get } }) => [
+        { key: order.keyOf(get), prefix: order.prefix },
+        ...entries.flatMap(index => {
+          const key = index.claimOf(get)
+          return key === undefined ? [] : [{ key, prefix: index.prefixOf('u') }]
+        }),
+      ])
+    }
+    if (!claimReads.has(txn)) claimReads.set(txn, new ClaimReads())
+    return claimReads.get(txn)!.expect(access, claimsOf, options)
   }
 
   /** @internal Inserts rows as the only writes of an optimistic transaction, without reading. See `RowWrites.load`. */
@@ -224,7 +253,9 @@ export class Table<Row, Key extends keyof Row> {
     }
     const keys = Array.from(given.keys(), bytesOf)
     this.#versions.expectWrite(txn, options)
+    const readAhead = this.#expectClaims(txn, access, [...given.values()], options)
     await inTurn(txn, async () => {
+      await readAhead()
       // As in `#change`, this read is not the program's.
       for (const key of keys) access.plainReads?.onWrite(toTxnKey(this.#keyspace, key))
       await txn.lock(keys, options)

@@ -1,5 +1,5 @@
 /** Keeps a serializable transaction from committing after a row that it has read has expired (docs/design/expiry.md). */
-import { composeTs } from '../../common/ids.js'
+import { composeTs, physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { ExpiredReadError } from './errors.js'
 import type { ReadSet } from './read-set.js'
@@ -23,7 +23,10 @@ export function commitBoundOf(readSet: ReadSet | undefined, timestamps: Timestam
   return {
     safeTs: composeTs(lastMs, 0),
     check: commitTs => {
-      if (timestamps.readsAt(commitTs).wallTimeMs > lastMs) throw new ExpiredReadError(table, timestamps.startTs!, atMs)
+      const { wallTimeMs, calls } = timestamps.readsAt(commitTs)
+      // Delayed heartbeats can set the cluster's time back, after a reader has found the row expired. So this machine's clock counts too.
+      const timeMs = Math.max(wallTimeMs, Math.min(physicalOf(commitTs), calls.env.clock.wallMs()))
+      if (timeMs > lastMs) throw new ExpiredReadError(table, timestamps.startTs!, atMs)
     },
   }
 }

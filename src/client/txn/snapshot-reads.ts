@@ -18,6 +18,7 @@ import type { Route } from '../routing/route.js'
 import type { Place } from '../routing/route-finder.js'
 import { wallTimeOf } from '../wall-time.js'
 import type { Warnings } from '../warnings.js'
+import type { AbsentKeys } from './absent-keys.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { lockOf } from './errors.js'
 import { valueOnly } from './get-options.js'
@@ -92,6 +93,8 @@ export class SnapshotReads implements Passes {
   readonly ts: Ts
   resolved: readonly Ts[] = []
   committed: readonly Ts[] = []
+  /** What a table has read ahead. `batchGet` requests none of these keys. */
+  absent: AbsentKeys | undefined
 
   readonly #own: readonly Ts[]
   readonly #readFrom: ReadFrom | undefined
@@ -155,7 +158,16 @@ export class SnapshotReads implements Passes {
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  async batchGet(
+  async batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]> {
+    const { absent } = this
+    if (absent === undefined) return await this.#batchGet(keys, deadline)
+    const isUnknown = keys.map(key => !absent.has(key))
+    const unknown = keys.filter((_, at) => isUnknown[at])
+    const values = (unknown.length === 0 ? [] : await this.#batchGet(unknown, deadline)).values()
+    return isUnknown.map(isRead => (isRead ? values.next().value : undefined))
+  }
+
+  async #batchGet(
     keys: readonly Uint8Array[],
     deadline: Deadline,
     backoff?: Backoff,
@@ -184,7 +196,7 @@ export class SnapshotReads implements Passes {
     )
     if (errors.length === 0) return values
     await this.#resolver.pass(errors, this, deadline, (backoff ??= this.calls.backoff()))
-    const again = await this.batchGet(
+    const again = await this.#batchGet(
       blocked.map(at => keys[at]!),
       deadline,
       backoff,

@@ -30,8 +30,8 @@ const idsMax = 1_000
 const feedsMax = 16
 /** The keyspaces whose rows are looked for at the same time. */
 const idsAtOnce = 16
-/** The most seeks of one search for expiry queues. */
-const seeksMax = 512
+/** The most consecutive reads of one search for expiry queues. PD does not wait long for its response. */
+const seekRoundsMax = 16
 const firstKey = { rowsMax: 1, bytesMax: 1 << 16, valueTailBytes: 0, isOnce: true }
 const families = [Cf.Default, Cf.Write, Cf.Lock]
 const nothing = { sizes: [], usedIds: [], feeds: [] }
@@ -112,20 +112,29 @@ async function usedAmong(engine: Engine, ids: readonly number[]): Promise<Found 
 }
 
 /**
- * The keyspaces from `fromId` on whose expiry queue has a record. Each seek also shows the next keyspace that has any data.
+ * Whether a keyspace's expiry queue has a record, and the first keyspace that has one from there on.
  * @returns undefined if the read queue is full
  */
+async function seekQueue(engine: Engine, id: number): Promise<{ hasQueue: boolean; foundId: number } | undefined> {
+  const prefix = concatBytes(Uint8Array.of(0x78, id >>> 16, id >>> 8, id), Buffer.from(expiryQueuePrefix, 'latin1'))
+  const { end } = keyspaceRanges(keyspaceMax)[1]
+  const page = await scannedPage(engine, { cf: Cf.Write, start: encodeBytes(prefix), end, ...firstKey })
+  const key = page?.rows[0]?.key
+  if (key === undefined) return page && { hasQueue: false, foundId: Infinity }
+  return { hasQueue: compareBytes(key, encodeBytes(prefixEnd(prefix))) < 0, foundId: keyspaceIdOf(key)! }
+}
+
+/** The keyspaces from `fromId` on that have an expiry queue. It skips those without data. @returns undefined if the read queue is full */
 async function withQueues(engine: Engine, fromId: number): Promise<Found | undefined> {
-  const [usedIds, { end }] = [[] as number[], keyspaceRanges(keyspaceMax)[1]]
-  for (let [id, seeks] = [fromId, 0]; id <= keyspaceMax; seeks++) {
-    if (seeks === seeksMax) return { usedIds, nextId: id }
-    const prefix = concatBytes(Uint8Array.of(0x78, id >>> 16, id >>> 8, id), Buffer.from(expiryQueuePrefix, 'latin1'))
-    const page = await scannedPage(engine, { cf: Cf.Write, start: encodeBytes(prefix), end, ...firstKey })
-    if (page === undefined) return undefined
-    const key = page.rows[0]?.key
-    if (key === undefined) break
-    if (compareBytes(key, encodeBytes(prefixEnd(prefix))) < 0) usedIds.push(id)
-    id = Math.max(id + 1, keyspaceIdOf(key)!)
+  const usedIds: number[] = []
+  for (let [id, round] = [fromId, 0]; id <= keyspaceMax; round++) {
+    if (round === seekRoundsMax) return { usedIds, nextId: id }
+    const length = Math.min(2 ** round, idsAtOnce, keyspaceMax + 1 - id)
+    const ids = Array.from({ length }, (_, at) => id + at)
+    const found = await Promise.all(ids.map(one => seekQueue(engine, one)))
+    if (found.includes(undefined)) return undefined
+    usedIds.push(...ids.filter((_, at) => found[at]!.hasQueue))
+    id = Math.max(id + length, found.at(-1)!.foundId)
   }
   return { usedIds }
 }

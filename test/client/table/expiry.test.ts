@@ -1,6 +1,6 @@
 /** What programs see of expired rows that are still stored. No sweeper runs here. */
 import type { KarstClient } from '../../../src/client/client.js'
-import { dropTable, listTables, openTable } from '../../../src/client/table/index.js'
+import { count, dropTable, listTables, openTable } from '../../../src/client/table/index.js'
 import { catalogKey } from '../../../src/client/table/keys.js'
 import { bytesOf } from '../../../src/client/table/values.js'
 import type { Transaction } from '../../../src/client/txn/transaction.js'
@@ -8,6 +8,7 @@ import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { expiryQueuePrefix } from '../../../src/meta/expiry-queue.js'
 import { invalid, keysUnder, prefixOf } from './alter-kit.js'
 import { createSessions, ExpiryWorld, hourMs, keysPerRow, sessionsDefinition, storedKeys } from './expiry-kit.js'
+import type { Sessions } from './expiry-kit.js'
 
 const world = await ExpiryWorld.start()
 const { test, pause } = world.cluster
@@ -209,4 +210,101 @@ test('check finds a row that the cluster would never delete, and dropTable leave
   t.same((await sessions.check()).problems, [{ index: '(expiry)', kind: 'missingEntry', values: { id: 1 } }])
   await dropTable(client, 'checked')
   t.equal(await storedKeys(client, 'checked', prefix), 0)
+})
+
+type Run = (query: ReturnType<Sessions['query']>, options?: { withExpired: true }) => Promise<unknown>
+const ids = async (rows: Promise<{ id: number }[]>): Promise<number[]> => (await rows).map(({ id }) => id)
+
+/** Each depends on row 1, which is the first to expire. Row 3 has the same user. */
+const queries: Record<string, Run> = {
+  scan: (query, options) => ids(query.orderBy('id').toArray(options)),
+  sorted: (query, options) => ids(query.orderBy('user', 'desc').orderBy('token').limit(2).toArray(options)),
+  key: (query, options) => ids(query.where(row => row.id.eq(1)).toArray(options)),
+  unique: (query, options) =>
+    ids(
+      query
+        .where(row => row.token.eq('t1'))
+        .select('id')
+        .toArray(options),
+    ),
+  indexAlone: (query, options) => ids(query.useIndex('byUser').select('id').orderBy('id').toArray(options)),
+  merged: (query, options) =>
+    ids(
+      query
+        .where(row => row.user.in(['u0', 'u1']))
+        .select('id')
+        .orderBy('id')
+        .limit(2)
+        .toArray(options),
+    ),
+  page: async (query, options) => (await query.select('id').page(1, options)).rows,
+  count: (query, options) => query.where(row => row.user.eq('u1')).count(options),
+  min: (query, options) => query.aggregate(row => ({ id: row.id.min(), token: row.token.min() })).toArray(options),
+  groups: (query, options) =>
+    query
+      .groupBy('user')
+      .aggregate(() => ({ rows: count() }))
+      .orderBy('rows', 'desc')
+      .limit(1)
+      .toArray(options),
+}
+const lasting = (): ReturnType<typeof session>[] => [session(2, hourMs), session(3, null)]
+
+test('no kind of query finds a due row, stored or its own, unless it has withExpired', async t => {
+  const without = await createSessions(client, 'without', lasting())
+  const all = await createSessions(client, 'all', [session(1, hourMs), ...lasting()])
+  const sessions = await createSessions(client, 'queried', [session(1, 300), ...lasting()])
+  await pause(400)
+  for (const [name, run] of Object.entries(queries)) {
+    if (name === 'groups') continue
+    const [live, stored] = [await run(without.query()), await run(all.query())]
+    t.notSame(live, stored, name)
+    t.strictSame(
+      [await run(sessions.query()), await run(sessions.query(), { withExpired: true })],
+      [live, stored],
+      name,
+    )
+    await using txn = client.begin()
+    await without.insert(txn, session(1, -1_000))
+    t.strictSame([await run(sessions.query(txn)), await run(without.query(txn))], [live, live], name)
+  }
+  const groups = sessions
+    .query()
+    .groupBy('user')
+    .aggregate(() => ({ rows: count() }))
+  t.same(await groups.orderBy('user').toArray(), [
+    { user: 'u0', rows: 1 },
+    { user: 'u1', rows: 1 },
+  ])
+  const locked = await client.transact(txn => ids(sessions.query(txn).orderBy('id').forUpdate().toArray()), {
+    pessimistic: true,
+  })
+  t.same(locked, [2, 3])
+  t.ok(sessions.query().useIndex('byUser').select('id').explain().looksUpRows)
+})
+
+test('a serializable query holds until the first of its rows is due, and no other row counts', async t => {
+  const locking: Record<string, Run> = {
+    forUpdate: query => query.select('id').orderBy('id').forUpdate().first(),
+    skipLocked: query => query.orderBy('id').forUpdate({ skipLocked: true }).first(),
+  }
+  const unaffected: Record<string, Run> = {
+    limit: query => query.orderBy('token', 'desc').useIndex('primary').first(),
+    filtered: query => query.where(row => row.user.eq('u0')).count(),
+    max: query => query.aggregate(row => ({ id: row.id.max() })).toArray(),
+    lockedLast: query => query.orderBy('id', 'desc').forUpdate().first(),
+    withExpired: query => query.toArray({ withExpired: true }),
+    snapshot: query => query.toArray({ snapshot: true }),
+  }
+  const sessions = await createSessions(client, 'bounded', lasting())
+  for (const [name, run] of Object.entries({ ...queries, ...locking, ...unaffected })) {
+    await client.transact(txn => sessions.upsert(txn, session(1, 300)))
+    const expected = name in locking || name === 'lockedLast' ? undefined : await run(sessions.query())
+    const txn = client.begin({ pessimistic: name in locking })
+    const result = await run(sessions.query(txn))
+    if (expected !== undefined) t.strictSame(result, expected, name)
+    txn.put('bounded', name)
+    await pause(400)
+    await (name in unaffected ? t.resolves(txn.commit(), name) : t.rejects(txn.commit(), expired, name))
+  }
 })

@@ -3,6 +3,7 @@ import t from 'tap'
 import type { Test } from 'tap'
 import type { KarstClient } from '../../../src/client/client.js'
 import { openTable } from '../../../src/client/table/index.js'
+import type { TableProgress } from '../../../src/client/table/index.js'
 import { catalogKey } from '../../../src/client/table/keys.js'
 import { readTable, writeTable } from '../../../src/client/table/stored-table.js'
 import { firstSweptMs, restoreHold, RowSweeper } from '../../../src/client/table/sweeper.js'
@@ -63,6 +64,14 @@ test('due rows of all tables and keyspaces are deleted whole, in commits that a 
   for (const one of clients) t.equal(await storedKeys(one, 'a'), 2 * keysPerRow - 1)
   t.equal(await storedKeys(clients[0]!, 'b'), 0)
   t.equal(cluster.world.pdHosts[0]!.expiredRows, 121)
+})
+
+test('a keyspace is found behind more others than one survey checks', async (t, world, client) => {
+  await Promise.all(range(1, 221).map(async id => (await client.keyspace(id)).transact(txn => txn.put('z', ''))))
+  const last = await client.keyspace(600)
+  await createSessions(last, 'a', [world.session(1, 0)])
+  await world.cluster.pause(2 * sweptWithinMs)
+  t.equal(await storedKeys(last, 'a'), 0)
 })
 
 test('a row that stays locked, and an entry without a row, hold up no other', async (t, world, client) => {
@@ -175,6 +184,32 @@ test(
   },
   {},
 )
+
+test('copyFrom leaves out expired rows, while the cluster deletes them in both tables', async (t, world, client) => {
+  const { session, cluster } = world
+  const { expiresAt: _, ...plain } = sessionsDefinition
+  const open = (name: string, definition: typeof plain) => openTable(client, { ...definition, name, alterable: true })
+  for (const [name, definition] of Object.entries({ plain, expiring: sessionsDefinition })) {
+    const [source, target] = [await open(name, definition), await open(`${name} copy`, sessionsDefinition)]
+    const lives = [1_000, hourMs, 1_000, -1, null, 1_000]
+    await client.transact(txn =>
+      source.insert(
+        txn,
+        lives.map((ms, id) => session(id, ms)),
+      ),
+    )
+    const onProgress = ({ phase, done }: TableProgress) =>
+      phase === 'copying' && done === 2 && cluster.pause(sweptWithinMs)
+    await target.copyFrom(source, { batchRows: 2, onProgress })
+    t.equal(
+      await storedKeys(client, `${name} copy`),
+      2 * keysPerRow,
+      "two rows, one of them queued, and the copy's progress",
+    )
+  }
+  const [source, target] = [await open('expiring', sessionsDefinition), await open('lasting', plain)]
+  await t.rejects(target.copyFrom(source), { message: /the target needs expiresAt: 'until'/ })
+})
 
 void t.test("the hold after a restore lasts a day, whatever PD's lead", t => {
   const { dueWithinMs, forMs } = restoreHold
