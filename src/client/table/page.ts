@@ -30,11 +30,13 @@ type NamedRow = Record<string, Value>
 
 const pageNames = optionNames<PageOptions>('page', { ...queryFields, after: true })
 
+/** @param fills  gets each row of the page, and returns true to end the page with it */
 export async function readPage(
   given: Statement,
   access: ReadAccess,
   size: number,
   pageOptions: PageOptions = {},
+  fills?: (row: NamedRow) => boolean,
 ): Promise<Page<NamedRow>> {
   whole('the size of a page', size, tableLimits.pageRowsMax)
   checkOptions(pageOptions)
@@ -55,14 +57,19 @@ export async function readPage(
     limit: size + 1,
     hidesResults: true,
   }
-  const found: NamedRow[] = []
-  for await (const rows of execute(statement, () => access, options)) found.push(...rows)
   const keysOf = (row: NamedRow): Cell[] =>
     keyNames.map((name, at) => (row[name] === null ? null : toCell(orderBy[at]!.term.type, row[name], name)))
-  return {
-    rows: found.slice(0, size).map(row => Object.fromEntries(names.map(name => [name, row[name] as Value]))),
-    next: found.length > size ? cursors.encode(keysOf(found[size - 1]!)) : undefined,
+  const rows: NamedRow[] = []
+  let last: NamedRow | undefined
+  for await (const batch of execute(statement, () => access, options)) {
+    for (const found of batch) {
+      if (last !== undefined) return { rows, next: cursors.encode(keysOf(last)) }
+      const row = Object.fromEntries(names.map(name => [name, found[name] as Value]))
+      rows.push(row)
+      if (fills?.(row) === true || rows.length === size) last = found
+    }
   }
+  return { rows, next: undefined }
 }
 
 const unusedName = (name: string, statement: Statement): string =>

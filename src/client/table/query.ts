@@ -217,6 +217,16 @@ export class Query<Row> extends QueryRows<Row> {
     return (await inCaller(readPage(this.statement, this.access(), size, options))) as Page<Row>
   }
 
+  /** @internal Like `page`, for a caller that also limits a page's bytes. `fills` gets each row, and returns true to end the page. */
+  static fillPage<Row>(
+    query: Query<Row>,
+    size: number,
+    options: PageOptions,
+    fills: (row: Row) => boolean,
+  ): Promise<Page<unknown>> {
+    return readPage(query.statement, query.access(), size, options, row => fills(row as Row))
+  }
+
   /** The number of rows. */
   async count(options?: QueryOptions): Promise<number> {
     return (await this.#with<Row>({ orderBy: [] })
