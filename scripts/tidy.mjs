@@ -29,7 +29,7 @@ const pure = ['common/', 'meta/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 
 const worldly = ['common/real-time.ts', 'engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/disk-probe.ts',
   'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',
   'runtime/', 'client/connect/', 'metrics/', 'config/', 'security/', 'datadir/', 'tenancy/', 'recovery/', 'health/', 'http/',
-  'server/', 'supervisor/', 'deploy/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
+  'api/', 'server/', 'supervisor/', 'deploy/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
   'engine/native', 'engine/log-codec', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
 ]
 const world = [

@@ -55,6 +55,11 @@ const commands: readonly {
   { name: 'node', about: 'run the stores of one host', load: () => import('./node/node-command.js') },
   { name: 'store', about: 'run a single store', load: () => import('./node/store-command.js') },
   {
+    name: 'api',
+    about: 'serve transactions, tables and watches as HTTP and JSON',
+    load: () => import('./api/api-command.js'),
+  },
+  {
     name: 'setup',
     about: 'compile the storage addon ahead of the first start',
     load: () => import('./node/setup-command.js'),
@@ -80,7 +85,7 @@ const commands: readonly {
 const groups: Readonly<Record<string, readonly string[]>> = {
   'Start a cluster:': ['playground', 'cluster'],
   'Use and operate it:': ['kv', 'table', 'ctl', 'top', 'backup'],
-  'Run servers by hand:': ['pd', 'node', 'store', 'setup'],
+  'Run servers by hand:': ['pd', 'node', 'store', 'api', 'setup'],
   'Measure and test:': ['bench', 'verify', 'sim'],
 }
 

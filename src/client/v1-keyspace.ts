@@ -12,6 +12,7 @@ export function checkV1Keyspace(options: { readonly keyspace?: unknown; readonly
   if (options.keyspace !== v1Keyspace || options.allowV1Keys === true) return
   throw new InvalidArgumentError(
     `keyspace ${v1Keyspace} is reserved for TiDB and other clients of TiKV's API V1: choose another keyspace. To open it on ` +
-      'purpose, pass allowV1Keys: true, or use --mode v1-txn or v1-raw on the command line',
+      'purpose, pass allowV1Keys: true. This client then still does not see the transactional keys of those clients: share data ' +
+      'with them through karst api, or inspect their keys with karst kv --mode v1-txn or v1-raw',
   )
 }

@@ -7,6 +7,7 @@ import { commandTls } from '../../security/command-tls.js'
 import { StoreFaults } from '../../server/process/store-faults.js'
 import { twoCitiesNetwork } from '../../verify/zones/three-zones.js'
 import { integerOption } from '../arguments.js'
+import { startPlaygroundApi } from './playground-api.js'
 import { PlaygroundControl } from './playground-control.js'
 import type { ControlledZones, FaultyStore } from './playground-control.js'
 import { expose, exposedHosts } from './playground-expose.js'
@@ -169,7 +170,8 @@ async function runProcesses(
     const tidbRow = await tidb.start(network ? pdAddresses.slice(0, 1) : pdAddresses, tls?.tidb)
     const standardGrpc = children.stores.map(({ line }) => line?.standardGrpcAddress ?? '')
     await expose(exposedOn, [...addressesOf(running, tidbRow), ...standardGrpc], stopping.signal)
-    announce(options, running, { exposedOn, tidb: tidbRow, startedAtMs, problem, addStore, tls })
+    const api = await startPlaygroundApi(options, network ? pdAddresses.slice(0, 1) : pdAddresses, tls, stopping.signal)
+    announce(options, running, { exposedOn, tidb: tidbRow, startedAtMs, problem, addStore, tls, api })
   } catch (error) {
     await tidb.stop()
     stopChildren(children)
@@ -401,7 +403,8 @@ async function runInMemory(
     const tidbRow = await tidb.start(cluster.pdAddresses, tls?.tidb)
     const standardGrpc = cluster.stores.map(store => store.standardGrpcAddress)
     await expose(exposedOn, [...addressesOf(running, tidbRow), ...standardGrpc], stopping.signal)
-    announce(options, running, { exposedOn, startedAtMs, problem: undefined, tidb: tidbRow, tls })
+    const api = await startPlaygroundApi(options, cluster.pdAddresses, tls, stopping.signal)
+    announce(options, running, { exposedOn, startedAtMs, problem: undefined, tidb: tidbRow, tls, api })
   } catch (error) {
     stopping.abort()
     await tidb.stop()

@@ -3,6 +3,7 @@ import { relative } from 'node:path'
 import { shellWord } from '../../common/shell.js'
 import { farRttMs, nearRttMs, threeZones } from '../../verify/zones/three-zones.js'
 import { printJson, printLine } from '../output.js'
+import type { PlaygroundApi } from './playground-api.js'
 import type { Child } from './playground-processes.js'
 import type { PlaygroundTidbOptions, TidbRow } from './playground-tidb.js'
 import type { PlaygroundTls } from './playground-tls.js'
@@ -48,12 +49,13 @@ interface Outcome {
   readonly exposedOn: readonly string[]
   readonly tidb: TidbRow | undefined
   readonly tls: PlaygroundTls | undefined
+  readonly api: PlaygroundApi
 }
 
 export function announce(
   options: PlaygroundOptions,
   running: Running,
-  { startedAtMs, problem, addStore, exposedOn, tidb, tls }: Outcome,
+  { startedAtMs, problem, addStore, exposedOn, tidb, tls, api }: Outcome,
 ): void {
   const tookMs = Math.round(performance.now() - startedAtMs)
   const scheme = tls === undefined ? 'http' : 'https'
@@ -78,6 +80,7 @@ export function announce(
       ...running,
       endpoints: running.pd.map(one => one.address),
       gateway: { pd: extraGrpc },
+      api: { url: api.url, token: api.token },
       ...(zones && { zones }),
       ...(exposedOn.length > 0 && { exposedOn }),
       pids: [...running.pd, ...running.stores, ...(tidb === undefined ? [] : [tidb])].map(one => one.pid),
@@ -115,6 +118,7 @@ export function announce(
       ...(tidb === undefined ? [] : [row('TiDB', { ...tidb, name: 'tidb' })]),
       '',
       `  dashboard  ${dashboard}`,
+      `  HTTP API   ${api.url}`,
       ...(zones
         ? []
         : [
@@ -140,6 +144,10 @@ export function announce(
       ...(dataDir === null || running.stores.length < 3
         ? []
         : [`  kill -9 ${victim?.pid}   # kills store ${victim?.storeId}; the others keep serving`]),
+      '',
+      'From any language:',
+      '',
+      ...api.examples.map(command => `  ${command}`),
       '',
       ...(addStore === undefined ? [] : ['Add a store:', '', `  ${addStore}`, '']),
       'Ctrl-C stops the playground.',

@@ -1,0 +1,74 @@
+/** The write call: its checks and writes are one serializable transaction. */
+import type { Transaction } from '../client/txn/transaction.js'
+import type { Ticket } from './admission.js'
+import { ApiError, failureOf, inPart, statuses } from './errors.js'
+import type { IdempotentCall, Outcome } from './idempotency.js'
+import { bytesOfJson, plainKey } from './keys.js'
+import type { Keyspace } from './keyspaces.js'
+import { apiLimits } from './limits.js'
+import { Reader } from './reads.js'
+import type { Shape } from './schemas.js'
+
+export async function write(
+  keyspace: Keyspace,
+  request: Shape<'WriteRequest'>,
+  ticket: Ticket,
+  call: IdempotentCall | undefined,
+): Promise<Outcome> {
+  const transact = (body: (txn: Transaction) => Promise<Outcome>): Promise<Outcome> =>
+    call === undefined
+      ? keyspace.client.transact(body, transactOptions)
+      : keyspace.records.once(call, body, transactOptions)
+  try {
+    return await transact(async txn => ({
+      status: 200,
+      body: await apply(new Reader(keyspace, txn, ticket), txn, request),
+    }))
+  } catch (thrown) {
+    const error = failureOf(thrown)
+    if (call === undefined || statuses[error.code] !== 409) throw thrown
+    // This failure depends on the data. Unless it is recorded too, a delayed copy of the call could apply after its caller saw it fail.
+    return await transact(() => Promise.resolve({ status: 409, body: { error } }))
+  }
+}
+
+const transactOptions = { isolation: 'serializable', withinMs: apiLimits.requestMs } as const
+
+async function apply(
+  reader: Reader,
+  txn: Transaction,
+  { checks = [], writes }: Shape<'WriteRequest'>,
+): Promise<Shape<'WriteResponse'>> {
+  const found = await reader.all('checks', checks)
+  const failed = checks.findIndex((check, at) => check.version !== found[at]!.version)
+  if (failed >= 0) {
+    const { type, version } = checks[failed]!
+    const state =
+      version !== null ? 'is not at that version' : type === 'key' || type === 'row' ? 'exists' : 'is not empty'
+    throw new ApiError(
+      'CheckFailed',
+      `the ${type} of checks[${failed}] ${state}, so nothing was written`,
+      `checks[${failed}]`,
+    )
+  }
+  const results: Shape<'WriteResult'>[] = []
+  for (const [at, one] of writes.entries())
+    results.push((await inPart('writes', at, () => applyOne(reader, txn, one))) ?? {})
+  return { results }
+}
+
+async function applyOne(reader: Reader, txn: Transaction, one: Shape<'Write'>): Promise<Shape<'WriteResult'> | void> {
+  if (one.type === 'put') return txn.put(plainKey(one.key), bytesOfJson(one.value))
+  if (one.type === 'delete') return txn.delete(plainKey(one.key))
+  if (one.type === 'add') return { sum: String(await txn.add(plainKey(one.key), BigInt(one.amount))) }
+  const json = await reader.table(one.table)
+  const { table } = json
+  if (one.type === 'deleteRow') await table.delete(txn, json.keyOf(one.key))
+  else if (one.type !== 'update')
+    await table[one.type](
+      txn,
+      one.rows.map(row => json.rowOf(row)),
+    )
+  else if ((await table.update(txn, json.keyOf(one.key), json.rowOf(one.set))) === undefined)
+    throw new ApiError('NoSuchRow', `table ${table.name} has no row with this key, so nothing was written`)
+}
