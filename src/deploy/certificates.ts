@@ -90,7 +90,13 @@ export class Certificates {
     const hasWithdrawnTwin = (name: string): boolean =>
       withdrawn.has(name) &&
       certificatesIn(pem('ca')).some(ca => Date.parse(ca.validFrom) <= Date.parse(withdrawn.get(name)!))
-    return { pem, access: accessText(trust), earlierCas: trust.earlierCas, listed: trust.listed, hasWithdrawnTwin }
+    return {
+      pem,
+      access: accessText(trust, this.#topology),
+      earlierCas: trust.earlierCas,
+      listed: trust.listed,
+      hasWithdrawnTwin,
+    }
   }
 
   get wanted(): WantedCertificate[] {

@@ -4,10 +4,11 @@ export const services = ['pd', 'node'] as const
 export type Service = (typeof services)[number]
 
 /** The other services that a host may list. They hold none of the cluster's data, and services/ manages them. */
-export const addons = ['tidb', 'monitor'] as const
+export const addons = ['tidb', 'api', 'monitor'] as const
 export type Addon = (typeof addons)[number]
 
 export const tidbPorts = { sql: 4000, status: 10080 } as const
+export const apiPort = 2390
 
 export const ports = {
   pd: { client: 2379, peer: 2380, status: 3380 },
@@ -71,7 +72,12 @@ export const backupDropInOf = (address: string): string => `${dropInFolderOf(add
 export type AddonCertificateKind = Addon | 'exporter'
 
 /** The name of each unit, of its user, and of its folders in /etc and /var/lib. */
-export const addonNames = { tidb: 'karst-tidb', monitor: 'karst-prometheus', exporter: 'karst-node-exporter' } as const
+export const addonNames = {
+  tidb: 'karst-tidb',
+  api: 'karst-api',
+  monitor: 'karst-prometheus',
+  exporter: 'karst-node-exporter',
+} as const
 
 export const addonCertificateOf = (address: string, kind: AddonCertificateKind): string => `${kind}-${slugOf(address)}`
 export const addonCertificatePaths = (kind: AddonCertificateKind): Readonly<Record<'ca' | 'cert' | 'key', string>> => ({
@@ -86,7 +92,7 @@ export interface AddonCertificate {
   readonly kind: AddonCertificateKind
   readonly address: string
   /** Its role in karst. An exporter has none. */
-  readonly role: 'admin' | 'read-only' | undefined
+  readonly role: 'admin' | 'read-write' | 'read-only' | undefined
 }
 
 export function addonCertificates({
@@ -94,7 +100,7 @@ export function addonCertificates({
 }: {
   readonly hosts: readonly { readonly address: string; readonly addons?: readonly Addon[] }[]
 }): AddonCertificate[] {
-  const roles = { tidb: 'admin', monitor: 'read-only', exporter: undefined } as const
+  const roles = { tidb: 'admin', api: 'read-write', monitor: 'read-only', exporter: undefined } as const
   const exporters = hosts.some(host => host.addons?.includes('monitor')) ? (['exporter'] as const) : []
   return hosts.flatMap(({ address, addons: own = [] }) =>
     [...own, ...exporters].map(kind => ({ name: addonCertificateOf(address, kind), kind, address, role: roles[kind] })),

@@ -49,6 +49,7 @@ type Membership = Readonly<Record<'stores' | 'members', readonly string[]>>
 /** A host has one of these files while it has the service. */
 export const serviceMarks = {
   tidb: '/etc/karst-tidb/tidb.toml',
+  api: '/etc/karst-api/access.toml',
   monitor: '/etc/karst-prometheus/prometheus.yml',
   backup: '/etc/karst-backup/job.json',
 } as const
@@ -56,7 +57,9 @@ export const serviceMarks = {
 const wantedFiles = [
   ...Object.values(serviceMarks),
   ...[hostPaths.secret, hostPaths.ca, hostPaths.cert, hostPaths.key, hostPaths.access, ...Object.values(copyPaths)],
-  ...(['tidb', 'monitor', 'exporter'] as const).map(addonCertificatePaths).flatMap(({ cert, key }) => [cert, key]),
+  ...(['tidb', 'api', 'monitor', 'exporter'] as const)
+    .map(addonCertificatePaths)
+    .flatMap(({ cert, key }) => [cert, key]),
 ]
 const readLines = `for file in ${wantedFiles.join(' ')}; do [ -s "$file" ] && echo "file $file $(base64 -w 0 "$file")"; done`
 

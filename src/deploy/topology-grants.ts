@@ -12,7 +12,7 @@ export interface WantedGrant {
   readonly access: GrantAccess
 }
 
-const keyspaceText: Expected<string | number> = [
+export const keyspaceText: Expected<string | number> = [
   "a keyspace's name or number",
   (value): value is string | number =>
     typeof value === 'string'

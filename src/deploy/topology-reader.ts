@@ -47,7 +47,9 @@ export const expected = {
   sshWord: text('a name of letters, digits and _ . : @ -', value => /^\w[\w.:@-]*$/.test(value)),
   file: text('a path', value => /^\P{Cc}+$/u.test(value)),
   label: text('a string', () => true),
-  service: text('"pd", "node", "tidb" or "monitor"', value => [...services, ...addons].some(name => name === value)),
+  service: text('"pd", "node", "tidb", "api" or "monitor"', value =>
+    [...services, ...addons].some(name => name === value),
+  ),
   client: text(
     'a name of up to 64 lower-case letters, digits and - that is not "ca", does not start with "node" or end in "-key"',
     value => /^(?!ca$|node|.*-key$)[a-z\d][a-z\d-]{0,63}$/.test(value),

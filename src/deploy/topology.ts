@@ -10,8 +10,8 @@ import type { WantedGrant } from './topology-grants.js'
 import { readEncryption } from './encryption-section.js'
 import { addonCertificates, addons, hostPaths, services, slugOf, tlsPaths } from './layout.js'
 import type { Addon, Service } from './layout.js'
-import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
-import type { BackupSection, MonitorSection } from './services/sections.js'
+import { readApiCallers, readBackup, readMonitor, readTidbSettings } from './services/sections.js'
+import type { ApiCallers, BackupSection, MonitorSection } from './services/sections.js'
 import { expected, listOf, Reader, schemas } from './topology-reader.js'
 import type { Settings } from './topology-reader.js'
 
@@ -48,6 +48,7 @@ export interface Topology {
   readonly tidbHosts: readonly string[]
   /** The tidb-server to install, relative to the cluster's folder. Undefined: the pinned one. */
   readonly tidbProgram: string | undefined
+  readonly apiCallers: ApiCallers
   readonly monitor: MonitorSection
   readonly backup: BackupSection | undefined
   /** The file on the PD hosts whose key encrypts the backups. Undefined: they are plaintext. */
@@ -176,6 +177,7 @@ export function parseTopology(file: string, source: string): Topology {
     ),
     tidbHosts: reader.take('tidb.hosts', listOf(expected.address)) ?? [],
     tidbProgram: reader.take('tidb.program', expected.file),
+    apiCallers: readApiCallers(reader),
     monitor: readMonitor(reader),
     backup: readBackup(reader),
     backupKey,
@@ -212,7 +214,7 @@ export function parseTopology(file: string, source: string): Topology {
 export function topologyTemplate(addresses: readonly string[]): string {
   const hosts = addresses.map((address, at) => {
     const hasPd = at < (addresses.length < 3 ? 1 : 3)
-    const options = `# A host may also have the services "tidb" and "monitor".
+    const options = `# A host may also have the services "tidb", "api" and "monitor".
 # zone = "a"                          # PD spreads the replicas of a region over the zones
 # labels = { rack = "r1" }
 # disks = ["/mnt/a/karst"]            # one folder on each disk; by default the node uses /var/lib/karst
@@ -244,6 +246,10 @@ read-write = ["app"]
 # program = "/opt/tidb-server"        # recommended: a release's, on this machine. Default: build a commit of TiDB's master
 # config.log.level = "warn"           # any key of TiDB's configuration file
 # hosts = ["10.0.0.21"]               # other hosts, on which you run TiDB by hand
+
+[api]                                 # the callers of the hosts with the service "api"
+# shop-web.read-write = ["shop"]      # \`karst api --new-token\` prints a token and its digest
+# shop-web.token-sha256 = ["${'0'.repeat(64)}"]
 
 [monitor]                             # for the hosts with the service "monitor"
 # retention = "30d"

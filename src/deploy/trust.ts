@@ -40,10 +40,11 @@ export const hasReached = ({ caPhase }: Trust, phase: CaPhase): boolean =>
   caPhase !== null && caPhases.indexOf(caPhase) >= caPhases.indexOf(phase)
 
 /** The hosts' names are matched by their beginning, so a host that was down while another was added accepts it too. */
-export const accessText = (trust: Trust): string => {
+export const accessText = (trust: Trust, topology: Topology): string => {
   const { withdrawn, withdrawnIssuers } = trust
   const admin = [...formerHostNames(trust), 'node-*', 'tidb@*']
-  const list: AccessList = { roles: { admin, 'read-only': ['monitor@*'] }, withdrawn, withdrawnIssuers }
+  const writers = topology.hosts.some(host => host.addons.includes('api')) && { 'read-write': ['api@*'] }
+  const list: AccessList = { roles: { admin, ...writers, 'read-only': ['monitor@*'] }, withdrawn, withdrawnIssuers }
   return `${JSON.stringify(list, null, 2)}\n`
 }
 

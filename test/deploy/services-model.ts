@@ -10,7 +10,7 @@ import type { Owner } from '../cli/kit.js'
 import { Model, release } from './model.js'
 import type { ModelHost } from './model.js'
 
-const ownScript = /karst-(tidb|prometheus|node-exporter|backup)|with_apt install prometheus/
+const ownScript = /karst-(tidb|api|prometheus|node-exporter|backup)|with_apt install prometheus/
 const numberOf = ({ address }: ModelHost): string => address.split('.').at(-1)!
 
 export class ServicesModel extends Model {

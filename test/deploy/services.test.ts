@@ -4,7 +4,8 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
-import { renewCertificates, restart, status } from '../../src/deploy/operations.js'
+import { Access, digestOfToken } from '../../src/api/access.js'
+import { renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
 import { expiredCopiesOf } from '../../src/deploy/services/monitor.js'
 import { resetSqlPassword } from '../../src/cli/cluster/reset-password-command.js'
 import { hashOf } from '../../src/deploy/services/sql-password.js'
@@ -14,6 +15,7 @@ import { clientFiles } from '../../src/deploy/render.js'
 import { hostPaths } from '../../src/deploy/layout.js'
 import { listedRoleOf, parseAccessList, withdrawalOf } from '../../src/security/access-list.js'
 import { commonNameOf } from '../../src/transport/tls/credentials.js'
+import { release } from './model.js'
 import { assertSettled, blank, deployed, program, redeploy } from './services-model.js'
 import type { ServicesModel } from './services-model.js'
 
@@ -64,6 +66,39 @@ t.test('with TLS, each port lists its clients, and a removed host leaves every l
     ['reload karst-tidb 1', 'reload karst-tidb 2'],
   )
   t.equal(file(2, '/etc/karst-tidb/cert.pem'), model.session.folder.credentials.pem('tidb-10.0.0.2'))
+})
+
+t.test('the HTTP API gets its callers and its role, is scraped, and restarts only for an upgrade', async t => {
+  const model = blank(t, true)
+  const caller = (token: string): string =>
+    `web = { token-sha256 = ["${digestOfToken(token)}"], read-write = ["shop", 7] }`
+  model.edit(text => text.replaceAll('"tidb"]', '"tidb", "api"]').replace(/^# shop-web\.read.*/m, caller('first')))
+  await redeploy(model)
+  await assertSettled(model)
+  const file = (at: number, path: string): string => model.host(at).files.get(path)!
+  const accessFile = join(model.path, 'access.toml')
+  writeFileSync(accessFile, file(1, '/etc/karst-api/access.toml'))
+  const request = { headers: { authorization: 'Bearer first' } } as Parameters<Access['authenticate']>[0]
+  t.same([...Access.read(accessFile).authenticate(request).keyspaces.keys()], ['shop', '7'])
+  t.match(file(1, '/etc/karst-api/access.toml'), 'karst_monitor.certificates = ["monitor@10.0.0.3"]')
+  t.match(file(2, '/etc/systemd/system/karst-api.service'), /--addr 10\.0\.0\.2:2390 .*--https-cert/)
+  t.match(file(3, '/etc/karst-prometheus/prometheus.yml'), '["10.0.0.1:2390","10.0.0.2:2390"]')
+  const name = commonNameOf(new X509Certificate(file(1, '/etc/karst-api/cert.pem')))
+  t.equal(listedRoleOf(parseAccessList(file(3, hostPaths.access)), name), 'read-write')
+
+  const eventsOf = async (command: () => Promise<unknown>): Promise<string[]> => {
+    model.events.length = 0
+    await command()
+    return model.events.filter(event => event.includes('karst-api'))
+  }
+  model.edit(text => text.replace(caller('first'), caller('second')))
+  t.same(await eventsOf(() => redeploy(model)), ['reload karst-api 1', 'reload karst-api 2'])
+  t.same(await eventsOf(() => upgrade(model.session, release('0.9.0-1'))), [
+    'restart karst-api 1',
+    'restart karst-api 2',
+  ])
+  model.edit(text => text.replace(digestOfToken('second'), 'the-token'))
+  t.throws(() => model.session.folder.topology, { message: /^(?![^]*the-token)[^]*web needs token-sha256/ })
 })
 
 t.test('without TLS, Prometheus and its one exporter stay on loopback', async t => {

@@ -1,5 +1,6 @@
 /**
- * What TiDB, Prometheus and the node exporter have in common: a user, a unit, a folder of files, and a port that shows readiness.
+ * What TiDB, the HTTP API, Prometheus and the node exporter have in common: a user, a unit, a folder of files, and a port that shows
+ * readiness.
  *
  * None of them holds the cluster's data, so nothing about them needs the operator's folder to remember it. A marker file on the host
  * says that the process has not read its files yet. It is written before they change and deleted when the process is ready again, so

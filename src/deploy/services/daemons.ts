@@ -1,4 +1,4 @@
-/** Plans the steps of TiDB, Prometheus and the node exporter for each command, and reports their status. */
+/** Plans the steps of TiDB, the HTTP API, Prometheus and the node exporter for each command, and reports their status. */
 import { join } from 'node:path'
 import { readFileIfThere } from '../../runtime/files/files.js'
 import { sha256Of } from '../checks.js'
@@ -11,6 +11,7 @@ import type { State } from '../state.js'
 import type { Surveyed, Task } from '../steps.js'
 import { hostsWith } from '../topology.js'
 import type { Topology } from '../topology.js'
+import { api, apiAccessPath } from './api.js'
 import {
   bringUp,
   changedFiles,
@@ -30,7 +31,7 @@ import { tidb, tidbPaths } from './tidb.js'
 import { checkScript, chooseProgram, uploadProgram } from './tidb-program.js'
 import type { TidbProgram } from './tidb-program.js'
 
-const daemons = [tidb, prometheus, exporter]
+const daemons = [tidb, api, prometheus, exporter]
 const names = daemons.map(({ kind }) => addonNames[kind])
 
 const stateOf = (facts: Facts, { kind }: Daemon): string => unitStateOf(facts, `${addonNames[kind]}.service`)
@@ -63,7 +64,7 @@ function checkPorts({ topology, found }: Planning, daemon: Daemon, { host, facts
   const isStopped = ['inactive', 'failed'].includes(stateOf(facts, daemon))
   const unit = isStopped ? '' : (facts.texts.get(unitPathOf(addonNames[daemon.kind])) ?? '')
   const advice =
-    daemon === tidb
+    daemon === tidb || daemon === api
       ? 'stop the program that has it'
       : `stop that program, or set monitor.${daemon === exporter ? 'exporter-' : ''}port`
   for (const port of daemon.ports(topology)) {
@@ -99,8 +100,10 @@ function stepOf(planning: Planning, daemon: Daemon, one: Surveyed, program?: Tid
       : changedFiles(facts, daemon.files(host, topology, folder.credentials))
   const files = outdated()
   const opens = daemon === tidb && !isOpen(facts)
+  // The HTTP API runs from karst's own package.
+  const mustRestart = command === 'restart' || (daemon === api && command === 'upgrade')
   const restarts =
-    command === 'restart' ||
+    mustRestart ||
     program !== undefined ||
     opens ||
     isPending(facts, daemon, 'restart') ||
@@ -132,7 +135,7 @@ function stepOf(planning: Planning, daemon: Daemon, one: Surveyed, program?: Tid
     if (program !== undefined) await uploadProgram(context, host, program)
     const hasNewConfig = written.some(({ path }) => path === tidbPaths.config)
     const check = daemon === tidb ? checkScript(name, hasNewConfig, program, markerOf(name, 'restart')) : ''
-    const marker = command === 'restart' ? [{ path: markerOf(name, 'restart'), text: '' }] : []
+    const marker = mustRestart ? [{ path: markerOf(name, 'restart'), text: '' }] : []
     await context.script(host, writeScript(name, name, [...marker, ...written], check))
     if (staysStopped) return
     await bringUp(context, daemon, host, topology)
@@ -244,7 +247,9 @@ async function plan(input: ExtensionInput): Promise<ExtensionPlan> {
   const [exporters = [], monitors = []] = [exporter, prometheus].map(daemon =>
     hostsOf(planning, daemon).flatMap(one => stepOf(planning, daemon, one)),
   )
-  const after = [...sql.after, exporters, monitors]
+  // One server at a time, so that the others serve meanwhile.
+  const apis = hostsOf(planning, api).map(one => stepOf(planning, api, one))
+  const after = [...sql.after, ...apis, exporters, monitors]
   if (command !== 'deploy') return { before: sql.before, after }
   const checks =
     exporters.length + monitors.length === 0
@@ -269,7 +274,8 @@ async function statusOf(input: StatusInput, daemon: Daemon, { host, facts }: Sur
     hosts.some(one => one.host.address === address),
   )
   try {
-    if (daemon === tidb) await world.remote.run(host, getCommand(kind, daemon.readyUrl(host, topology)))
+    if (daemon === tidb || daemon === api)
+      await world.remote.run(host, getCommand(kind, daemon.readyUrl(host, topology)))
     for (const target of daemon === prometheus ? await unscraped(world, host, topology, reached) : [])
       found.refuse(host.address, `Prometheus does not scrape ${target}`)
   } catch (error) {
@@ -293,12 +299,13 @@ async function status(input: StatusInput): Promise<ServiceStatus[]> {
 }
 
 const units = names.map(name => unitPathOf(name)).join(' ')
+const configs = [tidbPaths.config, apiAccessPath, prometheusConfigPath].join(' ')
 
 /** It looks for every daemon on every host, so that one which has left the topology is found too. */
 const probe =
   (): string => `for name in ${names.join(' ')}; do echo addon $name.service $(systemctl is-active $name); done
 sha256sum ${names.map(name => `/etc/${name}/*`).join(' ')} ${tidbPaths.admin} ${units} | each hash
-for file in ${tidbPaths.config} ${prometheusConfigPath} ${units}; do [ -e $file ] && echo "text $file $(base64 -w 0 $file)"; done
+for file in ${configs} ${units}; do [ -e $file ] && echo "text $file $(base64 -w 0 $file)"; done
 [ -e ${tidbPaths.program} ] && each tidb-origin < ${tidbPaths.origin}`
 
 export const daemonsExtension: Extension = { probe, plan, status }

@@ -14,6 +14,7 @@ import type { Credentials } from '../render.js'
 import { packageTools } from '../scripts.js'
 import { hostsWith } from '../topology.js'
 import type { Host, Topology } from '../topology.js'
+import { apiEndpointOf } from './api.js'
 import { certificateFilesOf, getCommand, ownFilesOnly, packagedText, schemeOf, unitFileOf } from './daemon.js'
 import type { Daemon, ServiceFile } from './daemon.js'
 
@@ -119,7 +120,10 @@ export const prometheus: Daemon = {
   ports: ({ monitor }) => [monitor.port],
   files: (host, topology, credentials) => {
     const { monitor, clients, hosts, tls } = topology
+    // Without TLS, Prometheus has no certificate with which to read their metrics.
+    const apis = (tls ? hostsWith(topology, 'api') : []).map(one => apiEndpointOf(one, topology))
     const jobs = {
+      ...(apis.length > 0 && { 'karst-api': apis }),
       'karst-tidb': hostsWith(topology, 'tidb').map(({ address }) => withPort(address, tidbPorts.status)),
       'karst-host': (tls ? hosts : [host]).map(one => endpointOf(one, topology, monitor.exporterPort)),
     }

@@ -1,6 +1,7 @@
-/** The sections `[tidb]`, `[monitor]` and `[backup]` of the topology. */
+/** The sections `[tidb]`, `[api]`, `[monitor]` and `[backup]` of the topology. */
 import { parseDurationMs } from '../../config/units.js'
-import { ports, tidbPorts } from '../layout.js'
+import { apiPort, ports, tidbPorts } from '../layout.js'
+import { keyspaceText } from '../topology-grants.js'
 import { expected, listOf, text } from '../topology-reader.js'
 import type { Expected, Reader, Settings } from '../topology-reader.js'
 
@@ -51,6 +52,36 @@ export function readTidbSettings(reader: Reader, table: string): Settings {
   )
 }
 
+/** The tables of the access file of `karst api`, by the caller's name. */
+export type ApiCallers = Readonly<Record<string, Readonly<Record<string, readonly (string | number)[]>>>>
+
+/** It refuses all that the server would refuse, because a server keeps its earlier callers after a failed reload. */
+export function readApiCallers(reader: Reader): ApiCallers {
+  const names = [...new Set(reader.keysUnder('api').map(key => key.replace(/\..*/, '')))]
+  const [about, isName] = expected.client
+  const [, isDigests] = listOf(text('', value => /^[0-9a-f]{64}$/.test(value)))
+  const allDigests = new Set<string>()
+  const callerOf = (name: string): ApiCallers[string] => {
+    if (!isName(name)) reader.report(`[api]: ${String(name)} must be ${about}`)
+    // The reader's message would show the value, which may be the token itself.
+    const given = reader.take(`api.${name}.token-sha256`, ['', (_value): _value is unknown => true])
+    const digests = isDigests(given) ? given : []
+    if (digests.length === 0)
+      reader.report(`[api]: ${name} needs token-sha256, a list of digests from \`karst api --new-token\``)
+    if (digests.some(digest => allDigests.has(digest))) reader.report(`[api]: ${name} has the token of another caller`)
+    for (const digest of digests) allDigests.add(digest)
+    const [written = [], read = []] = ['read-write', 'read-only'].map(right =>
+      reader.take(`api.${name}.${right}`, listOf(keyspaceText)),
+    )
+    const keyspaces = [...written, ...read].map(String)
+    if (new Set(keyspaces).size < keyspaces.length) reader.report(`[api]: ${name} lists a keyspace twice`)
+    if (keyspaces.some(one => one.length > 64))
+      reader.report(`[api]: ${name}: a keyspace's name has at most 64 characters`)
+    return { 'token-sha256': digests, 'read-write': written, 'read-only': read }
+  }
+  return Object.fromEntries(names.map(name => [name, callerOf(name)]))
+}
+
 const httpUrl = text(
   'a URL that starts with http:// or https://, without a user or a query',
   value => /^https?:\/\/[^\s@?#]+$/.test(value) && URL.canParse(value),
@@ -61,7 +92,7 @@ export function readMonitor(reader: Reader): MonitorSection {
     reader.take('monitor.port', expected.port) ?? 9090,
     reader.take('monitor.exporter-port', expected.port) ?? 9100,
   ]
-  const taken: number[] = [ports.pd, ports.node, tidbPorts].flatMap(group => Object.values(group))
+  const taken: number[] = [ports.pd, ports.node, tidbPorts, { apiPort }].flatMap(group => Object.values(group))
   if (port === exporterPort || [port, exporterPort].some(one => one < 1_024 || taken.includes(one)))
     reader.report('monitor.port and monitor.exporter-port must be two ports from 1024 on that no other service uses')
   const period = text('a number of hours, days, weeks or years, such as "30d"', value =>
