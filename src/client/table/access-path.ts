@@ -17,7 +17,10 @@ export interface AccessPath {
   readonly order: KeyOrder
   /** The key ranges, sorted and disjoint. */
   readonly ranges: readonly TextRange[]
-  readonly isFullScan: boolean
+  /** As in `KeyRanges`. Below 1, it counts as a full scan. */
+  readonly narrowing: number
+  /** The conditions list the values of the primary key, or of a unique index. */
+  readonly isUnique: boolean
   readonly looksUpRows: boolean
   /** Set if a scan in this direction delivers the statement's order. */
   readonly direction: 'asc' | 'desc' | undefined
@@ -29,6 +32,11 @@ export interface AccessPath {
   readonly fixed: ReadonlySet<Column>
   /** Set if the conditions name a single row: its key, or the prefix of its entry in a unique index. */
   readonly uniqueKey: string | undefined
+}
+
+export interface PlannedStatement {
+  readonly statement: Statement
+  readonly path: AccessPath
 }
 
 /** With `status in (…)` and a key on status and time, the rows of each status are sorted by time, and the client merges them. */
@@ -92,13 +100,12 @@ function pathThrough(statement: Statement, predicate: Predicate, order: KeyOrder
   const hasLimit = statement.limit < Infinity
   // A merge takes a request for each value, which only pays if a limit then leaves most of its rows unread.
   const ordering = orderingOf(statement, order, found, hasLimit && !isUnique)
-  const isFullScan = narrowing < 1
   // Looking up every row only to avoid a sort is slower than sorting, unless a limit ends the scan early.
-  const savesSort = ordering.direction !== undefined && (!isFullScan || !looksUpRows || hasLimit)
+  const savesSort = ordering.direction !== undefined && (narrowing >= 1 || !looksUpRows || hasLimit)
   const sortScore = !savesSort ? 0 : ordering.merge === undefined ? 0.5 : 0.45
   const score = (isUnique ? 1_000 : 0) + narrowing + sortScore - (looksUpRows ? 0.25 : 0)
   const uniqueKey = uniqueKeys.length === 1 ? uniqueKeys[0] : undefined
-  return { order, ranges, isFullScan, looksUpRows, ...ordering, fixed, uniqueKey, score }
+  return { order, ranges, narrowing, isUnique, looksUpRows, ...ordering, fixed, uniqueKey, score }
 }
 
 /** The primary key and the complete indexes, or only the one that the program chose. @throws InvalidArgumentError */

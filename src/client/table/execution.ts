@@ -1,5 +1,4 @@
-/** Runs a statement: reads the partial results, merges them, and delivers typed rows. */
-import type { ResultChunk } from '../../wire/query-messages.js'
+/** Runs a statement at its snapshot, records or locks what it reads, and delivers typed rows. */
 import { checkOptions, checkSignal } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { AbortedError } from '../errors.js'
@@ -7,25 +6,20 @@ import { newProgress } from '../progress.js'
 import { isSnapshotRead } from '../txn/get-options.js'
 import type { SnapshotReadOption } from '../txn/get-options.js'
 import type { RowCursor } from '../txn/plain-reads.js'
-import type { ReadSet } from '../txn/read-set.js'
 import { ScanHold } from '../txn/scan-holds.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
 import { wantsExpired } from './expiry.js'
 import type { ExpiredOption } from './expiry.js'
-import { extremesOf } from './extremes.js'
 import { prefixEnd } from './keys.js'
 import { untilFirstExpiry, withoutDueRows } from './live-rows.js'
 import { lockedRows } from './locked-rows.js'
-import { comparatorOf, GroupMerger, mergedWith, resultTypeOf, Sorter } from './merging.js'
+import { resultTypeOf } from './merging.js'
 import { recordingReads } from './query-reads.js'
-import { rowsOf } from './result-chunks.js'
-import { serializableRows } from './serializable-rows.js'
-import { checkedChunk, Sources, wireKeyOf } from './sources.js'
-import type { Aggregation, Statement } from './statement.js'
-import { resultPlan } from './store-plan.js'
-import { readUniqueRow } from './unique-row.js'
+import { searchRows } from './search.js'
+import { Sources, wireKeyOf } from './sources.js'
+import type { Statement } from './statement.js'
 import { toValue, whole } from './values.js'
 import type { Cell, Value } from './values.js'
 
@@ -102,7 +96,7 @@ export async function* execute(
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
     const { locking } = statement
-    const search = (from: Sources): AsyncGenerator<Cell[][], void> => searchRows(from, readSet, bufferRows)
+    const search = (from: Sources): AsyncGenerator<Cell[][], void> => searchRows(from, { readSet, bufferRows })
     let pages: AsyncIterable<Cell[][]>
     const reads = isPessimistic ? plainReads : undefined
     if (locking !== undefined)
@@ -120,7 +114,8 @@ export async function* execute(
     throw withCallerStack(error)
   } finally {
     hold.end()
-    left.abort()
+    // Without a reason, it would create an exception with a stack for every query.
+    left.abort('the query has ended')
   }
 }
 
@@ -139,93 +134,6 @@ export async function* executeRows(
       yield row
     }
   }
-}
-
-/** The result of a statement, without locking its rows. @param readSet  that of a serializable transaction */
-async function* searchRows(
-  sources: Sources,
-  readSet: ReadSet | undefined,
-  bufferRows: number,
-): AsyncGenerator<Cell[][], void> {
-  const { run, statement, path, own } = sources
-  const extremes = extremesOf(statement, path, own.length > 0)
-  if (extremes !== undefined) {
-    const cells: Cell[] = []
-    for (const extreme of extremes)
-      cells.push(
-        await firstCell(searchRows(new Sources(run, extreme.statement, extreme.path, own), readSet, bufferRows)),
-      )
-    return yield [cells]
-  }
-  const rowsFrom = (from: Sources): AsyncGenerator<Cell[][], void> => {
-    const { aggregation } = from.statement
-    return aggregation === undefined ? plainRows(from, bufferRows) : aggregatedRows(from, aggregation, bufferRows)
-  }
-  if (readSet === undefined) return yield* rowsFrom(sources)
-  const recorded = (from: Sources): AsyncGenerator<Cell[][], void> => serializableRows(from, readSet, rowsFrom)
-  // A locking query only finds candidates here, and returns their latest versions.
-  yield* statement.locking === undefined ? untilFirstExpiry(sources, readSet, recorded) : recorded(sources)
-}
-
-async function firstCell(pages: AsyncIterable<Cell[][]>): Promise<Cell> {
-  for await (const [row] of pages) if (row !== undefined) return row[0]!
-  return null
-}
-
-async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<Cell[][], void> {
-  const {
-    statement,
-    statement: { fields, orderBy, limit },
-    path,
-  } = sources
-  const hasOwnRows = sources.own.some(({ value }) => value !== undefined)
-  const isScanOrder = path.direction !== undefined && !path.looksUpRows
-  const isSorted = orderBy.length > 0 && (!isScanOrder || hasOwnRows)
-  const terms = [...fields.values(), ...(isSorted ? orderBy.map(({ term }) => term) : [])]
-  const types = terms.map(({ type }) => type)
-  const keys = orderBy.map(({ descending }, at) => ({ offset: fields.size + at, descending }))
-  const unique = readUniqueRow(sources, terms)
-  if (unique !== undefined) return yield isSorted ? (await unique).sort(comparatorOf(keys)) : await unique
-  async function* decoded(
-    pages: AsyncIterable<readonly ResultChunk[]>,
-    sortsPages = false,
-  ): AsyncGenerator<Cell[][], void> {
-    for await (const chunks of pages) {
-      const rows = chunks.flatMap(chunk => rowsOf(checkedChunk(chunk, types)))
-      yield sortsPages ? rows.sort(comparatorOf(keys)) : rows
-    }
-  }
-  const sorted = async (pages: AsyncIterable<readonly ResultChunk[]>): Promise<Cell[][]> => {
-    const sorter = new Sorter(keys, limit, bufferRows)
-    for await (const rows of decoded(pages)) sorter.add(rows)
-    return sorter.sorted()
-  }
-  const plan = resultPlan(statement, path, isSorted)
-  const merged = path.merge === undefined || path.looksUpRows ? undefined : sources.mergedRows(terms)
-  if (!isSorted) return yield* merged ?? decoded(sources.pages(plan))
-  if (path.direction === undefined) return yield await sorted(sources.pages(plan))
-  // The scan delivers the order, so a limit ends it early. Only the transaction's own rows have to be sorted in advance.
-  const own = hasOwnRows
-    ? await sorted(sources.ownPages(resultPlan(statement, { ...path, direction: undefined }, true)))
-    : []
-  yield* mergedWith(merged ?? decoded(sources.storedPages(plan), path.looksUpRows), own, keys)
-}
-
-async function* aggregatedRows(
-  sources: Sources,
-  { aggregates, orderBy }: Aggregation,
-  bufferRows: number,
-): AsyncGenerator<Cell[][], void> {
-  const { statement, path } = sources
-  const groups = new GroupMerger(
-    [...aggregates.values()],
-    [...statement.fields.values()].map(({ type }) => type),
-    bufferRows,
-  )
-  for await (const chunks of sources.pages(resultPlan(statement, path, false))) {
-    for (const chunk of chunks) groups.add(checkedChunk(chunk, groups.types))
-  }
-  yield orderBy.length === 0 ? groups.rows() : groups.rows().sort(comparatorOf(orderBy))
 }
 
 /** Applies the limit, and turns cells into the program's objects. */

@@ -1,23 +1,17 @@
 /** Finds `min` and `max` of a column as the first row in its order, if the primary key or an index delivers that order. */
 import { choosePath } from './access-path.js'
-import type { AccessPath } from './access-path.js'
+import type { PlannedStatement } from './access-path.js'
 import type { Statement } from './statement.js'
 import { columnsIn, isNotNullTerm } from './term.js'
 
-export interface Extreme {
-  /** It has one field, and at most one row. */
-  readonly statement: Statement
-  readonly path: AccessPath
-}
-
-/**
- * @param whole  the path that would aggregate all rows
- * @returns a query for each aggregate; undefined if any of them needs all rows
- */
-export function extremesOf(given: Statement, whole: AccessPath, hasOwnRows: boolean): Extreme[] | undefined {
+/** @returns for each aggregate, a query with one field and at most one row; undefined if any of them needs all rows */
+export function extremesOf(
+  { statement: given, path: whole }: PlannedStatement,
+  hasOwnRows: boolean,
+): PlannedStatement[] | undefined {
   const { aggregation, ...plain } = given
   if (aggregation === undefined || given.fields.size > 0) return undefined
-  const extremes: Extreme[] = []
+  const extremes: PlannedStatement[] = []
   for (const { name, argument: term } of aggregation.aggregates.values()) {
     if ((name !== 'min' && name !== 'max') || term.kind !== 'column') return undefined
     const statement: Statement = {

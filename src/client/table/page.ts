@@ -10,7 +10,7 @@ import { Cursors } from './page-cursor.js'
 import { tableLimits } from './schema.js'
 import type { Column } from './schema.js'
 import type { SortKey, Statement } from './statement.js'
-import { callTerm, columnTerm, constantTerm, isNotNullTerm, isNullTerm, typedCall } from './term.js'
+import { both, columnTerm, constantTerm, either, isNotNullTerm, isNullTerm, typedCall } from './term.js'
 import type { Term } from './term.js'
 import { describe, toCell, whole } from './values.js'
 import type { Cell, Value } from './values.js'
@@ -95,8 +95,6 @@ function orderWithoutTies(statement: Statement): SortKey[] {
 }
 
 const never = constantTerm('boolean', 0)
-const both = (left: Term, right: Term): Term => callTerm('LogicalAnd', 'boolean', [left, right])
-const either = (left: Term, right: Term): Term => callTerm('LogicalOr', 'boolean', [left, right])
 
 /** The condition for the rows after a position: `a > x or (a = x and (b > y or …))`, where null is smallest. */
 function following(orderBy: readonly SortKey[], cells: readonly Cell[]): Term {

@@ -7,6 +7,7 @@ import type { ReadAccess } from '../txn/snapshot-reads.js'
 import type { Transaction } from '../txn/transaction.js'
 import { optionNames } from '../warnings.js'
 import { choosePath, usableOrders } from './access-path.js'
+import { branchesOf } from './branches.js'
 import type { BuiltConditions } from './built-conditions.js'
 import { execute, executeRows } from './execution.js'
 import type { QueryOptions } from './execution.js'
@@ -36,7 +37,7 @@ const forUpdateNames = optionNames<ForUpdateOptions>('forUpdate', { skipLocked: 
 
 /** How a query finds its rows. */
 export interface QueryExplanation {
-  /** The index that is scanned, or `primary`. */
+  /** The index that is scanned, or `primary`. If alternatives use several, their names joined by ` or `. */
   readonly index: string
   /** The index does not hold all columns that the query needs, so each entry's row is read too. */
   readonly looksUpRows: boolean
@@ -111,9 +112,18 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
       { ...this.statement, layout: this.statement.versions.latest },
       Number.MIN_SAFE_INTEGER,
     )
-    const path = choosePath(statement, false)
-    const { order, looksUpRows, ranges, isFullScan, direction } = extremesOf(statement, path, false)?.[0]!.path ?? path
-    return { index: order.name, looksUpRows, ranges: ranges.length, isFullScan, isOrdered: direction !== undefined }
+    const whole = { statement, path: choosePath(statement, false) }
+    const planned = extremesOf(whole, false)?.[0] ?? whole
+    const paths = (branchesOf(planned, false) ?? [planned]).map(({ path }) => path)
+    return {
+      index: paths.map(({ order }) => order.name).join(' or '),
+      looksUpRows: paths.some(({ looksUpRows }) => looksUpRows),
+      ranges: paths.reduce((sum, { ranges }) => sum + ranges.length, 0),
+      isFullScan: paths.some(({ narrowing }) => narrowing < 1),
+      isOrdered:
+        paths.every(({ direction }) => direction !== undefined) &&
+        (paths.length === 1 || planned.statement.limit < Infinity),
+    }
   }
 }
 

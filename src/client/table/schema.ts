@@ -77,6 +77,8 @@ export const tableLimits = {
   rangesMax: 20_000,
   /** The most values of `in` lists whose rows are merged in order. With more, all their rows are read and sorted. */
   mergedValuesMax: 256,
+  /** The most alternatives of `or` for which a query uses several indexes. */
+  alternativesMax: 16,
   /** The largest size that `page` takes, and the most characters of its cursor. */
   pageRowsMax: 10_000,
   cursorLengthMax: 16_384,

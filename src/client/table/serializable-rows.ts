@@ -20,21 +20,31 @@ type CellOf = (column: Column) => Cell
 
 /** @param read  runs a query. The rows may have further cells after those of the statement's fields */
 export function serializableRows(sources: Sources, readSet: ReadSet, read: (sources: Sources) => Pages): Pages {
-  const { statement, path, run } = sources
-  const { layout, aggregation, orderBy, limit } = statement
+  const { locking, orderBy, limit } = sources.statement
   // The rows that it skips are being changed, so a check of its ranges would hardly ever pass.
-  if (statement.locking?.skipLocked === true) return read(sources)
-  // Once an index is dropped, writers no longer maintain it, and its ranges would not show their changes.
-  if (layout.isAlterable && path.order.index !== undefined)
-    readSet.addShared(wireKeyOf(run.keyspace, catalogKey(layout.name)))
-  const direction = path.direction ?? (orderBy.length === 0 && limit < Infinity ? 'asc' : undefined)
-  if (aggregation === undefined && direction !== undefined) return orderedRows(sources, direction, readSet, read)
+  if (locking?.skipLocked === true) return read(sources)
+  const direction = sources.path.direction ?? (orderBy.length === 0 && limit < Infinity ? 'asc' : undefined)
+  if (direction === undefined) return read(recordingAll(sources, readSet))
+  recordIndex(sources, readSet)
+  return orderedRows(sources, direction, readSet, read)
+}
+
+/** Records the ranges of a query that reads them whole. @returns sources that also record the rows that they look up */
+export function recordingAll(sources: Sources, readSet: ReadSet): Sources {
+  const { statement, path, run } = sources
+  recordIndex(sources, readSet)
   for (const { start, end } of path.ranges)
     readSet.addRange(wireKeyOf(run.keyspace, start), wireKeyOf(run.keyspace, end))
   const onLookUp: OnLookUp = entries => {
-    for (const cellOf of entries) readSet.addKey(wireKeyOf(run.keyspace, layout.rows.keyOf(cellOf)))
+    for (const cellOf of entries) readSet.addKey(wireKeyOf(run.keyspace, statement.layout.rows.keyOf(cellOf)))
   }
-  return read(new Sources(run, statement, path, sources.own, onLookUp))
+  return new Sources(run, statement, path, sources.own, onLookUp)
+}
+
+/** Once an index is dropped, writers no longer maintain it, and its ranges would not show their changes. */
+function recordIndex({ statement: { layout }, path, run }: Sources, readSet: ReadSet): void {
+  if (layout.isAlterable && path.order.index !== undefined)
+    readSet.addShared(wireKeyOf(run.keyspace, catalogKey(layout.name)))
 }
 
 async function* orderedRows(

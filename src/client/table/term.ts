@@ -43,6 +43,8 @@ const kindName = (type: ColumnType): string => (type === 'double' ? 'Real' : isS
 export const typedCall = (operator: string, type: ColumnType, args: readonly Term[]): Term =>
   callTerm(operator, type, args, operator + kindName(args[0]!.type))
 
+export const both = (left: Term, right: Term): Term => callTerm('LogicalAnd', 'boolean', [left, right])
+export const either = (left: Term, right: Term): Term => callTerm('LogicalOr', 'boolean', [left, right])
 export const isNullTerm = (term: Term): Term => callTerm('IsNull', 'boolean', [term], `${kindName(term.type)}IsNull`)
 export const isNotNullTerm = (term: Term): Term => callTerm('UnaryNotInt', 'boolean', [isNullTerm(term)])
 
@@ -84,6 +86,9 @@ export function comparable(term: Term, operation: string): Term {
 
 export const conjunctsOf = (term: Term): Term[] =>
   term.kind === 'call' && term.operator === 'LogicalAnd' ? term.args.flatMap(conjunctsOf) : [term]
+
+export const disjunctsOf = (term: Term): Term[] =>
+  term.kind === 'call' && term.operator === 'LogicalOr' ? term.args.flatMap(disjunctsOf) : [term]
 
 export const columnsIn = (term: Term): Column[] =>
   term.kind === 'column' ? [term.column] : term.kind === 'call' ? term.args.flatMap(columnsIn) : []

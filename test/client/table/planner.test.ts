@@ -129,6 +129,36 @@ void t.test('alternatives read their own rows', async t => {
   }
 })
 
+void t.test('alternatives on different columns each use their index', async t => {
+  const query = where(row =>
+    row.email
+      .eq('7@example.com')
+      .or(row.id.in([7, 8]))
+      .or(row.due.gt(4_996)),
+  )
+  t.match(query.explain(), { index: /^byEmail or primary or byDue$/, isFullScan: false })
+  await reads(t, 'rows', () => query.orderBy('id', 'desc').toArray(), [8, 7, 3, 1].map(ticketOf))
+  const totals = query.aggregate(row => ({ rows: count(), ids: row.id.sum() }))
+  await reads(t, 'aggregates', () => totals.toArray(), [{ rows: 4, ids: 19 }], 5)
+  await reads(t, 'max', () => query.aggregate(row => ({ id: row.id.max() })).toArray(), [{ id: 8 }], 5)
+  const orNull = where(row => row.due.eq(4_999).or(row.id.eq(2)))
+  t.equal((await orNull.toArray()).length, 2, 'a row for which an earlier alternative is null')
+
+  const wide = where(row => row.status.eq(1).or(row.created.lt(100))).select('id', 'status', 'created')
+  const newest = model.filter(({ status }) => status === 1).map(({ id, status, created }) => ({ id, status, created }))
+  await reads(t, 'a page of each', () => newestFirst(wide).limit(50).toArray(), newest.reverse().slice(0, 50), 3 * 50)
+  t.match(where(row => row.id.eq(1).or(row.note.eq(''))).explain(), { index: /^primary$/, isFullScan: true })
+
+  const { alternativesMax } = tableLimits
+  for (const [alternatives, isFullScan] of [
+    [alternativesMax, false],
+    [alternativesMax + 1, true],
+  ] as const) {
+    const many = where(row => range(1, alternatives).reduce((any, id) => any.or(row.id.eq(id)), row.created.eq(500)))
+    t.strictSame([many.explain().isFullScan, await many.count()], [isFullScan, alternatives + 2])
+  }
+})
+
 void t.test('a condition that keeps nearly all values is no reason to look up rows', async t => {
   const builds: Build[] = [row => row.status.ne(1), row => row.due.isNotNull(), row => row.due.in([1, 2]).not()]
   for (const build of builds) t.match(where(build).explain(), { index: 'primary', isFullScan: true }, String(build))
@@ -326,6 +356,12 @@ void t.test('a serializable transaction depends on what precedes its last row, a
     ),
     [true, false],
   )
+  const either = (query: Query<Ticket>): Query<Ticket> => query.where(row => row.status.eq(3).or(row.created.lt(15)))
+  for (const read of [
+    (query: Query<Ticket>) => either(query).count(),
+    (query: Query<Ticket>) => either(query).toArray(),
+  ])
+    t.strictSame(await conflicts(read, [adding(3, 50), adding(1, 5), adding(1, 50)]), [true, true, false])
   const byEmail = (email: string) => (query: Query<Ticket>) => query.where(row => row.email.eq(email)).first()
   t.strictSame(await conflicts(byEmail('new'), [adding(1, 1), adding(1, 1, 'other')]), [true, false])
   t.strictSame(await conflicts(byEmail('1@example.com'), [editing(1), editing(2)]), [true, false])

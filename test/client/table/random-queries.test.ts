@@ -176,9 +176,10 @@ class Draws {
       name => [name, random.pick(['asc', 'desc'] as const)] as const,
     )
     const unique = joined('and', compared('code', 'eq', this.value('code')), wild)
+    const united = joined('or', keyed.filter, joined('or', this.keyed().filter, unique))
     return {
       ...keyed,
-      filter: random.pick([wild, wild, joined('and', keyed.filter, wild), unique]),
+      filter: random.pick([wild, wild, united, joined('and', keyed.filter, wild), unique]),
       order: random.pick([keyed.order, order]),
       index: random.pick([undefined, undefined, keyed.index]),
     }
@@ -275,6 +276,7 @@ void t.test("any query has the rows, pages and extremes of a scan, also with a t
     const checks = {
       rows: [await limited(query, drawn), matching.slice(0, drawn.limit)],
       pages: [[...first.rows, ...(second?.rows ?? [])], matching.slice(0, 2 * size)],
+      count: [await filtered(all, drawn).count(), matching.length],
       end: [second?.next === undefined, matching.length <= 2 * size],
       extremes: [await extremes.first(), { min: values[0] ?? null, max: values.at(-1) ?? null }],
     }
