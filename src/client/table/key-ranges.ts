@@ -13,8 +13,15 @@ import type { Column } from './schema.js'
 import { intersection, isNearlyAll, isPoint, union, withEndsApart } from './value-sets.js'
 import type { Cut, Interval, ValueSet } from './value-sets.js'
 
-/** The most intervals that are combined to find the alternatives for one key. */
-const stepsMax = 200_000
+/** How many intervals may be combined to find the alternatives for one key. It grows only as fast as the query does. */
+const stepsFor = (predicate: Predicate): number => Math.min(200_000, 4_000 + 32 * sizeOf(predicate))
+
+function sizeOf(predicate: Predicate): number {
+  if (predicate.kind === 'opaque') return 0
+  if (predicate.kind === 'values') return predicate.values.length
+  return predicate.parts.reduce((sum, part) => sum + sizeOf(part), 0)
+}
+
 /** The most bytes of all prefixes that a further column extends. */
 const prefixBytesMax = 8 << 20
 
@@ -40,9 +47,14 @@ function bothOf(left: Alternative, right: Alternative): Alternative[] {
 }
 
 class Expansion {
-  #stepsLeft = stepsMax
+  #stepsLeft: number
 
-  constructor(readonly columns: readonly Column[]) {}
+  constructor(
+    readonly columns: readonly Column[],
+    steps: number,
+  ) {
+    this.#stepsLeft = steps
+  }
 
   alternativesOf(predicate: Predicate): readonly Alternative[] {
     if (predicate.kind === 'opaque') return anyRow
@@ -104,7 +116,7 @@ const slightNarrowing = 0.1
 const boundsIn = ({ from, to }: Interval): number => Number(from.cell !== null) + Number(to.cell !== undefined)
 
 export function keyRangesOf(predicate: Predicate, order: KeyOrder): KeyRanges {
-  const alternatives = new Expansion(order.columns).alternativesOf(predicate)
+  const alternatives = new Expansion(order.columns, stepsFor(predicate)).alternativesOf(predicate)
   const ranges: TextRange[] = []
   const prefixes = [[order.prefix]]
   let open = alternatives.map(alternative => ({ prefix: order.prefix, alternative }))

@@ -75,8 +75,8 @@ export const tableLimits = {
   expressionDepthMax: 500,
   /** The lists of several key columns multiply. Beyond this many ranges, the later columns are only filtered. */
   rangesMax: 20_000,
-  /** The most values of `in` lists whose rows are merged in order. With more, all their rows are read and sorted. */
-  mergedValuesMax: 256,
+  /** The most values of `in` lists whose rows are merged in order, at a request each. With more, all their rows are read and sorted. */
+  mergedValuesMax: 64,
   /** The most alternatives of `or` for which a query uses several indexes. */
   alternativesMax: 16,
   /** The largest size that `page` takes, and the most characters of its cursor. */

@@ -283,14 +283,12 @@ void t.test('beyond its limits, the planner reads more and returns the same', as
   }
 
   const evens = (length: number): number[] => range(0, length).map(at => 2 * at)
-  const wanted = model.filter(({ status, created }) => status % 2 === 0 && created % 2 === 0).length
-  for (const [times, ranges] of [
-    [rangesMax / 4, rangesMax],
-    [rangesMax / 4 + 1, 4],
-  ] as const) {
-    const query = where(row => row.status.in(evens(4)).and(row.created.in(evens(times)))).useIndex('byStatus')
-    t.strictSame([query.explain().ranges, await query.count()], [ranges, wanted])
-  }
+  const pairs = (times: number): Query<Ticket> =>
+    where(row => row.status.in(evens(100)).and(row.created.in(evens(times)))).useIndex('byStatus')
+  const times = rangesMax / 100
+  t.strictSame([pairs(times).explain().ranges, pairs(times + 1).explain().ranges], [rangesMax, 100])
+  const wanted = model.filter(({ status, created }) => status % 2 === 0 && created % 2 === 0 && created <= 2 * times)
+  t.equal(await pairs(times + 1).count(), wanted.length)
 
   // Multiplied out, this has 2^40 alternatives.
   const clauses = range(0, 40).reduce(
