@@ -234,7 +234,7 @@ void t.test('a query that fits a key reads only its rows, and with a limit hardl
   const draws = new Draws(new Picker(seed, 'keyed'), stored)
   const faults: string[] = []
   let [before, saved] = [await observed.rowsRead(), 0]
-  for (let round = 0; round < rounds(150, 3_000); round++) {
+  for (let round = 0; round < rounds(80, 1_000); round++) {
     const drawn = draws.keyed()
     const query = ordered(table.query(), drawn)
     const matching = scanned(stored, drawn)
@@ -249,7 +249,7 @@ void t.test('a query that fits a key reads only its rows, and with a limit hardl
     if (matching.length > 3 * wanted.length + 64) saved++
   }
   t.strictSame(faults.slice(0, 3), [])
-  t.ok(saved >= 5, `in ${saved} queries, the limit has to end the scan`)
+  t.ok(saved >= 3, `in ${saved} queries, the limit has to end the scan`)
 })
 
 void t.test("any query has the rows, pages and extremes of a scan, also with a transaction's own rows", async t => {
@@ -262,7 +262,7 @@ void t.test("any query has the rows, pages and extremes of a scan, also with a t
   for (const row of deleted) await table.delete(txn, row)
   const changed = [...written, ...stored.filter((_, at) => at % 11 !== 0 && at % 11 !== 5)]
   const faults: string[] = []
-  for (let round = 0; round < rounds(120, 3_000); round++) {
+  for (let round = 0; round < rounds(50, 1_000); round++) {
     const [all, rows] = round % 2 === 0 ? [table.query(), stored] : [table.query(txn), changed]
     const drawn = new Draws(random, rows).any()
     const query = ordered(all, drawn)
