@@ -223,8 +223,10 @@ declare const tableLimits: {
     readonly expressionDepthMax: 500;
     /** The lists of several key columns multiply. Beyond this many ranges, the later columns are only filtered. */
     readonly rangesMax: 20000;
-    /** The most values of `in` lists whose rows are merged in order. With more, all their rows are read and sorted. */
-    readonly mergedValuesMax: 256;
+    /** The most values of `in` lists whose rows are merged in order, at a request each. With more, all their rows are read and sorted. */
+    readonly mergedValuesMax: 64;
+    /** The most alternatives of `or` for which a query uses several indexes. */
+    readonly alternativesMax: 16;
     /** The largest size that `page` takes, and the most characters of its cursor. */
     readonly pageRowsMax: 10000;
     readonly cursorLengthMax: 16384;
@@ -625,7 +627,7 @@ type Picked<Row, Name extends keyof Row> = {
 type Aggregates = Readonly<Record<string, Aggregate<unknown>>>;
 /** How a query finds its rows. */
 interface QueryExplanation {
-    /** The index that is scanned, or `primary`. */
+    /** The index that is scanned, or `primary`. If alternatives use several, their names joined by ` or `. */
     readonly index: string;
     /** The index does not hold all columns that the query needs, so each entry's row is read too. */
     readonly looksUpRows: boolean;
