@@ -29,8 +29,11 @@ export class EtcdCluster {
     readonly launch: (at: number) => ChildProcess,
   ) {}
 
-  static async start(bench: Bench): Promise<EtcdCluster> {
-    const folder = newFolder(bench, 'etcd')
+  static start(bench: Bench): Promise<EtcdCluster> {
+    return EtcdCluster.startIn(bench, newFolder(bench, 'etcd'))
+  }
+
+  static async startIn(bench: Pick<Bench, 'teardown'>, folder: string): Promise<EtcdCluster> {
     const urls = (await freePorts(6)).map(port => `http://127.0.0.1:${port}`)
     const launch = (at: number): ChildProcess => {
       const flags = [

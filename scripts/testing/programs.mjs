@@ -13,6 +13,7 @@ export const programs = {
   test: {
     usual: { path: 'scripts/test.mjs' },
     named: {
+      '--api-faults': { path: 'dist/test/api/faults-main.js' },
       '--asan': { path: 'dist/test/engine/asan-main.js' },
       '--fuzz': { path: 'dist/test/wire/fuzz-main.js' },
       '--fuzz-log': { path: 'dist/test/engine/raft-log-fuzz-main.js' },
@@ -25,6 +26,7 @@ export const programs = {
   bench: {
     usual: { path: 'bin/karst.mjs', args: ['bench'], setUp: ['--runtime'] },
     named: {
+      api: { path: 'dist/bench/api/main.js' },
       'backup-model': { path: 'dist/bench/backup-model/main.js' },
       'cold-reads': { path: 'dist/bench/cold-reads/main.js' },
       dashboard: { path: 'dist/bench/dashboard/screenshots.js', setUp: ['--browser'] },
@@ -41,6 +43,7 @@ export const programs = {
       everything: { path: 'dist/test/everything/main.js' },
       image: { path: 'scripts/package/check-image.mjs', setUp: ['--dist'] },
       install: { path: 'scripts/package/check-install.mjs' },
+      openapi: { path: 'dist/test/api/openapi-main.js' },
       programs: { path: 'dist/test/releases/programs/main.js' },
       'record-release': { path: 'dist/test/releases/record-main.js' },
     },
