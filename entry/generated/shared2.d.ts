@@ -263,11 +263,11 @@ interface StoredTable {
     readonly formerIndexes?: readonly StoredIndex[];
     /** The table was dropped. Its record is deleted after its keys. */
     readonly isDropped: boolean;
-    /** The table that has replaced this one (copy-mark.ts). Clients up to 0.8.0 ignore it. */
-    readonly copiedTo?: {
+    /** The tables that have replaced this one (copy-mark.ts). Clients up to 0.8.0 ignore them. */
+    readonly copiedTo?: readonly {
         readonly name: string;
         readonly id: number;
-    } | undefined;
+    }[] | undefined;
 }
 
 interface Registered {

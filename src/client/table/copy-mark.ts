@@ -3,7 +3,7 @@
  * to free the space.
  *
  * The copy puts the target's name and id into the source's record. The mark counts only while that table exists, so dropping the target
- * of a failed or interrupted copy makes the source writable again. Writers read the record anyway, and pay nothing until it has a mark.
+ * of an interrupted copy makes the source writable again. Writers read the record anyway, and pay nothing until it has a mark.
  */
 import { InvalidArgumentError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
@@ -12,9 +12,34 @@ import { toTxnKey } from '../txn/keys.js'
 import type { SnapshotReads } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import { catalogKey } from './keys.js'
-import { decodeTable } from './stored-table.js'
+import { decodeTable, readTable, writeTable } from './stored-table.js'
 import type { StoredTable } from './stored-table.js'
 import { bytesOf } from './values.js'
+
+type Mark = NonNullable<StoredTable['copiedTo']>[number]
+type ReadTable = (name: string) => Promise<StoredTable | undefined>
+
+/** The marks whose targets still exist. */
+async function validMarks(source: StoredTable | undefined, read: ReadTable): Promise<Mark[]> {
+  const marks = source?.copiedTo ?? []
+  const targets = await Promise.all(marks.map(({ name }) => read(name)))
+  return marks.filter(({ id }, at) => targets[at]?.id === id && !targets[at].isDropped)
+}
+
+/** Adds or removes the source's mark for this target, and keeps those of its other copies. */
+export async function setMark(txn: Transaction, from: Mark, to: Mark, isSet: boolean): Promise<void> {
+  const source = await readTable(txn, from.name)
+  if (source?.id !== from.id || isSet === (source.copiedTo ?? []).some(({ id }) => id === to.id)) return
+  const marks = (await validMarks(source, name => readTable(txn, name))).filter(({ id }) => id !== to.id)
+  if (isSet) marks.push({ name: to.name, id: to.id })
+  writeTable(txn, from.name, { ...source, copiedTo: marks.length > 0 ? marks : undefined })
+}
+
+/** A table that receives a copy is in use again, whatever has replaced it before. */
+export async function clearMarks(txn: Transaction, { name, id }: Mark): Promise<void> {
+  const stored = await readTable(txn, name)
+  if (stored?.id === id && stored.copiedTo !== undefined) writeTable(txn, name, { ...stored, copiedTo: undefined })
+}
 
 export class CopyMark {
   /** The last record that had a mark, unless that has been found void. */
@@ -49,13 +74,12 @@ export class CopyMark {
   async #check(earlier: SnapshotReads, deadline: Deadline): Promise<void> {
     const marked = this.#marked
     const reads = await earlier.renewed(deadline)
-    const read = async (name: string): Promise<StoredTable | undefined> => {
+    const read: ReadTable = async name => {
       const { value } = await reads.get(toTxnKey(this.keyspace, bytesOf(catalogKey(name))), deadline)
       return value && decodeTable(name, value)
     }
-    const mark = (await read(this.name))?.copiedTo
-    const target = mark && (await read(mark.name))
-    if (mark !== undefined && target?.id === mark.id && !target.isDropped) {
+    const mark = (await validMarks(await read(this.name), read)).at(-1)
+    if (mark !== undefined) {
       throw new InvalidArgumentError(
         `table ${this.name} was copied to ${mark.name}, which would not get this write: use ${mark.name}. ` +
           `To go back to ${this.name}, drop ${mark.name}`,

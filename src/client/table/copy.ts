@@ -13,6 +13,7 @@ import { Transaction } from '../txn/transaction.js'
 import type { Watch } from '../txn/watch.js'
 import type { Batch, Batches, BatchOptions } from './batches.js'
 import { columnsOf } from './catalog.js'
+import { clearMarks, setMark } from './copy-mark.js'
 import { TableDroppedError, valuesText } from './errors.js'
 import { expiryOf, isDue } from './expiry.js'
 import { copyKey } from './keys.js'
@@ -21,7 +22,7 @@ import { probeAgeMsMax } from './presence.js'
 import { RowWrites } from './row-writes.js'
 import type { Column } from './schema.js'
 import { namedValues, StoredRow } from './stored-row.js'
-import { readTable, writeTable } from './stored-table.js'
+import { readTable } from './stored-table.js'
 import { bytesOf, latin1Of } from './values.js'
 import type { Source, TableVersions } from './versions.js'
 
@@ -112,34 +113,43 @@ export class TableCopy {
   }
 
   async #copy(watch: Watch): Promise<number> {
-    const { batches, to } = this
+    const { batches, from, to } = this
     let progress: Progress
     do {
       progress = await batches.transact(txn => this.#advance(txn))
       await batches.report('copying', progress.rows)
     } while (progress.next !== undefined)
     await this.#compare()
-    if (!this.keepsWritable && this.#failure === undefined) await this.#markSource()
+    if (this.#failure === undefined) await this.#mark()
     await this.#catchUp(watch)
-    await batches.transact(async txn => {
+    const failure = await batches.transact(async txn => {
       await to.forWrites(txn)
       // Once another process has finished, the source may be emptied.
-      if ((await this.#progress(txn))?.isChecked === true) return
-      if (this.#failure !== undefined) throw this.#failure
-      txn.put(this.#key, JSON.stringify({ ...progress, isChecked: true }))
+      if ((await this.#progress(txn))?.isChecked === true) return undefined
+      if (this.#failure === undefined) txn.put(this.#key, JSON.stringify({ ...progress, isChecked: true }))
+      return this.#failure
     })
-    return progress.rows
+    if (failure === undefined) return progress.rows
+    // The source is still in use, and its writers must not be sent to a table that lacks rows.
+    await this.#unlessChecked(txn => setMark(txn, from.opened, to.opened, false))
+    throw failure
+  }
+
+  /** Runs a transaction, unless another process has finished the copy. */
+  #unlessChecked(body: (txn: Transaction) => Promise<void>): Promise<void> {
+    return this.batches.transact(async txn => {
+      if ((await this.#progress(txn))?.isChecked !== true) await body(txn)
+    })
   }
 
   /** Resolves when every write that begins sees the mark. The watch reports those that commit until then. */
-  async #markSource(): Promise<void> {
+  async #mark(): Promise<void> {
     const { batches, from, to } = this
-    await batches.transact(async txn => {
-      const source = await readTable(txn, from.opened.name)
-      const copiedTo = { name: to.opened.name, id: to.opened.id }
-      if (source?.id === from.opened.id) writeTable(txn, from.opened.name, { ...source, copiedTo })
+    await this.#unlessChecked(async txn => {
+      await setMark(txn, from.opened, to.opened, !this.keepsWritable)
+      await clearMarks(txn, to.opened)
     })
-    if (from.opened.isAlterable) return
+    if (this.keepsWritable || from.opened.isAlterable) return
     const { calls } = await Snapshot.accessOf(batches.client.snapshot()).reads(batches.each)
     // The margin is for clocks that run at different rates.
     await calls.router.sleep(1.1 * probeAgeMsMax, batches.each.signal)

@@ -1,6 +1,6 @@
 /** Tables that change while they are used. Random interleavings and crashes are in test/sim/scenario-indexes.test.ts. */
 import { dropTable, IndexBuildError, openTable } from '../../../src/client/table/index.js'
-import type { TableProgress } from '../../../src/client/table/index.js'
+import type { BatchOptions, TableProgress } from '../../../src/client/table/index.js'
 import { readTable, writeTable } from '../../../src/client/table/stored-table.js'
 import { wireKeyOf } from '../../../src/client/table/sources.js'
 import { bytesOf } from '../../../src/client/table/values.js'
@@ -146,6 +146,31 @@ test('a table that was copied refuses to store rows, until the target is dropped
     await createParts(client, newName, 0)
     await t.resolves(other.transact(txn => remote.insert(txn, partOf(4))))
   }
+})
+
+test('a copy that fails at its end leaves the source writable', async t => {
+  const [source, target] = [await createParts(client, 'busy', 3, false), await createParts(client, 'unfinished', 0)]
+  const running = client.begin()
+  await source.insert(running, partOf(3))
+  const onProgress: BatchOptions['onProgress'] = ({ phase }) => {
+    if (phase === 'checking') void pause(500).then(() => running.commit())
+  }
+  await t.rejects(target.copyFrom(source, { onProgress }), invalid(/changed while table busy was copied/))
+  await t.resolves(client.transact(txn => source.insert(txn, partOf(4))))
+})
+
+test('a table refuses rows while any of its copies exists, and accepts them as the target of a copy', async t => {
+  const source = await createParts(client, 'origin', 1)
+  const [first, second] = [await createParts(client, 'heir', 0), await createParts(client, 'scratch', 0)]
+  const insertInto = (parts: Parts): Promise<void> => client.transact(txn => parts.upsert(txn, partOf(0)))
+  await first.copyFrom(source)
+  await second.copyFrom(source)
+  await dropTable(client, 'scratch')
+  await t.rejects(insertInto(source), invalid(/was copied to heir/))
+  await client.transact(txn => source.delete(txn, { id: 0 }))
+  t.equal(await source.copyFrom(first), 1)
+  await t.resolves(insertInto(source))
+  await t.rejects(insertInto(first), invalid(/was copied to origin/))
 })
 
 test('writers do not conflict with each other, and transact repeats one that a change refuses', async t => {
