@@ -17,7 +17,8 @@ export function nextSample(
   { physicalMs, wallMs }: Batch,
   { sentAtMs, nowMs, ownWallMs }: { readonly sentAtMs: number; readonly nowMs: number; readonly ownWallMs: number },
 ): WallSample {
-  if (last !== undefined && physicalMs < last.physicalMs) return last
+  // An overtaken response is ignored. A later request gets a lower timestamp only after a rewind, which may have removed the lead.
+  if (last !== undefined && physicalMs < last.physicalMs && sentAtMs <= last.sentAtMs) return last
   if (wallMs !== undefined) return { physicalMs, wallMs, sentAtMs, confirmed: { wallMs, atMs: nowMs } }
   const confirmed = last?.confirmed && nowMs - last.confirmed.atMs <= extrapolatedMsMax ? last.confirmed : undefined
   const estimateMs = confirmed === undefined ? ownWallMs : Math.floor(confirmed.wallMs + nowMs - confirmed.atMs)

@@ -1,3 +1,4 @@
+import { equalBytes } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
 import { checkOptions } from '../arguments.js'
 import { inCaller } from '../caller-stack.js'
@@ -38,7 +39,7 @@ import type { ClaimedKey } from './claim-reads.js'
 import { TableCopy } from './copy.js'
 import type { CopyOptions } from './copy.js'
 import { atRow, valuesText } from './errors.js'
-import { isLive, isReplaceable, wantsExpired } from './expiry.js'
+import { isLive, wantsExpired } from './expiry.js'
 import type { ExpiredOption } from './expiry.js'
 import type { Layout } from './keys.js'
 import { Query } from './query.js'
@@ -266,7 +267,7 @@ export class Table<Row, Key extends keyof Row> {
         const stored = found[at]
         const before = stored && StoredRow.decode(stored)
         // An expired row is deleted whole, as by an insert.
-        if (before === undefined || (expiresAt && (await isReplaceable(this.#layout, before, access, readOptions)))) {
+        if (before === undefined || (expiresAt && !(await isLive(this.#layout, before, access, readOptions)))) {
           changes.push({ after: row, rowIndex })
           continue
         }
@@ -298,12 +299,28 @@ export class Table<Row, Key extends keyof Row> {
     checkOptions(given)
     const { withExpired: _, ...known } = given ?? {}
     const isAnyRow = wantsExpired(given) || this.#layout.expiresAt === undefined
-    const stored = await source.get(this.#keyOf(key), known)
+    const rowKey = this.#keyOf(key)
+    const stored = await source.get(rowKey, known)
     if (this.#versions.mayHaveChanged) await tracked(source, () => this.#versions.forReads(access, known))
-    const row = stored && StoredRow.decode(stored)
-    return row && (isAnyRow || (await tracked(source, () => isLive(this.#layout, row, access, known))))
-      ? this.#rowOf(row)
-      : undefined
+    if (stored === undefined) return undefined
+    if (isAnyRow) return this.#rowOf(StoredRow.decode(stored))
+    return await tracked(source, () => this.#ifLive(source, access, rowKey, stored, known))
+  }
+
+  async #ifLive(
+    source: Transaction | Snapshot,
+    access: ReadAccess,
+    rowKey: Uint8Array,
+    stored: Uint8Array,
+    options: TxnReadOptions,
+  ): Promise<Row | undefined> {
+    const row = StoredRow.decode(stored)
+    if (await isLive(this.#layout, row, access, options)) return this.#rowOf(row)
+    // With read committed, that was judged at a later timestamp than the read's. The row may have been renewed in between.
+    const isReadCommitted = source instanceof Transaction && access.plainReads === undefined
+    const latest = isReadCommitted ? await source.get(rowKey, options) : undefined
+    if (latest === undefined || equalBytes(latest, stored)) return undefined
+    return await this.#ifLive(source, access, rowKey, latest, options)
   }
 
   /** Like `get`, and protects the row from other writers as `Transaction.getForUpdate` does. */

@@ -22,8 +22,18 @@ export class SweeperThread implements Sweeper {
   ) {}
 
   sweep(keyspaces: readonly number[]): void {
-    this.#worker ??= this.#start()
+    try {
+      this.#worker ??= this.#start()
+    } catch (error) {
+      // The process may have reached its limit on threads, or have no permission to start one.
+      return this.#onFailed(error)
+    }
     this.#worker.postMessage(keyspaces)
+  }
+
+  #onFailed(error: unknown): void {
+    const cause = error instanceof Error ? error.message : String(error)
+    this.env.log('error', 'pd.expiry-waits', { reason: `the thread has failed: ${cause}` })
   }
 
   #start(): Worker {
@@ -33,8 +43,8 @@ export class SweeperThread implements Sweeper {
       if ('log' in message) this.env.log(...message.log)
       else this.onDeleted(message.deletedRows)
     })
-    worker.on('error', (error: Error) => {
-      this.env.log('error', 'pd.expiry-waits', { reason: `the thread has failed: ${error.message}` })
+    worker.on('error', error => {
+      this.#onFailed(error)
     })
     worker.on('exit', () => {
       this.#worker = undefined

@@ -126,8 +126,27 @@ test("a client's clock hides no row, and a row is replaced only when that clock 
   await pause(1_000)
   t.equal(await (await open(behind)).get(behind.snapshot(), row), undefined)
   await t.rejects(insert(behind, 1), { ...duplicate, message: /not by this machine's clock/ })
+  const upsert = async (by: KarstClient) => {
+    const sessions = await open(by)
+    await by.transact(txn => sessions.upsert(txn, session(2, hourMs)))
+  }
+  await t.rejects(upsert(behind), { ...duplicate, message: /not by this machine's clock/ }, 'nor is it revived')
   await insert(late, 1)
   t.ok(after(-1_500) >= row.until!, 'a small difference is waited for')
+})
+
+test('with read committed, a slow get finds a row that is renewed meanwhile', async t => {
+  let isSlow = false
+  const reader = world.client(name => (name === 'KvGet' && isSlow ? 'slow' : 'served'))
+  await createSessions(client, 'renewed', [session(1, 1_000), session(2, 1_000)], false)
+  const sessions = await openTable(reader, { ...sessionsDefinition, name: 'renewed', alterable: false })
+  await using txn = reader.begin({ isolation: 'committed' })
+  isSlow = true
+  const found = Promise.all([1, 2].map(async id => (await sessions.get(txn, { id }))?.id))
+  await pause(300)
+  isSlow = false
+  await reader.transact(other => sessions.update(other, { id: 1 }, { until: after(hourMs) }))
+  t.strictSame(await found, [1, undefined])
 })
 
 test('a serializable transaction does not commit after a row that it has seen is due', async t => {

@@ -8,8 +8,11 @@ import { catalogKey } from '../../../src/client/table/keys.js'
 import { readTable, writeTable } from '../../../src/client/table/stored-table.js'
 import { firstSweptMs, restoreHold, RowSweeper } from '../../../src/client/table/sweeper.js'
 import { bytesOf } from '../../../src/client/table/values.js'
+import { nextSample, wallTimeOf } from '../../../src/client/wall-time.js'
+import type { Env } from '../../../src/common/env.js'
 import { composeTs, physicalOf } from '../../../src/common/ids.js'
 import { historyChange } from '../../../src/meta/histories.js'
+import { SweeperThread } from '../../../src/server/pd/sweeper-thread.js'
 import type { RpcChannel } from '../../../src/transport/api.js'
 import type { RpcName } from '../../../src/wire/messages.js'
 import type { SimClusterOptions } from '../sim-cluster.js'
@@ -224,5 +227,27 @@ void t.test("the hold after a restore lasts a day, whatever PD's lead", t => {
   t.same([firstAfter(1, yearMs), firstAfter(forMs, yearMs)], [held, free], 'a lead from before the restore')
   t.same([firstAfter(1, 0, yearMs), firstAfter(forMs, 0, yearMs)], [held, free], 'a jump after it')
   t.equal(firstSweptMs(0n, { ts: composeTs(beganMs, 0), wallTimeMs: beganMs }), free)
+  t.end()
+})
+
+void t.test("a client forgets PD's lead when a rewind has removed it", t => {
+  const wallMs = 1_800_000_000_000
+  const times = (atMs: number) => ({ sentAtMs: atMs, nowMs: atMs, ownWallMs: wallMs + atMs })
+  const ahead = nextSample(undefined, { physicalMs: wallMs + hourMs, wallMs }, times(0))
+  t.equal(nextSample(ahead, { physicalMs: wallMs, wallMs }, times(-1)), ahead, 'an overtaken response')
+  const laterMs = wallMs + 60_000
+  const rewound = nextSample(ahead, { physicalMs: laterMs, wallMs: laterMs }, times(60_000))
+  t.equal(wallTimeOf(composeTs(laterMs, 0), rewound, 60_000), laterMs)
+  t.end()
+})
+
+void t.test('PD goes on if the thread cannot start, and tries again', t => {
+  const events: string[] = []
+  const env = { log: (_level: string, event: string) => events.push(event) } as unknown as Env
+  // Data that cannot be cloned makes `new Worker` throw, as the limit on threads does.
+  const thread = new SweeperThread(env, { pdAddresses: [], clusterId: 1n, tls: Symbol() as never }, () => {})
+  for (const keyspaces of [[0], [0]]) t.doesNotThrow(() => thread.sweep(keyspaces))
+  t.same(events, ['pd.expiry-waits', 'pd.expiry-waits'])
+  thread.close()
   t.end()
 })
