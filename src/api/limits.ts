@@ -15,6 +15,8 @@ export const apiLimits = {
   pageBytes: 4 << 20,
   /** The results of all reads or checks of one request. */
   resultBytesMax: 32 << 20,
+  /** What the queries of one request fetch from the stores, and what its transaction buffers. */
+  workBytesMax: 128 << 20,
   /** The rows or groups that a query holds in order to sort them. */
   bufferRowsMax: 100_000,
   requestMs: 10_000,

@@ -3,7 +3,6 @@ import { count } from '../client/table/expressions.js'
 import type { Aggregate, Condition, Expr, Fields } from '../client/table/expressions.js'
 import { Query } from '../client/table/query.js'
 import type { ColumnType, Value } from '../client/table/values.js'
-import type { Source } from '../client/table/versions.js'
 import { ApiError, invalid } from './errors.js'
 import { apiLimits } from './limits.js'
 import type { Page } from './page.js'
@@ -37,14 +36,14 @@ function conditionOf(table: JsonTable, row: Fields<Row>, given: Shape<'Condition
 /** Fills the page with the query's rows. */
 export async function runQuery(
   table: JsonTable,
-  source: Source,
+  allRows: Query<Row>,
   request: Request,
   page: Page<Shape<'Row'>>,
   signal: AbortSignal,
 ): Promise<void> {
   const { where = [], select, orderBy = [], groupBy, aggregates, cursor } = request
   const options = { signal, bufferRows: apiLimits.bufferRowsMax }
-  let query = table.table.query(source)
+  let query = allRows
   for (const condition of where) query = query.where(row => conditionOf(table, row, condition))
   if (aggregates !== undefined) return await runAggregates(table, query, { ...request, aggregates }, page, options)
   if (groupBy !== undefined) throw invalid('groupBy needs aggregates')

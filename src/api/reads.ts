@@ -1,5 +1,6 @@
 /** Runs reads and gives each result its version. A check is the same read, inside the transaction of a write. */
 import { hash } from 'node:crypto'
+import { Query } from '../client/table/query.js'
 import type { Source } from '../client/table/versions.js'
 import { DestroyedReadError } from '../client/txn/errors.js'
 import { Snapshot } from '../client/txn/snapshot.js'
@@ -9,6 +10,7 @@ import { compareBytes, emptyBytes, prefixEnd } from '../common/encoding/bytes.js
 import type { KeyRange } from '../common/keys/key-range.js'
 import { mapLimited } from '../runtime/network/map-limited.js'
 import type { Ticket } from './admission.js'
+import { Budget } from './budget.js'
 import { ApiError, inPart, invalid } from './errors.js'
 import { bytesOfJson, jsonOfBytes, plainKey, plainParts } from './keys.js'
 import type { Keyspace } from './keyspaces.js'
@@ -30,12 +32,11 @@ export class Reader {
   readonly #tables = new Map<string, Promise<JsonTable>>()
   readonly #endMs = performance.now() + apiLimits.requestMs
   #history: Promise<string> | undefined
-  #resultBytes = 0
 
   constructor(
     readonly keyspace: Keyspace,
     readonly source: Source,
-    readonly ticket: Ticket,
+    readonly budget: Budget,
   ) {}
 
   get #leftMs(): number {
@@ -68,14 +69,14 @@ export class Reader {
         const { value, commitTs } = await this.source.get(plainKey(read.key), options)
         if (value === undefined) return { version: null }
         const json = jsonOfBytes(value)
-        this.#count(JSON.stringify(json).length)
+        this.budget.countResult(JSON.stringify(json).length)
         return { version: `${commitTs}@${await this.history()}`, value: json }
       }
       case 'row': {
         const table = await this.table(read.table)
         const found = await table.table.get(this.source, table.keyOf(read.key), { timeoutMs: this.#leftMs })
         if (found === undefined) return { version: null }
-        const page = new Page<Shape<'Row'>>(1, this.#count)
+        const page = new Page<Shape<'Row'>>(1, this.budget.countResult)
         page.add(jsonOfRow(found, table.typeOf))
         return { version: await this.#versionOf(page, table.id), row: page.items[0]! }
       }
@@ -83,15 +84,16 @@ export class Reader {
         return await this.#range(read)
       case 'query': {
         const table = await this.table(read.table)
-        const page = new Page<Shape<'Row'>>(read.limit, this.#count)
-        await runQuery(table, this.source, read, page, AbortSignal.timeout(this.#leftMs))
+        const page = new Page<Shape<'Row'>>(read.limit, this.budget.countResult)
+        const query = Query.metered(table.table.query(this.source), this.budget.countWork)
+        await runQuery(table, query, read, page, AbortSignal.timeout(this.#leftMs))
         return { version: await this.#versionOf(page, table.id), rows: page.items, cursor: page.cursor }
       }
     }
   }
 
   async #range(read: Shape<'RangeRead'>): Promise<Result> {
-    const page = new Page<Shape<'Entry'>>(read.limit, this.#count)
+    const page = new Page<Shape<'Entry'>>(read.limit, this.budget.countResult)
     const signal = AbortSignal.timeout(this.#leftMs)
     const parts = plainParts(rangeOf(read))
     let last: Uint8Array = emptyBytes
@@ -117,13 +119,6 @@ export class Reader {
     if (page.items.length === 0) return null
     const digest = hash('sha256', `${tableId} ${page.cursor !== undefined} ${page.digest()}`, 'base64url')
     return `${digest.slice(0, 27)}@${await this.history()}`
-  }
-
-  readonly #count = (bytes: number): void => {
-    const { resultBytesMax } = apiLimits
-    if ((this.#resultBytes += bytes) > resultBytesMax)
-      throw new ApiError('LimitExceeded', `the results have more than ${resultBytesMax} bytes: split the request`)
-    this.ticket.take('bytes', bytes)
   }
 }
 
@@ -151,7 +146,7 @@ export async function read(
   const given = request.snapshot === undefined ? undefined : /^(\d{1,19})@(.+)$/.exec(request.snapshot)
   if (given === null) throw invalid('snapshot must be that of an earlier response')
   const snapshot = keyspace.client.snapshot(given && BigInt(given[1]!))
-  const reader = new Reader(keyspace, snapshot, ticket)
+  const reader = new Reader(keyspace, snapshot, new Budget(ticket))
   const gone = (): ApiError =>
     new ApiError(
       'MissedIngest',

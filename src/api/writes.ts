@@ -1,6 +1,7 @@
 /** The write call: its checks and writes are one serializable transaction. */
-import type { Transaction } from '../client/txn/transaction.js'
+import { Transaction } from '../client/txn/transaction.js'
 import type { Ticket } from './admission.js'
+import { Budget } from './budget.js'
 import { ApiError, failureOf, inPart, statuses } from './errors.js'
 import type { IdempotentCall, Outcome } from './idempotency.js'
 import { bytesOfJson, plainKey } from './keys.js'
@@ -19,11 +20,12 @@ export async function write(
     call === undefined
       ? keyspace.client.transact(body, transactOptions)
       : keyspace.records.once(call, body, transactOptions)
+  const budget = new Budget(ticket)
   try {
-    return await transact(async txn => ({
-      status: 200,
-      body: await apply(new Reader(keyspace, txn, ticket), txn, request),
-    }))
+    return await transact(async txn => {
+      budget.beginAttempt()
+      return { status: 200, body: await apply(new Reader(keyspace, txn, budget), txn, request) }
+    })
   } catch (thrown) {
     const error = failureOf(thrown)
     if (call === undefined || statuses[error.code] !== 409) throw thrown
@@ -52,8 +54,13 @@ async function apply(
     )
   }
   const results: Shape<'WriteResult'>[] = []
-  for (const [at, one] of writes.entries())
+  const access = Transaction.accessOf(txn)
+  for (const [at, one] of writes.entries()) {
+    const before = access.bufferedBytes()
     results.push((await inPart('writes', at, () => applyOne(reader, txn, one))) ?? {})
+    // An update of one column buffers the whole row.
+    reader.budget.countWork(access.bufferedBytes() - before)
+  }
   return { results }
 }
 

@@ -4,10 +4,14 @@ import type { IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
 import t from 'tap'
 import { Access, digestOfToken } from '../../src/api/access.js'
+import { Admission } from '../../src/api/admission.js'
+import { Budget } from '../../src/api/budget.js'
 import { apiLimits, capacities } from '../../src/api/limits.js'
 import { lockKeys } from '../../src/client/fencing/records.js'
 import { openTable } from '../../src/client/table/index.js'
 import { catalogKey } from '../../src/client/table/keys.js'
+import { TxnLostError } from '../../src/client/txn/errors.js'
+import { Transaction } from '../../src/client/txn/transaction.js'
 import { toHex } from '../../src/common/encoding/bytes.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -173,6 +177,46 @@ await t.test("overload is refused at once, and one caller cannot take the others
   t.equal((await small.send('read', { reads: [key('big')] })).status, 429)
   t.equal((await small.as('other').write([put('big', 'x'.repeat(1_001))])).status, 429)
   await untilMetric(small, 'api_held_bytes 0')
+})
+
+await t.test('what a request holds for a small response counts too', async t => {
+  await openTable(client, { ...definition, name: 'wide', columns: { ...definition.columns, mark: 'integer?' } })
+  const rows = [1, 2, 3, 4].map(id => ({ id, text: String(id).repeat(4_000) }))
+  await api.write([{ type: 'insert', table: 'wide', rows }])
+  const { api: small } = await serveApi(t, cluster, { capacities: { ...capacities, bytes: 20_000 } })
+  const query = { type: 'query', table: 'wide' }
+  const sorted = { ...query, select: ['id'], orderBy: [{ column: 'text' }] }
+  const grouped = { ...query, groupBy: ['text'], aggregates: [{ name: 'n', op: 'count' }], limit: 1 }
+  for (const read of [sorted, grouped]) {
+    t.equal(outcomeOf(await small.send('read', { reads: [read] })), '429 TooManyRequests reads[0]')
+    t.equal(outcomeOf(await small.write([put('k')], [{ ...read, version: null }])), '429 TooManyRequests checks[0]')
+  }
+  const updates = rows.map(({ id }) => ({ type: 'update', table: 'wide', key: { id }, set: { mark: 1 } }))
+  t.match(outcomeOf(await small.write(updates)), /^429 TooManyRequests/)
+  t.equal(outcomeOf(await small.write(updates.slice(0, 1))), '200')
+  t.equal(outcomeOf(await small.send('read', { reads: [{ ...query, select: ['id'] }] })), '200')
+  await untilMetric(small, 'api_held_bytes 0')
+})
+
+await t.test('a request that could never get its bytes is refused for good', async t => {
+  const { bodyBytesMax, resultBytesMax, workBytesMax } = apiLimits
+  const ticket = new Admission(capacities).ticket('app')
+  const budget = new Budget(ticket)
+  ticket.take('bytes', bodyBytesMax)
+  budget.countResult(resultBytesMax)
+  budget.countWork(workBytesMax)
+  t.throws(() => budget.countWork(1), { code: 'LimitExceeded' })
+})
+
+await t.test('the attempts of a transaction reuse their bytes', async t => {
+  await api.write([put('retried', 'x'.repeat(4_000))])
+  const check = { ...key('retried'), version: (await api.read(key('retried'))).version }
+  const { api: small } = await serveApi(t, cluster, { capacities: { ...capacities, bytes: 20_000 } })
+  const { commit } = Transaction.prototype
+  t.capture(Transaction.prototype, 'commit', function (this: Transaction) {
+    return this.attempt < 4 ? Promise.reject(new TxnLostError(1n, 'a test')) : commit.call(this)
+  })
+  t.equal(outcomeOf(await small.write([put('k')], [check])), '200')
 })
 
 await t.test('a connection that closes gives back all that its requests held', async t => {

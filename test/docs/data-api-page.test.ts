@@ -95,10 +95,15 @@ const sections = [
         'a cursor',
       ],
       ["the results of a request's reads or checks", mib(apiLimits.resultBytesMax), 413],
+      [
+        "what a request's queries fetch from the stores, and the rows and keys that it writes",
+        mib(apiLimits.workBytesMax),
+        413,
+      ],
       ['the groups of a query', `${number(apiLimits.bufferRowsMax)}, of which one page can be returned`, 413],
       ['a read or a transaction, with its retries', `${apiLimits.requestMs / 1_000} s`, '503 or 504'],
       ...(['requests', 'watches', 'bytes'] as const).map(resource => [
-        resource === 'bytes' ? 'bodies and results in progress' : `${resource} in progress`,
+        resource === 'bytes' ? 'bodies, fetched rows, writes and results in progress' : `${resource} in progress`,
         `${(resource === 'bytes' ? mib : number)(capacities[resource])}, and half of that for one caller`,
         '503; 429 for one caller',
       ]),

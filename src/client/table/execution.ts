@@ -87,6 +87,7 @@ export async function* execute(
       },
       concurrency,
       skipsCache: !cache,
+      onFetched: given.onFetched,
     }
     hold.owner = access.owner
     hold.begin(run.reads)

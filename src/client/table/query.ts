@@ -227,6 +227,11 @@ export class Query<Row> extends QueryRows<Row> {
     return (await inCaller(readPage(this.statement, this.access(), size, options))) as Page<Row>
   }
 
+  /** @internal For a caller that limits its memory. `onFetched` gets the size of each store's result, and throws to end the query. */
+  static metered<Row>(query: Query<Row>, onFetched: (bytes: number) => void): Query<Row> {
+    return query.#with({ onFetched })
+  }
+
   /** @internal Like `page`, for a caller that also limits a page's bytes. `fills` gets each row, and returns true to end the page. */
   static fillPage<Row>(
     query: Query<Row>,

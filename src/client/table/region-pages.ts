@@ -22,6 +22,8 @@ export interface Run {
   readonly deadline: () => Deadline
   readonly concurrency: number
   readonly skipsCache: boolean
+  /** That of the statement. */
+  readonly onFetched?: ((bytes: number) => void) | undefined
 }
 
 export const rowCountOf = (chunks: readonly ResultChunk[]): number => chunks.reduce((sum, { rows }) => sum + rows, 0)
@@ -140,6 +142,7 @@ async function request(
       await reads.pass(errors, deadline, backoff)
       continue
     }
+    run.onFetched?.(result.length)
     const decoded = decodeResult(result)
     if (!decoded.ok) throw new RefusedError(`its result is malformed: ${decoded.error}`)
     if (decoded.value.failure !== undefined)
