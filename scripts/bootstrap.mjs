@@ -86,7 +86,9 @@ async function nodePackages() {
   const command = stamps.runtimePackages.isCurrent() ? ['install', '--no-save'] : ['ci']
   // A checkout that already has the development packages keeps them.
   const omitsDev = isRuntimeOnly && !existsSync(join(root, 'node_modules/tap'))
-  const flags = [omitsDev ? '--omit=dev' : '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
+  // TypeScript is an optional peer of valibot, so --omit=dev alone would install it.
+  const selection = omitsDev ? ['--omit=dev', '--legacy-peer-deps'] : ['--include=dev']
+  const flags = [...selection, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
   await withProgress('installing node packages from the lock file', () => run('npm', 'npm', [...command, ...flags], root))
   stamps[omitsDev ? 'runtimePackages' : 'allPackages'].write()
 }

@@ -1,6 +1,9 @@
 /** The set-up script on machines that are not ready for it: what it says, and when it has nothing to do. */
+import { chmodSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import { allButAddon, buildTools, Checkout, nothing } from './checkout.js'
+import { writeFiles } from './kit.js'
 
 t.test('a checkout that is set up and cannot be written runs as it is', async t => {
   t.same(
@@ -38,4 +41,22 @@ t.test('flatc is needed only when a test asks for it', async t => {
   const checkout = new Checkout(t, ['apt-get', ...buildTools]).dropRoot().stamp(...allButAddon, 'addon')
   t.same(checkout.bootstrap('--runtime'), nothing)
   t.match(checkout.bootstrap('--flatc').says, /apt-get install -y flatbuffers-compiler$/m)
+})
+
+t.test('npm start installs no package that is only a peer, such as TypeScript, and needs none', async t => {
+  const checkout = new Checkout(t).stamp('typescript', 'addon')
+  writeFiles(checkout.folder, { 'path/npm': '#!/bin/sh\necho "$@" > installed' })
+  chmodSync(join(checkout.folder, 'path/npm'), 0o755)
+  t.equal(checkout.bootstrap('--runtime').code, 0)
+  t.match(checkout.read('installed'), /^ci --omit=dev --legacy-peer-deps /)
+  t.equal(checkout.bootstrap().code, 0)
+  t.notMatch(checkout.read('installed'), '--legacy-peer-deps')
+  type Locked = Partial<Record<'peer' | 'dev' | 'optional' | 'devOptional', true>>
+  const { packages } = JSON.parse(checkout.read('package-lock.json')!) as { packages: Record<string, Locked> }
+  const isNeededPeer = ({ peer, dev, optional, devOptional }: Locked): boolean =>
+    peer === true && (dev ?? optional ?? devOptional) === undefined
+  t.strictSame(
+    Object.keys(packages).filter(path => isNeededPeer(packages[path]!)),
+    [],
+  )
 })
