@@ -583,6 +583,8 @@ interface Statement {
     readonly hidesResults?: boolean;
     /** `implicit` leaves out the rows that have expired. */
     readonly hidesDueRows?: boolean;
+    /** Gets the size of each result that a store returns, and throws to end the query. */
+    readonly onFetched?: (bytes: number) => void;
 }
 
 interface QueryOptions extends SnapshotReadOption, ExpiredOption {
