@@ -53,7 +53,8 @@ export class IdempotencyRecords {
         throw new ApiError('IdempotencyKeyReused', 'this Idempotency-Key was used with another body: use a new key')
       const outcome = await body(txn)
       // The cluster's time, because this machine's clock could be so far behind that the record would expire at once.
-      const { wallTimeMs } = await Transaction.accessOf(txn).reads({})
+      const access = Transaction.accessOf(txn)
+      const wallTimeMs = await (await access.reads({})).timeOfDay(access.deadline({}))
       const expires = new Date(wallTimeMs + apiLimits.idempotencyMs)
       await table.upsert(txn, {
         caller,

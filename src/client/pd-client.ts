@@ -350,7 +350,7 @@ class RemotePdClient extends PdWrites implements PdClient {
     try {
       response = await this.#call('Tso', { count })
       this.#leader.historyMark = response.historyMark
-      const times = { sentAtMs, nowMs: this.#nowMs, ownWallMs: this.#env.clock.wallMs() }
+      const times = { sentAtMs, nowMs: this.#nowMs }
       this.#leader.wallSample = nextSample(this.#leader.wallSample, response, times)
       const tookMs = times.nowMs - sentAtMs
       const serverMs = Math.max(0, tookMs - (this.#leader.roundTripMs ?? 0))

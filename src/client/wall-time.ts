@@ -11,18 +11,21 @@ interface Batch {
   readonly wallMs?: number | undefined
 }
 
-/** @param times  when the batch was requested and received, on the monotonic clock, and the client's wall clock now */
+/**
+ * @param times  when the batch was requested and received, on the monotonic clock
+ * @returns undefined if PD has sent no time of day recently
+ */
 export function nextSample(
   last: WallSample | undefined,
   { physicalMs, wallMs }: Batch,
-  { sentAtMs, nowMs, ownWallMs }: { readonly sentAtMs: number; readonly nowMs: number; readonly ownWallMs: number },
-): WallSample {
+  { sentAtMs, nowMs }: { readonly sentAtMs: number; readonly nowMs: number },
+): WallSample | undefined {
   // An overtaken response is ignored. A later request gets a lower timestamp only after a rewind, which may have removed the lead.
   if (last !== undefined && physicalMs < last.physicalMs && sentAtMs <= last.sentAtMs) return last
   if (wallMs !== undefined) return { physicalMs, wallMs, sentAtMs, confirmed: { wallMs, atMs: nowMs } }
-  const confirmed = last?.confirmed && nowMs - last.confirmed.atMs <= extrapolatedMsMax ? last.confirmed : undefined
-  const estimateMs = confirmed === undefined ? ownWallMs : Math.floor(confirmed.wallMs + nowMs - confirmed.atMs)
-  return { physicalMs, wallMs: estimateMs, sentAtMs, confirmed }
+  const confirmed = last?.confirmed
+  if (confirmed === undefined || nowMs - confirmed.atMs > extrapolatedMsMax) return undefined
+  return { physicalMs, wallMs: Math.floor(confirmed.wallMs + nowMs - confirmed.atMs), sentAtMs, confirmed }
 }
 
 /**

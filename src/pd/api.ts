@@ -115,8 +115,8 @@ export interface WallSample {
   readonly wallMs: number
   /** When the timestamp was requested, on the client's monotonic clock. */
   readonly sentAtMs: number
-  /** The last time of day that came from PD, and when it arrived. Undefined if `wallMs` is from the client's own clock. */
-  readonly confirmed: { readonly wallMs: number; readonly atMs: number } | undefined
+  /** The last time of day that came from PD, and when it arrived. */
+  readonly confirmed: { readonly wallMs: number; readonly atMs: number }
 }
 
 /** What a client knows about its network path to the PD leader. */

@@ -7,7 +7,7 @@ import { limits } from '../../common/flow/limits.js'
 import { Snapshot } from '../txn/snapshot.js'
 import type { Batch, Batches } from './batches.js'
 import type { NamedValues } from './errors.js'
-import { expiryOf, isDue } from './expiry.js'
+import { expiryOf, isDue, timeOfDay } from './expiry.js'
 import { prefixEnd, queueKey } from './keys.js'
 import type { KeyOrder, Layout } from './keys.js'
 import { claimValueOf } from './row-writes.js'
@@ -119,7 +119,7 @@ export class TableChecker {
 
   /** An entry of the queue without a row is no problem: the sweeper removes it. */
   async #checkQueue(snapshot: Snapshot, rows: readonly { key: string; cellOf: StoredRow['get'] }[]): Promise<void> {
-    const { wallTimeMs } = await Snapshot.accessOf(snapshot).reads(this.batches.each)
+    const wallTimeMs = await timeOfDay(this.#layout, Snapshot.accessOf(snapshot), this.batches.each)
     const wanted = rows.flatMap(({ key, cellOf }) => {
       const expiryMs = expiryOf(this.#layout, { get: cellOf })
       if (isDue(expiryMs, wallTimeMs)) this.#expired++

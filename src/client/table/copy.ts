@@ -9,13 +9,14 @@
 import { equalBytes, fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError } from '../errors.js'
 import { Snapshot } from '../txn/snapshot.js'
+import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import type { Watch } from '../txn/watch.js'
 import type { Batch, Batches, BatchOptions } from './batches.js'
 import { columnsOf } from './catalog.js'
 import { clearMarks, setMark } from './copy-mark.js'
 import { TableDroppedError, valuesText } from './errors.js'
-import { expiryOf, isDue } from './expiry.js'
+import { expiryOf, isDue, timeOfDay } from './expiry.js'
 import { copyKey } from './keys.js'
 import type { Layout } from './keys.js'
 import { probeAgeMsMax } from './presence.js'
@@ -86,12 +87,18 @@ export class TableCopy {
     }
   }
 
+  /** Either table may be the one whose rows expire. */
+  #timeOfDay(access: ReadAccess): Promise<number> {
+    const { opened } = this.from.opened.expiresAt === undefined ? this.to : this.from
+    return timeOfDay(opened, access, this.batches.each)
+  }
+
   async #observe(watch: Watch): Promise<void> {
     const { name, rows } = this.from.opened
     try {
       for await (const { key, value, oldValue, commitTs } of watch) {
         if (value === undefined && oldValue !== undefined) {
-          const { wallTimeMs } = await Snapshot.accessOf(this.batches.client.snapshot(commitTs)).reads({})
+          const wallTimeMs = await this.#timeOfDay(Snapshot.accessOf(this.batches.client.snapshot(commitTs)))
           if (this.#liveRow(oldValue, wallTimeMs) === undefined) continue
         }
         const suffix = latin1Of(key).slice(rows.prefix.length)
@@ -169,7 +176,7 @@ export class TableCopy {
       throw new InvalidArgumentError(`copyFrom needs an empty table, and ${target.name} has rows`)
     const { rows, next } = await this.batches.read(txn, source.rows.prefix, before?.next)
     const writes = new RowWrites(target)
-    const { wallTimeMs } = await access.reads({})
+    const wallTimeMs = await this.#timeOfDay(access)
     const live = rows.flatMap(({ value }) => this.#liveRow(value, wallTimeMs) ?? [])
     for (const after of live) writes.add({ after })
     await writes.apply(txn, access, undefined)
@@ -199,7 +206,7 @@ export class TableCopy {
       const right = await batches.read(snapshot, target.rows.prefix, target.rows.prefix + from)
       const [end] = [left, right].flatMap(({ next }) => (next === undefined ? [] : suffixOf(next))).sort()
       const isRead = ({ key }: Batch['rows'][number]): boolean => end === undefined || suffixOf(key) < end
-      const { wallTimeMs } = await Snapshot.accessOf(snapshot).reads(batches.each)
+      const wallTimeMs = await this.#timeOfDay(Snapshot.accessOf(snapshot))
       const wanted = left.rows.filter(isRead).flatMap(({ key, value }) => {
         const row = this.#liveRow(value, wallTimeMs)
         return row === undefined ? [] : { key, value: row.encode() }

@@ -93,7 +93,8 @@ export async function* execute(
     hold.begin(run.reads)
     const current = given.versions.mayHaveChanged ? await given.versions.at(run.reads, run.deadline()) : layout
     const stored = { ...given, layout: current }
-    const statement = withExpired || !current.expiresAt ? stored : withoutDueRows(stored, run.reads.wallTimeMs)
+    const statement =
+      withExpired || !current.expiresAt ? stored : withoutDueRows(stored, await run.reads.timeOfDay(run.deadline()))
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
     const { locking } = statement

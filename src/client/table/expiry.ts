@@ -27,6 +27,10 @@ export const expiryOf = ({ expiresAt }: Schema, row: Pick<StoredRow, 'get'>): nu
 /** The one rule of expiry. Queries send its negation to the stores. */
 export const isDue = (expiryMs: number, timeMs: number): boolean => expiryMs <= timeMs
 
+/** The time by which a reader finds the table's rows due. */
+export const timeOfDay = async (schema: Schema, access: ReadAccess, options: ReadOptions = {}): Promise<number> =>
+  schema.expiresAt === undefined ? -Infinity : await (await access.reads(options)).timeOfDay(access.deadline(options))
+
 /** Whether a reader sees the row. A serializable transaction that does must then commit before the row is due. */
 export async function isLive(
   schema: Schema,
@@ -36,7 +40,7 @@ export async function isLive(
 ): Promise<boolean> {
   const expiryMs = expiryOf(schema, row)
   if (expiryMs === Infinity) return true
-  if (isDue(expiryMs, (await access.reads(options)).wallTimeMs)) return false
+  if (isDue(expiryMs, await timeOfDay(schema, access, options))) return false
   if (!isSnapshotRead(options)) access.readSet?.expiresAt(expiryMs, schema.name)
   return true
 }

@@ -12,7 +12,6 @@ import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { ClientParts } from '../client.js'
 import { openRouter } from '../routing/router.js'
 import { RetryableTxnError } from '../txn/errors.js'
-import type { SnapshotReads } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import { TxnClient } from '../txn-client.js'
 import { Warnings } from '../warnings.js'
@@ -54,7 +53,10 @@ interface Pass {
 const newPass = (): Pass => ({ from: expiryQueuePrefix, batchRows: 1, hasDeleted: false })
 
 /** The earliest expiry of the rows that may be deleted now. @param beganTs  of the keyspace's history; 0 if it was never restored */
-export function firstSweptMs(beganTs: bigint, { ts, wallTimeMs }: Pick<SnapshotReads, 'ts' | 'wallTimeMs'>): number {
+export function firstSweptMs(
+  beganTs: bigint,
+  { ts, wallTimeMs }: { readonly ts: Ts; readonly wallTimeMs: number },
+): number {
   // A timestamp is never earlier than its time of day. Only one that is still ahead of the present has certainly had PD's lead.
   const physicalMs = physicalOf(beganTs as Ts)
   const beganMs = physicalMs <= wallTimeMs ? physicalMs : physicalMs - (physicalOf(ts) - wallTimeMs)
@@ -140,14 +142,13 @@ async function deleteBatch(client: TxnClient, pass: Pass): Promise<number> {
   await using txn = client.begin({ isolation: 'serializable', priority: 'low' })
   const access = Transaction.accessOf(txn)
   const reads = await access.reads({})
-  const { calls } = reads
-  // Without PD's comparison of the clocks, the time would rest on this host's clock alone.
-  if (calls.wallSample?.confirmed === undefined) return 0
+  const { calls, ts } = reads
+  const wallTimeMs = await reads.timeOfDay(access.deadline({}))
   const { historyMark } = calls
   const { beganTs } = await calls.history(access.keyspace, access.deadline({}))
   // PD's clock may be ahead of the other hosts' by the tolerance.
-  const lastMs = Math.min(reads.wallTimeMs, calls.env.clock.wallMs()) - clockToleranceMs
-  const [first, end] = [queueKey(firstSweptMs(beganTs, reads), '')!, queueKey(lastMs, '')!]
+  const lastMs = Math.min(wallTimeMs, calls.env.clock.wallMs()) - clockToleranceMs
+  const [first, end] = [queueKey(firstSweptMs(beganTs, { ts, wallTimeMs }), '')!, queueKey(lastMs, '')!]
   const start = pass.from > first ? pass.from : first
   if (start >= end) return 0
   const { batchRows } = pass

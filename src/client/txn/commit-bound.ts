@@ -23,7 +23,7 @@ export function commitBoundOf(readSet: ReadSet | undefined, timestamps: Timestam
   return {
     safeTs: composeTs(lastMs, 0),
     check: commitTs => {
-      const { wallTimeMs, calls } = timestamps.readsAt(commitTs)
+      const { wallTimeMs = 0, calls } = timestamps.readsAt(commitTs)
       // Delayed heartbeats can set the cluster's time back, after a reader has found the row expired. So this machine's clock counts too.
       const timeMs = Math.max(wallTimeMs, Math.min(physicalOf(commitTs), calls.env.clock.wallMs()))
       if (timeMs > lastMs) throw new ExpiredReadError(table, timestamps.startTs!, atMs)

@@ -1,5 +1,5 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { physicalOf, tsLogicalBits } from '../../common/ids.js'
+import { tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { rowHeaderBytes } from '../../common/encoding/rows.js'
@@ -76,6 +76,9 @@ export interface CommitCheck {
   readonly premise?: { readonly key: Uint8Array; readonly readTs: Ts }
 }
 
+const noTimeOfDay =
+  "rows expire by the cluster's time of day, which PD has not sent: it has not heard from a second host, or is older than 0.9.0"
+
 type ReadAt = Requests['KvGet']['at']
 
 export type Reads = Pick<SnapshotReads, 'get' | 'batchGet' | 'pages'>
@@ -114,12 +117,19 @@ export class SnapshotReads implements Passes {
     this.#wallSample = calls.wallSample
   }
 
-  /** The time of day of the snapshot, by which rows expire. */
-  get wallTimeMs(): number {
-    const { calls, ts } = this
-    const sample = this.#wallSample ?? calls.wallSample
-    return (this.#wallTimeMs ??=
-      sample === undefined ? Math.min(physicalOf(ts), calls.env.clock.wallMs()) : wallTimeOf(ts, sample, calls.nowMs))
+  /** The time of day of the snapshot, by which rows expire. Undefined while PD has not sent one. */
+  get wallTimeMs(): number | undefined {
+    const sample = this.#wallSample ?? this.calls.wallSample
+    return (this.#wallTimeMs ??= sample && wallTimeOf(this.ts, sample, this.calls.nowMs))
+  }
+
+  /** Waits for `wallTimeMs`. This machine's clock cannot stand in, because it may be the one that has put PD's timestamps ahead. */
+  async timeOfDay(deadline: Deadline): Promise<number> {
+    for (let backoff: Backoff | undefined; this.wallTimeMs === undefined; backoff ??= this.calls.backoff()) {
+      if (backoff !== undefined) await this.calls.pause(backoff.nextMs('pd'), deadline, noTimeOfDay)
+      await this.calls.timestamp(deadline)
+    }
+    return this.wallTimeMs
   }
 
   /** The replica to read from. A client that has no timestamp from PD yet may be partitioned from it, so it also reads locally. */

@@ -164,6 +164,41 @@ test("a wrong clock of PD neither hides nor deletes a row, also after it has lef
   t.equal(await storedKeys(client, 'a'), 0)
 })
 
+test("a client on PD's host with the wrong clock waits for the cluster's time", async (t, world, client) => {
+  const { cluster } = world
+  const row = world.session(1, 90_000)
+  await createSessions(client, 'a', [row])
+  await cluster.stopPd(0)
+  cluster.jumpPdClocks(hourMs)
+  cluster.startPd(0)
+  t.ok(physicalOf(await client.pd.tso(1)) > row.until!.getTime())
+  const { wallClocks } = cluster.world.pdHosts[0]!.pd!.leadership!
+  wallClocks.nowMs = () => undefined
+  const host = cluster.machine()
+  host.node.clock.jumpWall(hourMs)
+  const late = cluster.connection(host).client
+  const sessions = await openTable(late, { ...sessionsDefinition, name: 'a' })
+  const found = sessions.get(late.snapshot(), row)
+  await cluster.pause(2_000)
+  Reflect.deleteProperty(wallClocks, 'nowMs')
+  t.same(await found, row)
+})
+
+test('while PD sends no time of day, only tables whose rows expire wait, and their error names the cause', async (t, world, client) => {
+  const row = world.session(1, hourMs)
+  await createSessions(client, 'a', [row])
+  const { expiresAt: _, ...plainDefinition } = sessionsDefinition
+  world.cluster.world.pdHosts[0]!.pd!.leadership!.wallClocks.nowMs = () => undefined
+  const late = world.client()
+  const sessions = await openTable(late, { ...sessionsDefinition, name: 'a' })
+  const noTime = { name: 'TimeoutError', message: /time of day/ }
+  await t.rejects(sessions.get(late.snapshot(), row), noTime)
+  await t.rejects(sessions.query().toArray(), noTime)
+  const plain = await openTable(late, { ...plainDefinition, name: 'plain' })
+  await late.transact(txn => plain.insert(txn, row))
+  t.has(await plain.check(), { isConsistent: true, rows: 1 })
+})
+
 test(
   'a restore that ends during a batch keeps its due rows',
   async (t, world, client) => {
@@ -232,11 +267,11 @@ void t.test("the hold after a restore lasts a day, whatever PD's lead", t => {
 
 void t.test("a client forgets PD's lead when a rewind has removed it", t => {
   const wallMs = 1_800_000_000_000
-  const times = (atMs: number) => ({ sentAtMs: atMs, nowMs: atMs, ownWallMs: wallMs + atMs })
+  const times = (atMs: number) => ({ sentAtMs: atMs, nowMs: atMs })
   const ahead = nextSample(undefined, { physicalMs: wallMs + hourMs, wallMs }, times(0))
   t.equal(nextSample(ahead, { physicalMs: wallMs, wallMs }, times(-1)), ahead, 'an overtaken response')
   const laterMs = wallMs + 60_000
-  const rewound = nextSample(ahead, { physicalMs: laterMs, wallMs: laterMs }, times(60_000))
+  const rewound = nextSample(ahead, { physicalMs: laterMs, wallMs: laterMs }, times(60_000))!
   t.equal(wallTimeOf(composeTs(laterMs, 0), rewound, 60_000), laterMs)
   t.end()
 })
