@@ -4,13 +4,16 @@ import type { PlannedStatement } from './access-path.js'
 import type { Statement } from './statement.js'
 import { columnsIn, isNotNullTerm } from './term.js'
 
+/** Each is planned and read by itself. More of them share one scan. */
+const extremesMax = 16
+
 /** @returns for each aggregate, a query with one field and at most one row; undefined if any of them needs all rows */
 export function extremesOf(
   { statement: given, path: whole }: PlannedStatement,
   hasOwnRows: boolean,
 ): PlannedStatement[] | undefined {
   const { aggregation, ...plain } = given
-  if (aggregation === undefined || given.fields.size > 0) return undefined
+  if (aggregation === undefined || given.fields.size > 0 || aggregation.aggregates.size > extremesMax) return undefined
   const extremes: PlannedStatement[] = []
   for (const { name, argument: term } of aggregation.aggregates.values()) {
     if ((name !== 'min' && name !== 'max') || term.kind !== 'column') return undefined

@@ -18,11 +18,18 @@ const stepsFor = (predicate: Predicate): number => Math.min(200_000, 4_000 + 32 
 
 function sizeOf(predicate: Predicate): number {
   if (predicate.kind === 'opaque') return 0
-  if (predicate.kind === 'values') return predicate.values.length
+  if (predicate.kind === 'values') return weightOf(predicate.values)
   return predicate.parts.reduce((sum, part) => sum + sizeOf(part), 0)
 }
 
-/** The most bytes of all prefixes that a further column extends. */
+const lengthAt = ({ cell }: Cut): number => (typeof cell === 'string' ? cell.length : 0)
+const textBytesIn = (values: ValueSet): number =>
+  values.reduce((sum, { from, to }) => sum + Math.max(lengthAt(from), lengthAt(to)), 0)
+
+/** Each alternative encodes its values anew, so long ones count as several intervals. */
+const weightOf = (values: ValueSet): number => values.length + Math.floor(textBytesIn(values) / 128)
+
+/** The most bytes of all prefixes, with the values by which a further column extends them. */
 const prefixBytesMax = 8 << 20
 
 /** The values that each column may have. The other columns may have any. */
@@ -31,7 +38,7 @@ const anyRow: readonly Alternative[] = [new Map()]
 
 function intervalsIn(alternatives: readonly Alternative[]): number {
   let count = 0
-  for (const alternative of alternatives) for (const values of alternative.values()) count += values.length
+  for (const alternative of alternatives) for (const values of alternative.values()) count += weightOf(values)
   return count
 }
 
@@ -115,11 +122,30 @@ const slightNarrowing = 0.1
 
 const boundsIn = ({ from, to }: Interval): number => Number(from.cell !== null) + Number(to.cell !== undefined)
 
+/** A key prefix that the next column may extend. */
+interface OpenPrefix {
+  readonly prefix: string
+  readonly alternative: Alternative
+}
+
+function mayExtend(open: readonly OpenPrefix[], column: Column, endedRanges: number): boolean {
+  let count = endedRanges
+  let bytes = 0
+  for (const { prefix, alternative } of open) {
+    const values = alternative.get(column) ?? []
+    const intervals = Math.max(1, values.length)
+    count += intervals
+    bytes += intervals * prefix.length + textBytesIn(values)
+    if (count > tableLimits.rangesMax || bytes > prefixBytesMax) return false
+  }
+  return true
+}
+
 export function keyRangesOf(predicate: Predicate, order: KeyOrder): KeyRanges {
   const alternatives = new Expansion(order.columns, stepsFor(predicate)).alternativesOf(predicate)
   const ranges: TextRange[] = []
   const prefixes = [[order.prefix]]
-  let open = alternatives.map(alternative => ({ prefix: order.prefix, alternative }))
+  let open: OpenPrefix[] = alternatives.map(alternative => ({ prefix: order.prefix, alternative }))
   let [depth, valuedColumns, narrowing] = [0, 0, Infinity]
   const addRange = (start: string, end: string, bounds: number): void => {
     ranges.push({ start, end })
@@ -127,14 +153,8 @@ export function keyRangesOf(predicate: Predicate, order: KeyOrder): KeyRanges {
   }
   for (const column of order.columns) {
     const next = order.columns[depth + 1]
-    let [count, bytes] = [ranges.length, 0]
-    for (const { prefix, alternative } of open) {
-      const intervals = alternative.get(column)?.length ?? 1
-      count += intervals
-      bytes += intervals * prefix.length
-    }
-    if (open.length === 0 || (depth > 0 && (count > tableLimits.rangesMax || bytes > prefixBytesMax))) break
-    const longer: typeof open = []
+    if (open.length === 0 || (depth > 0 && !mayExtend(open, column, ranges.length))) break
+    const longer: OpenPrefix[] = []
     let hasNull = false
     for (const { prefix, alternative } of open) {
       const values = alternative.get(column)

@@ -1,6 +1,7 @@
 /** How many rows a query reads, and what a serializable transaction then depends on. */
 import t from 'tap'
 import type { Test } from 'tap'
+import { KeyOrder } from '../../../src/client/table/keys.js'
 import { count, openTable, startCluster, tableLimits } from '../../../src/index.js'
 import type { Condition, Fields, Query, RowOf, Transaction } from '../../../src/index.js'
 import { temporaryFolder } from '../../engine/helpers.js'
@@ -300,6 +301,42 @@ void t.test('beyond its limits, the planner reads more and returns the same', as
 
   const long = where(row => row.email.eq('x'.repeat(9_000)).not().and(row.id.lt(2)))
   t.equal(await long.count(), 2, 'a value that no key can hold')
+})
+
+void t.test('the planner does not encode a long value once for each range', async t => {
+  const columns = { id: 'integer', n: 'integer', text: 'text' } as const
+  const indexes = { textFirst: { columns: ['text', 'n'] }, textLast: { columns: ['n', 'text'] } } as const
+  const table = await openTable(client, { name: 'wordy', columns, primaryKey: ['id'], indexes })
+  const texts = range(0, 20).map(at => `${at}`.padEnd(7_000, 'x'))
+  await client.transact(txn => table.insert(txn, { id: 2, n: 2, text: texts[0]! }))
+  const listed = table.query().where(row => row.text.in(texts))
+  const queries = {
+    textLast: listed.where(row => row.n.in(range(0, 200))),
+    textFirst: listed.where(row =>
+      range(0, 200)
+        .map(at => row.n.eq(at).and(row.id.eq(at)))
+        .reduce((any, pair) => any.or(pair)),
+    ),
+  }
+  const parts = t.capture(KeyOrder.prototype, 'part', Reflect.get(KeyOrder.prototype, 'part'))
+  for (const [index, query] of Object.entries(queries)) {
+    t.equal(query.useIndex(index).explain().isFullScan, false)
+    const bytes = parts().reduce((sum, { args }) => sum + String(args[1]).length, 0)
+    t.ok(bytes < 1 << 20, `${index} encodes ${bytes} bytes`)
+    t.equal(await query.useIndex(index).count(), 1)
+    parts()
+  }
+})
+
+void t.test('many extremes share one scan, instead of a plan for each', async t => {
+  for (const [length, isOrdered] of [
+    [16, true],
+    [17, false],
+  ] as const) {
+    const named = <T>(value: T): Record<string, T> => Object.fromEntries(range(0, length).map(at => [`m${at}`, value]))
+    const query = all.aggregate(row => named(row.id.max()))
+    t.strictSame([query.explain().isOrdered, await query.first()], [isOrdered, named(1_999)])
+  }
 })
 
 void t.test('a serializable transaction depends on what precedes its last row, and on nothing after it', async t => {
