@@ -10,7 +10,7 @@ import { Cursors } from './page-cursor.js'
 import { tableLimits } from './schema.js'
 import type { Column } from './schema.js'
 import type { SortKey, Statement } from './statement.js'
-import { both, columnTerm, constantTerm, either, isNotNullTerm, isNullTerm, typedCall } from './term.js'
+import { both, columnsIn, columnTerm, constantTerm, either, isNotNullTerm, isNullTerm, typedCall } from './term.js'
 import type { Term } from './term.js'
 import { describe, toCell, whole } from './values.js'
 import type { Cell, Value } from './values.js'
@@ -30,13 +30,19 @@ type NamedRow = Record<string, Value>
 
 const pageNames = optionNames<PageOptions>('page', { ...queryFields, after: true })
 
-/** @param fills  gets each row of the page, and returns true to end the page with it */
+interface PageRules {
+  /** Gets each row of the page, and returns true to end the page with it. */
+  readonly fills?: (row: NamedRow) => boolean
+  /** The cursor's recipient may read every column anyway. */
+  readonly mayDiscloseKey?: boolean
+}
+
 export async function readPage(
   given: Statement,
   access: ReadAccess,
   size: number,
   pageOptions: PageOptions = {},
-  fills?: (row: NamedRow) => boolean,
+  { fills, mayDiscloseKey = false }: PageRules = {},
 ): Promise<Page<NamedRow>> {
   whole('the size of a page', size, tableLimits.pageRowsMax)
   checkOptions(pageOptions)
@@ -45,6 +51,7 @@ export async function readPage(
   if (after !== null && typeof after !== 'string')
     throw new InvalidArgumentError(`after must be the next of an earlier page, not ${describe(after)}`)
   const orderBy = orderWithoutTies({ ...given, layout: await given.versions.forReads(access, options) })
+  if (!mayDiscloseKey) checkTies(given, orderBy.slice(given.orderBy.length))
   const cursors = new Cursors({ ...given, orderBy }, access.keyspace)
   const names = [...given.fields.keys()]
   const keyNames = orderBy.map((_, at) => unusedName(`sort key ${at + 1}`, given))
@@ -75,6 +82,19 @@ export async function readPage(
 const unusedName = (name: string, statement: Statement): string =>
   statement.fields.has(name) ? unusedName(`${name}'`, statement) : name
 
+const has = (terms: readonly Term[], column: Column): boolean =>
+  terms.some(term => term.kind === 'column' && term.column === column)
+
+/** A cursor is not encrypted, and a primary key can be a secret, such as a session's token. @throws InvalidArgumentError */
+function checkTies({ fields }: Statement, ties: readonly SortKey[]): void {
+  const hidden = ties.flatMap(({ term }) => columnsIn(term)).find(column => !has([...fields.values()], column))
+  if (hidden === undefined) return
+  throw new InvalidArgumentError(
+    `the cursor of a page would disclose ${hidden.name}, which breaks ties of the order but is not selected: ` +
+      'select it or sort by it, if the recipient of the cursor may see it',
+  )
+}
+
 /**
  * Appends the remaining columns of the index that delivers the order, so that it still does. The primary key breaks the ties instead
  * if there is no such index, or if the cursor would then disclose a column that the query does not return.
@@ -82,8 +102,6 @@ const unusedName = (name: string, statement: Statement): string =>
 function orderWithoutTies(statement: Statement): SortKey[] {
   const { layout, fields, orderBy } = statement
   const { direction, sequence, fixed } = choosePath({ ...statement, limit: 1 }, false)
-  const has = (terms: readonly Term[], column: Column): boolean =>
-    terms.some(term => term.kind === 'column' && term.column === column)
   const sortTerms = orderBy.map(({ term }) => term)
   const missing = (columns: readonly Column[]): Column[] =>
     columns.filter(column => !fixed.has(column) && !has(sortTerms, column))

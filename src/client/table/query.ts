@@ -232,14 +232,20 @@ export class Query<Row> extends QueryRows<Row> {
     return query.#with({ onFetched })
   }
 
-  /** @internal Like `page`, for a caller that also limits a page's bytes. `fills` gets each row, and returns true to end the page. */
+  /**
+   * @internal Like `page`, for a caller that also limits a page's bytes, and whose users may read every column. `fills` gets each row,
+   * and returns true to end the page.
+   */
   static fillPage<Row>(
     query: Query<Row>,
     size: number,
     options: PageOptions,
     fills: (row: Row) => boolean,
   ): Promise<Page<unknown>> {
-    return readPage(query.statement, query.access(), size, options, row => fills(row as Row))
+    return readPage(query.statement, query.access(), size, options, {
+      fills: row => fills(row as Row),
+      mayDiscloseKey: true,
+    })
   }
 
   /** The number of rows. */

@@ -55,10 +55,10 @@ void t.test('pages have each row once, whatever the ties, nulls and types of the
   }
   const computed = all.orderBy(row => row.price.dividedBy(row.stock), 'desc').orderBy('isNew')
   t.strictSame(
-    (await allPages(computed.select('shop'), 7)).flat(),
-    await computed.orderBy('id').select('shop').toArray(),
+    (await allPages(computed.select('shop', 'id'), 7)).flat(),
+    await computed.orderBy('id').select('shop', 'id').toArray(),
   )
-  const named = all.select(row => ({ 'sort key 1': row.price }))
+  const named = all.select(row => ({ 'sort key 1': row.price, id: row.id }))
   t.strictSame((await allPages(named, 30)).flat(), await named.toArray())
 })
 
@@ -151,6 +151,18 @@ void t.test('a cursor does not disclose an index column that the query does not 
     Buffer.from((await query.page(1)).next!, 'base64url').includes('secret')
   const query = table.query().orderBy('team')
   t.strictSame([await discloses(query), await discloses(query.select('id'))], [true, false])
+})
+
+void t.test('a cursor does not disclose a primary key that the query neither returns nor sorts by', async t => {
+  const columns = { user: 'integer', token: 'text', device: 'text' } as const
+  const table = await openTable(client, { name: 'sessions', columns, primaryKey: ['user', 'token'] })
+  const rows = range(0, 3).map(at => ({ user: 1, token: `secret${at}`, device: `phone ${at}` }))
+  await client.transact(txn => table.insert(txn, rows))
+  const mine = table.query().where(row => row.user.eq(1))
+  for (const query of [mine, mine.orderBy('device')])
+    await t.rejects(query.select('device').page(1), { code: 'InvalidArgument', message: /would disclose token,/ })
+  for (const query of [mine.select('token'), mine.orderBy('token').select('device')])
+    t.equal((await allPages<unknown>(query, 1)).length, 3)
 })
 
 void t.test('the row that only shows that a page follows does not count as read under its lock', async t => {
