@@ -239,13 +239,16 @@ void t.test('a query that fits a key reads only its rows, and with a limit hardl
     const query = ordered(table.query(), drawn)
     const matching = scanned(stored, drawn)
     const wanted = matching.slice(0, drawn.limit)
+    const { keyReads } = observed
     if (!isDeepStrictEqual(await limited(query, drawn), wanted)) faults.push(`wrong rows: ${textOf(drawn)}`)
     const read = (await observed.rowsRead()) - before
     before += read
     // An index entry and its row are two reads, and a single row takes a read even if it is absent.
     const readsPerRow = drawn.fields === names && drawn.index !== 'primary' ? 2 : 1
     const readMax = Math.min(readsPerRow * Math.max(1, matching.length), 3 * wanted.length + 64)
-    if (read > readMax) faults.push(`${read} rows read, not ${readMax}: ${textOf(drawn)}`)
+    // Direct reads are counted by request. If a region starts at a unique entry, its scan takes one for the previous region too.
+    const emptyPages = Number(drawn.index === 'byCode' && observed.keyReads > keyReads)
+    if (read - emptyPages > readMax) faults.push(`${read} rows read, not ${readMax}: ${textOf(drawn)}`)
     if (matching.length > 3 * wanted.length + 64) saved++
   }
   t.strictSame(faults.slice(0, 3), [])
