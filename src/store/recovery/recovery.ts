@@ -13,14 +13,12 @@ import type { KnobValues } from '../../common/knobs.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import type { Engine, LogBatch } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import { EntryType } from '../../raft/types.js'
 import type { Entry } from '../../raft/types.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../replica/apply/applier.js'
 import type { ReplicaState } from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
-import { EntryKind } from '../replica/apply/entry.js'
 import { takesIngest } from '../replica/apply/ingest-entry.js'
-import { decodeCommitMerge, decodeMergeFacts, isMergeKind } from '../replica/apply/merge-records.js'
+import { decodeCommitMerge, decodeMergeFacts } from '../replica/apply/merge-records.js'
 import type { CommitMerge, MergeFacts } from '../replica/apply/merge-records.js'
 import { takes } from '../replica/apply/merge-rules.js'
 import { freshHardState } from '../replica/peer.js'
@@ -428,10 +426,9 @@ export class Recovery {
         // The engine flushed the merge or the unsafe recovery before the log synced the tombstone.
         destroyed.push({ regionId: id, peerId: record.peerId, region: undefined, into: merges.successors.get(id) })
       } else if (record !== undefined) {
-        const hasLog = (log.region(id)?.lastIndex ?? 0) > 0
-        // The region has a log but no state: its split follows an entry that cannot be applied, its metadata is in a damaged block,
-        // or it was merged and nothing proves that.
-        if (this.#unreadable.has(id) || (hasLog && (this.#isDamaged || merges.isPartial))) {
+        const hasLog = this.#hasLog(id)
+        // The region has a log but no state: its split follows an entry that cannot be applied, or its metadata is in a damaged block.
+        if (this.#unreadable.has(id) || (hasLog && this.#isDamaged)) {
           lost.push({ regionId: id, peerId: record.peerId })
           continue
         }
@@ -449,21 +446,17 @@ export class Recovery {
     return { peers, destroyed, lost }
   }
 
-  /** A wiped peer starts even if its region was merged, because a tombstone must not replace `applying` until the wipe is flushed. */
+  /** Whether a peer without state has ended. The tombstone must be written now, because the history may leave this store later. */
   #hasEnded(id: RegionId, { state }: LogRecord, { successors, isPartial }: PastMerges): boolean {
-    return state === 'ending' || (state !== 'applying' && (successors.has(id) || (isPartial && this.#wasFrozen(id))))
+    // A wiped peer starts even if its region was merged, because a tombstone must not replace `applying` until the wipe is flushed.
+    if (state === 'applying') return false
+    if (state === 'ending' || successors.has(id)) return true
+    // In an intact engine, only a merge takes the state from a peer that has a log and no tombstone.
+    return isPartial && !this.#isDamaged && this.#hasLog(id)
   }
 
-  /** Without a history that names it, a merged region is known by its last merge entry. */
-  #wasFrozen(id: RegionId): boolean {
-    const { log } = this.#shared
-    const { truncatedIndex = 0, lastIndex = 0 } = log.region(id) ?? {}
-    if (this.#isDamaged || this.#unreadable.has(id)) return false
-    for (let index = lastIndex; index > truncatedIndex; index--) {
-      const { type, data } = log.entries(id, logIndex(index), logIndex(index + 1), 0)[0]!
-      if (type === EntryType.Normal && isMergeKind(data[0] ?? 0)) return data[0] === EntryKind.PrepareMerge
-    }
-    return false
+  #hasLog(id: RegionId): boolean {
+    return (this.#shared.log.region(id)?.lastIndex ?? 0) > 0
   }
 }
 

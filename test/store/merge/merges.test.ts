@@ -446,5 +446,14 @@ for (const dropped of ['a later region', 'the first region', 'a region whose ent
     cluster.start(victim)
     t.ok(cluster.world.until(() => isWhole(cluster, left) && isWhole(cluster, right), 20_000))
     t.same([cluster.row(victim, 'a'), cluster.row(victim, 'x'), cluster.fatal], ['a0', 'x0', []])
+
+    // The history leaves the store with the merged region, so the next start must not depend on it.
+    const { epoch, peers } = cluster.region(target)
+    const peer = peers.find(({ storeId }) => storeId === victim.id)!
+    cluster.mustOperate({ kind: 'removePeer', regionId: target, epoch, peer }, () => isGone(victim, target))
+    cluster.world.runFor(5_000)
+    cluster.kill(victim)
+    cluster.start(victim)
+    t.same([victim.store!.peers(0), cluster.fatal], [[], []])
     t.end()
   })
