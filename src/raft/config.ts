@@ -22,8 +22,8 @@ export type ReadEntries = (
 ) => readonly Entry[] | 'compacted'
 
 /**
- * Limits the appends to a follower that is catching up: from a probe, or from when its next entry has left the log's cache, until it
- * has been sent all committed entries.
+ * Limits the appends to a follower that is catching up: from a probe until it has been sent all committed entries.
+ * It is also called for a replicating follower whose next entry has left the log's cache, so that it can read that in the background.
  * @returns the result of `read`; `compacted` to send a snapshot instead; or `paced`, and then it calls `RawNode.resumeAppends` later
  */
 export type CatchUpPace = (to: NodeId, isProbe: boolean, read: ReadEntries) => readonly Entry[] | 'compacted' | 'paced'

@@ -42,9 +42,7 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
 function nextEntries({ log, config }: Raft, to: Progress): readonly Entry[] | 'compacted' | 'paced' {
   const { catchUp, maxSizePerMessage } = config
   if (to.state === 'probe') to.isCatchingUp = to.next <= log.committed
-  else if (to.next <= log.committed && to.next < log.unstable.offset)
-    to.isCatchingUp ||= log.storage.isUncached?.(asIndex(to.next)) === true
-  if (!to.isCatchingUp || catchUp === undefined || to.next > log.committed)
+  if (catchUp === undefined || to.next > log.committed || !(to.isCatchingUp || isUncached(log, to.next)))
     return log.entriesFrom(to.next, maxSizePerMessage)
   return catchUp(to.id, to.state === 'probe', (bytesMax, entriesMax, loaded = noEntries) => {
     let bytesLeft = Math.min(bytesMax, maxSizePerMessage)
@@ -55,6 +53,9 @@ function nextEntries({ log, config }: Raft, to: Progress): readonly Entry[] | 'c
     return loaded.filter((one, at) => (bytesLeft -= entryBytes(one)) >= 0 || at === 0)
   })
 }
+
+const isUncached = ({ unstable, storage }: Raft['log'], index: number): boolean =>
+  index < unstable.offset && storage.isUncached?.(asIndex(index)) === true
 
 export function sendAppend(raft: Raft, to: Progress): void {
   maybeSendAppend(raft, to, true)

@@ -37,7 +37,7 @@ export class Progress {
   /** Heartbeat responses do not resume the stream. See RawNode.reportStalled. */
   isStalled = false
   isLearner = false
-  /** The follower was probed, or has lagged beyond the log's cache, and has not been sent all committed entries since. */
+  /** The follower was probed, and has not been sent all committed entries since. */
   isCatchingUp = false
   /** `Config.catchUp` has delayed the last append, and so will call `RawNode.resumeAppends`. */
   awaitsPace = false

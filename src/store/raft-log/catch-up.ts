@@ -35,7 +35,7 @@ const uncommittedTicksMax = 3
 /** An append counts as lost after this long. While the store acknowledges others it is only slow, and must not be sent more. */
 const lostMs = { ifSilent: 1_000, always: 5_000 } as const
 /** The size of one read. A probe is smaller, because Raft repeats it with each heartbeat. */
-const bytesMax = { append: 256 << 10, probe: 16 << 10 } as const
+const bytesMax = { replicating: 1 << 20, append: 256 << 10, probe: 16 << 10 } as const
 /** The work for an entry beyond that for its data, in bytes. */
 const entryCostBytes = 256
 const appendEntriesMax = 256
@@ -86,6 +86,9 @@ interface Recipient {
  * Paces the old entries that a store's leaders send to followers. Otherwise a store that returns would get the backlog of all its
  * regions at once. The regions take turns, within a rate for the sender and a window for each recipient. Urgent appends go first,
  * ignore the rate, and have a larger window. Entries that are not in the log's cache are read in the background.
+ *
+ * A follower that lags without a probe only has its entries read here, and Raft's own window limits it. The window here ignores the time
+ * of the follower's syncs, so under a heavy load it would keep a healthy follower behind.
  */
 export class CatchUp {
   readonly #shared: Shared
@@ -157,7 +160,8 @@ export class CatchUp {
   }
 
   #nextEntries(peer: Peer, to: PeerId, isProbe: boolean, read: ReadEntries): ReturnType<CatchUpPace> {
-    const readBytesMax = isProbe ? bytesMax.probe : bytesMax.append
+    const isReplicating = peer.node.isReplicating(to)
+    const readBytesMax = bytesMax[isReplicating ? 'replicating' : isProbe ? 'probe' : 'append']
     const recipient = this.#recipientOf(peer, to)
     if (recipient === undefined) return read(readBytesMax, appendEntriesMax)
     if (recipient.reading.get(peer) === to) return 'paced'
@@ -165,7 +169,7 @@ export class CatchUp {
     const isFirst = recipient.waiting.urgent.size + recipient.waiting[priority].size === 0
     this.#setTimer(pollMs)
     const resumed = this.#resumed?.peer === peer ? this.#resumed : undefined
-    if (resumed === undefined && !(isFirst && this.#admits(recipient, priority))) {
+    if (!isReplicating && resumed === undefined && !(isFirst && this.#admits(recipient, priority))) {
       this.#enqueue(recipient, priority, peer, to)
       return 'paced'
     }
@@ -174,6 +178,7 @@ export class CatchUp {
       if (resumed?.loaded?.ok === false) throw resumed.loaded.error
       const loaded = resumed?.loaded?.value
       if (this.#startsRead(recipient, peer, to, readBytesMax, loaded)) return 'paced'
+      if (isReplicating) return read(readBytesMax, appendEntriesMax, loaded)
       const entries = this.#shared.budget.run(jobOf[priority], () => read(readBytesMax, appendEntriesMax, loaded))
       if (entries !== 'compacted') this.#onSent(recipient, priority, { peer, to, isProbe }, entries)
       return entries

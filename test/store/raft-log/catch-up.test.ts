@@ -53,7 +53,12 @@ function leaders(count: number) {
       isLiveLeader: true,
       runsRaft: true,
       peerRef: () => ({ storeId: 3 }),
-      node: { progressOf: () => members.get(to), matchOf: () => members.get(to)?.match ?? 0, resumeAppends: send },
+      node: {
+        isReplicating: () => false,
+        progressOf: () => members.get(to),
+        matchOf: () => members.get(to)?.match ?? 0,
+        resumeAppends: send,
+      },
     }
     return { peer, members, progress, send }
   })
@@ -102,7 +107,7 @@ await t.test('an old proposal makes a follower urgent only while it is uncommitt
   for (const committed of [19, 20]) {
     const { all, sent } = leaders(2)
     const { peer } = all[1]!
-    Object.assign(peer.node, { lastIndex: 20, committed, isReplicating: () => true })
+    Object.assign(peer.node, { lastIndex: 20, committed, isReplicating: (id: number) => id !== to })
     Object.assign(peer, {
       peerId: 1,
       region: { peers: [1, 2, 3].map(id => ({ peerId: id, role: 'voter' })) },

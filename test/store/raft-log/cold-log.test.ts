@@ -85,6 +85,34 @@ await t.test('a replicating follower whose acknowledgements are so late that its
   t.equal(stores.snapshots, 0)
 })
 
+await t.test(
+  'a replicating follower with slow syncs outruns a heavy load after its entries have left the cache',
+  async t => {
+    const stores = new Stores(3, { checksInvariants: false, raftInflightMessagesMax: 32 })
+    const [leader, region, value] = [stores.on(1), stores.region(1), 'v'.repeat(200 << 10)]
+    const log = leader.log!
+    // Messages that overtake each other would cause a probe.
+    stores.latencyMs = () => 0.5
+    stores.mustPut('a', 'v')
+    stores.mustAgree(t)
+    stores.on(3).disk.syncMs = 40
+    log.firstCached = id => logIndex(Math.max(log.region(id)!.truncatedIndex + 1, log.region(id)!.lastIndex - 20))
+    /** Writes 50 MB/s. @returns the entries that store 3 then lacks */
+    const lagAfter = (writes: number): number => {
+      for (let at = 0; at < writes; at++) {
+        stores.put(leader, 'a', value, region)
+        stores.world.runFor(4)
+      }
+      return stores.infoOn(1, 1)!.lastIndex - stores.infoOn(3, 1)!.lastIndex
+    }
+    stores.keeps = ({ from, message }) => from.storeId === 3 && message.type === MessageType.AppendResponse
+    t.ok(lagAfter(70) > 30)
+    stores.keeps = undefined
+    t.equal(lagAfter(130) > 10, false, 'it has caught up')
+    t.same([stores.snapshots, stores.fatal], [0, []])
+  },
+)
+
 await t.test('reads that wait for the disk count against the window', async t => {
   const { stores } = away('abcdefghijklmnop', 40, 8 << 10)
   stores.world.runFor(2_500)
