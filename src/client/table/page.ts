@@ -51,7 +51,7 @@ export async function readPage(
   if (after !== null && typeof after !== 'string')
     throw new InvalidArgumentError(`after must be the next of an earlier page, not ${describe(after)}`)
   const orderBy = orderWithoutTies({ ...given, layout: await given.versions.forReads(access, options) })
-  if (!mayDiscloseKey) checkTies(given, orderBy.slice(given.orderBy.length))
+  if (!mayDiscloseKey) checkDisclosure(given, orderBy)
   const cursors = new Cursors({ ...given, orderBy }, access.keyspace)
   const names = [...given.fields.keys()]
   const keyNames = orderBy.map((_, at) => unusedName(`sort key ${at + 1}`, given))
@@ -85,13 +85,13 @@ const unusedName = (name: string, statement: Statement): string =>
 const has = (terms: readonly Term[], column: Column): boolean =>
   terms.some(term => term.kind === 'column' && term.column === column)
 
-/** A cursor is not encrypted, and a primary key can be a secret, such as a session's token. @throws InvalidArgumentError */
-function checkTies({ fields }: Statement, ties: readonly SortKey[]): void {
-  const hidden = ties.flatMap(({ term }) => columnsIn(term)).find(column => !has([...fields.values()], column))
+/** A cursor is not encrypted, and a sort key can be a secret, such as a session's token. @throws InvalidArgumentError */
+function checkDisclosure({ fields }: Statement, orderBy: readonly SortKey[]): void {
+  const hidden = orderBy.flatMap(({ term }) => columnsIn(term)).find(column => !has([...fields.values()], column))
   if (hidden === undefined) return
   throw new InvalidArgumentError(
-    `the cursor of a page would disclose ${hidden.name}, which breaks ties of the order but is not selected: ` +
-      'select it or sort by it, if the recipient of the cursor may see it',
+    `the cursor of a page would disclose ${hidden.name}, which orders the rows but is not selected: ` +
+      'select it, if the recipient of the cursor may see it',
   )
 }
 

@@ -54,9 +54,13 @@ void t.test('pages have each row once, whatever the ties, nulls and types of the
     }
   }
   const computed = all.orderBy(row => row.price.dividedBy(row.stock), 'desc').orderBy('isNew')
+  const fields = ['id', 'price', 'stock', 'isNew'] as const
   t.strictSame(
-    (await allPages(computed.select('shop', 'id'), 7)).flat(),
-    await computed.orderBy('id').select('shop', 'id').toArray(),
+    (await allPages(computed.select(...fields), 7)).flat(),
+    await computed
+      .orderBy('id')
+      .select(...fields)
+      .toArray(),
   )
   const named = all.select(row => ({ 'sort key 1': row.price, id: row.id }))
   t.strictSame((await allPages(named, 30)).flat(), await named.toArray())
@@ -121,7 +125,7 @@ void t.test('a cursor of another query is refused', async t => {
     ofShop(tenant, 'a').orderBy('price'),
   ]
   for (const query of others) t.equal(await refusalOf(query, next), 'otherQuery')
-  t.equal(await refusalOf(ofShop(items, 'a').orderBy('price').select('id'), next), 'accepted')
+  t.equal(await refusalOf(ofShop(items, 'a').orderBy('price').select('id', 'price'), next), 'accepted')
 })
 
 void t.test('a forged cursor only moves within the query', async t => {
@@ -150,18 +154,18 @@ void t.test('a cursor does not disclose an index column that the query does not 
   const discloses = async (query: Query<unknown>): Promise<boolean> =>
     Buffer.from((await query.page(1)).next!, 'base64url').includes('secret')
   const query = table.query().orderBy('team')
-  t.strictSame([await discloses(query), await discloses(query.select('id'))], [true, false])
+  t.strictSame([await discloses(query), await discloses(query.select('id', 'team'))], [true, false])
 })
 
-void t.test('a cursor does not disclose a primary key that the query neither returns nor sorts by', async t => {
+void t.test('a cursor does not disclose a primary key or a sort key that the query does not return', async t => {
   const columns = { user: 'integer', token: 'text', device: 'text' } as const
   const table = await openTable(client, { name: 'sessions', columns, primaryKey: ['user', 'token'] })
   const rows = range(0, 3).map(at => ({ user: 1, token: `secret${at}`, device: `phone ${at}` }))
   await client.transact(txn => table.insert(txn, rows))
   const mine = table.query().where(row => row.user.eq(1))
-  for (const query of [mine, mine.orderBy('device')])
+  for (const query of [mine, mine.orderBy('device'), mine.orderBy('token')])
     await t.rejects(query.select('device').page(1), { code: 'InvalidArgument', message: /would disclose token,/ })
-  for (const query of [mine.select('token'), mine.orderBy('token').select('device')])
+  for (const query of [mine.select('token'), mine.orderBy('token').select('device', 'token')])
     t.equal((await allPages<unknown>(query, 1)).length, 3)
 })
 
@@ -204,8 +208,8 @@ void t.test('the limits of a page and of its cursor', async t => {
   const longest = 8 * Math.floor((0.75 * cursorLengthMax - 19) / 9) - 1
   const rows = [longest, longest + 1, longest + 2].map((length, id) => ({ id, text: 'x'.repeat(length) }))
   await client.transact(txn => table.insert(txn, rows))
-  const query = table.query().orderBy('text').select('id')
+  const query = table.query().orderBy('text')
   const after = (await query.page(1)).next
-  t.strictSame((await query.page(2, { after })).rows, [{ id: 1 }, { id: 2 }])
+  t.strictSame((await query.page(2, { after })).rows, rows.slice(1))
   await t.rejects(query.page(1, { after }), { code: 'LimitExceeded', limit: 'cursorLengthMax' })
 })

@@ -271,14 +271,16 @@ void t.test("any query has the rows, pages and extremes of a scan, also with a t
     const query = ordered(all, drawn)
     const matching = scanned(rows, drawn)
     const size = Math.min(drawn.limit, 100)
-    const first = await query.page(size)
-    const second = first.next === undefined ? undefined : await query.page(size, { after: first.next })
+    // A page must select what its cursor holds.
+    const paged = { ...drawn, fields: [...new Set([...drawn.fields, ...drawn.order.map(([name]) => name)])] }
+    const first = await ordered(all, paged).page(size)
+    const second = first.next === undefined ? undefined : await ordered(all, paged).page(size, { after: first.next })
     const [name] = drawn.order[0]!
     const values = scanned(rows, { ...drawn, fields: [name], order: [[name, 'asc']] }).flatMap(row => row[name] ?? [])
     const extremes = filtered(all, drawn).aggregate(row => ({ min: row[name].min(), max: row[name].max() }))
     const checks = {
       rows: [await limited(query, drawn), matching.slice(0, drawn.limit)],
-      pages: [[...first.rows, ...(second?.rows ?? [])], matching.slice(0, 2 * size)],
+      pages: [[...first.rows, ...(second?.rows ?? [])], scanned(rows, paged).slice(0, 2 * size)],
       count: [await filtered(all, drawn).count(), matching.length],
       end: [second?.next === undefined, matching.length <= 2 * size],
       extremes: [await extremes.first(), { min: values[0] ?? null, max: values.at(-1) ?? null }],
