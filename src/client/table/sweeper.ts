@@ -31,7 +31,7 @@ export const restoreHold = { dueWithinMs: hourMs, forMs: 24 * hourMs } as const
 const batchRowsMax = 512
 /** The rows that are read at once. Each may have 8 MiB. */
 const readRowsMax = 32
-/** The keyspaces that have a batch in progress. */
+/** The batches in progress, in all keyspaces. */
 const batchesAtOnce = 4
 /** The pause after a pass over the due rows, and after one that found none. Many keyspaces lengthen the latter. */
 const pauseMs = { busy: 1_000, idle: 5_000, idlePerKeyspace: 20 } as const
@@ -107,22 +107,35 @@ export class RowSweeper {
 
   async #follow(keyspace: number, client: TxnClient): Promise<void> {
     const isWanted = (): boolean => this.#keyspaces.get(keyspace) === client
+    const batches = new Set<Promise<unknown>>()
     for (let pass = newPass(); isWanted();) {
       const { from } = pass
       if (this.#running === batchesAtOnce) await new Promise<void>(resolve => this.#waiting.push(resolve))
       else this.#running++
-      await deleteBatch(client, pass).then(this.onDeleted, (error: unknown) => {
-        pass.batchRows = 1
-        if (isWanted() && !(error instanceof RetryableTxnError)) this.#warn(keyspace, error)
-      })
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#running--
-      else next()
+      const backlog = Promise.withResolvers<void>()
+      const batch: Promise<unknown> = this.#runBatch(keyspace, client, pass, backlog.resolve).then(() =>
+        batches.delete(batch),
+      )
+      batches.add(batch)
+      await Promise.race([batch, backlog.promise])
       if (pass.from !== from) continue
+      // The next pass would conflict with them.
+      await Promise.all(batches)
       const idleMs = Math.max(pauseMs.idle, pauseMs.idlePerKeyspace * this.#keyspaces.size)
       await new Promise<void>(resolve => this.#parts.env.setTimer(pass.hasDeleted ? pauseMs.busy : idleMs, resolve))
       pass = newPass()
     }
+  }
+
+  /** Frees its slot when it ends. Never rejects. */
+  async #runBatch(keyspace: number, client: TxnClient, pass: Pass, onBacklog: () => void): Promise<void> {
+    await deleteBatch(client, pass, onBacklog).then(this.onDeleted, (error: unknown) => {
+      pass.batchRows = 1
+      if (this.#keyspaces.get(keyspace) === client && !(error instanceof RetryableTxnError)) this.#warn(keyspace, error)
+    })
+    const next = this.#waiting.shift()
+    if (next === undefined) this.#running--
+    else next()
   }
 
   #warn(keyspace: number, error: unknown): void {
@@ -136,9 +149,11 @@ export class RowSweeper {
 /**
  * Deletes the next due rows. It moves the pass on, unless the pass is over. The transaction is serializable, so it commits only with the
  * indexes that it has read in the catalog.
+ * @param onBacklog  is called once a full batch has been found. The next batch can then start, so that a busy store's latency does not
+ * limit the sweeper to fewer rows than many writers insert.
  * @returns the number of rows
  */
-async function deleteBatch(client: TxnClient, pass: Pass): Promise<number> {
+async function deleteBatch(client: TxnClient, pass: Pass, onBacklog: () => void): Promise<number> {
   await using txn = client.begin({ isolation: 'serializable', priority: 'low' })
   const access = Transaction.accessOf(txn)
   const reads = await access.reads({})
@@ -156,6 +171,7 @@ async function deleteBatch(client: TxnClient, pass: Pass): Promise<number> {
   const entries = await txn.scan({ start: bytesOf(start), end: bytesOf(end) }, options).toArray()
   if (entries.length === 0) return 0
   pass.from = `${latin1Of(entries.at(-1)!.key)}\0`
+  if (entries.length === batchRowsMax) onBacklog()
   let rows = 0
   for (const [name, own] of Map.groupBy(entries, ({ value }) => fromUtf8(value))) {
     const stored = await readTable(txn, name)

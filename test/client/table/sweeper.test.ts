@@ -119,6 +119,24 @@ test(
 )
 
 test(
+  'the batches of a backlog overlap, so that a slow store does not hold the sweeper back',
+  async (t, world, client) => {
+    const rows = range(0, 2_000).map(id => world.session(id, -hourMs))
+    await createSessions(client, 'a', rows)
+    const reads = { now: 0, most: 0 }
+    startSweeper(world, async name => {
+      if (name !== 'KvGet') return
+      reads.most = Math.max(reads.most, ++reads.now)
+      await world.cluster.pause(50)
+      reads.now--
+    })
+    await world.cluster.pause(sweptWithinMs)
+    t.same([reads.most, await storedKeys(client, 'a')], [4, 0])
+  },
+  {},
+)
+
+test(
   'idle tables cost the sweeper nothing: it scans once in five seconds, also with 10,000',
   async (t, world, client) => {
     await createSessions(client, 'a', [world.session(1, hourMs)])
