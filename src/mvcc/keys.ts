@@ -12,8 +12,8 @@ import { recordBytes } from './record-bytes.js'
  *   CF write    engine key ‖ commit ts      → Write      newest first
  *   CF default  engine key ‖ start ts       → value      of a Write or Lock that does not hold it inline
  */
-export function versionKey(engineKey: Uint8Array, ts: Ts): Uint8Array {
-  const key = recordBytes(engineKey.length + tsBytes)
+export function versionKey(engineKey: Uint8Array, ts: Ts, allocate = recordBytes): Uint8Array {
+  const key = allocate(engineKey.length + tsBytes)
   key.set(engineKey)
   writeTs(key, engineKey.length, ts)
   return key

@@ -24,6 +24,21 @@ export function writeReadEntry(request: Uint8Array, at: number, read: KeyRead): 
 const headerBytes = 16
 const noRow = 0xff
 
+/** What a key without any record has. New keys share it. */
+const unused: KeyMemory = {
+  lock: undefined,
+  versions: {
+    newest: undefined,
+    newestCommit: undefined,
+    data: undefined,
+    versionsToData: 0,
+    own: undefined,
+    atStart: undefined,
+    dataAfterStart: undefined,
+  },
+  value: undefined,
+}
+
 /** Decodes the addon's prefetch response. @param packed  owned bytes */
 // Hot path: measure changes with bench/micro/records.
 export function decodeMemories(packed: Uint8Array, reads: readonly KeyRead[]): KeyMemory[] {
@@ -39,6 +54,7 @@ export function decodeMemories(packed: Uint8Array, reads: readonly KeyRead[]): K
     const head = at
     const lockBytes = readU32(packed, head) | 0
     at += headerBytes
+    if (read.withVersions && lockBytes < 0 && packed[head + 14] === 0 && packed[head + 15] === 0) return unused
     const lock = lockBytes < 0 ? undefined : packed.subarray(at, at + lockBytes)
     at += Math.max(0, lockBytes)
     const rows: Row[] = []

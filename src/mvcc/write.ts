@@ -92,12 +92,12 @@ function flagsOf(write: Write): number {
 const tailBytes = (flags: number): number =>
   (flags & flag.gcFence ? tsBytes : 0) + (flags & flag.lastChange ? tsBytes + 4 : 0) + (flags & flag.txnSource ? 8 : 0)
 
-/** @returns owned bytes */
-export function encodeWrite(write: Write): Uint8Array {
+/** @returns owned bytes, unless `allocate` lends them */
+export function encodeWrite(write: Write, allocate = recordBytes): Uint8Array {
   const flags = flagsOf(write)
   const valueBytes = write.shortValue?.length ?? 0
   assert(valueBytes <= shortValueBytesMax, 'a short value')
-  const record = recordBytes(writeValueAt + valueBytes + tailBytes(flags))
+  const record = allocate(writeValueAt + valueBytes + tailBytes(flags))
   writeHead(record, write.type, flags, valueBytes)
   let at = writeTs(record, writeStartTsAt, write.startTs)
   if (write.shortValue !== undefined) record.set(write.shortValue, at)

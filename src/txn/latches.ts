@@ -31,7 +31,10 @@ interface Contender {
  * Each kind of command has its own line, or the lock would stay free while hundreds of checks on its last holder run.
  */
 export class Latches {
-  readonly #queues = new InFlightMap<number, Latch[]>()
+  /** By slot: the first command of its queue. */
+  readonly #holders = new InFlightMap<number, Latch>()
+  /** By slot: the commands behind its holder. Most slots have none, and no entry. */
+  readonly #waiters = new InFlightMap<number, Latch[]>()
   /** By kind and slot. A line exists while one of its contenders is in the queues. */
   readonly #lines = new InFlightMap<string, Set<Contender>>()
   readonly #contendersByTxn = new InFlightMap<string, Set<Contender>>()
@@ -40,7 +43,7 @@ export class Latches {
 
   /** The number of slots that are held. */
   get held(): number {
-    return this.#queues.size
+    return this.#holders.size
   }
 
   /**
@@ -55,7 +58,7 @@ export class Latches {
 
   /** Like `acquire`, for a contender. Commands that arrive later may run before it. */
   contend(keys: readonly Uint8Array[], run: Latch['run'], kind: string, startTs: Ts): void {
-    const busy = keys.map(key => hashBytes(key)).filter(slot => this.#queues.has(slot))
+    const busy = keys.map(key => hashBytes(key)).filter(slot => this.#holders.has(slot))
     if (busy.length === 0) return this.acquire(keys, run)
     const names = busy.map(slot => `${kind} ${slot}`)
     const name = names.find(one => this.#lines.has(one)) ?? names[0]!
@@ -95,15 +98,17 @@ export class Latches {
     const latch: Latch = { slots: [], blockedBy: 0, run, line: undefined }
     for (const key of keys) {
       const slot = hashBytes(key)
-      const queue = this.#queues.get(slot)
-      if (queue?.at(-1) === latch) continue
-      latch.slots.push(slot)
-      if (queue === undefined) this.#queues.set(slot, [latch])
+      const holder = this.#holders.get(slot)
+      if (holder === undefined) this.#holders.set(slot, latch)
       else {
-        if (isNext && keys.length === 1) queue.splice(1, 0, latch)
-        else queue.push(latch)
+        const waiters = this.#waiters.get(slot)
+        if ((waiters?.at(-1) ?? holder) === latch) continue
+        if (waiters === undefined) this.#waiters.set(slot, [latch])
+        else if (isNext && keys.length === 1) waiters.unshift(latch)
+        else waiters.push(latch)
         latch.blockedBy++
       }
+      latch.slots.push(slot)
     }
     if (latch.blockedBy === 0) this.#ready.push(latch)
     return latch
@@ -111,13 +116,16 @@ export class Latches {
 
   release(latch: Latch): void {
     for (const slot of latch.slots) {
-      const queue = this.#queues.get(slot)
       // A second release would let two commands work on the key at once.
-      assert(queue?.[0] === latch, 'only its holder releases a latch')
-      queue.shift()
-      const next = queue[0]
-      if (next === undefined) this.#queues.delete(slot)
-      else if (--next.blockedBy === 0) this.#ready.push(next)
+      assert(this.#holders.get(slot) === latch, 'only its holder releases a latch')
+      const waiters = this.#waiters.get(slot)
+      if (waiters === undefined) this.#holders.delete(slot)
+      else {
+        const next = waiters.shift()!
+        if (waiters.length === 0) this.#waiters.delete(slot)
+        this.#holders.set(slot, next)
+        if (--next.blockedBy === 0) this.#ready.push(next)
+      }
     }
     if (latch.line !== undefined) this.#advanceLine(latch.line)
     this.#runReady()

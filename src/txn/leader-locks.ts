@@ -5,14 +5,14 @@ import { regionContains } from '../common/cluster/region.js'
 import type { Region } from '../common/cluster/region.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
 import type { RequestRange } from '../common/keys/request-range.js'
-import { Cf } from '../engine/api.js'
 import { userKey } from '../mvcc/keys.js'
 import { lockFilter } from '../mvcc/lock-scan.js'
 import type { FoundLock, LockScan } from '../mvcc/lock-scan.js'
 import { decodeLock, LockType } from '../mvcc/lock.js'
 import type { KeyMemory, KeyRead } from '../mvcc/prefetch.js'
 import type { RegionObserver, RegionView } from '../store/api.js'
-import type { Modify } from './actions/changes.js'
+import { Changes } from './actions/changes.js'
+import type { Batch } from './actions/changes.js'
 import type { Decision } from './actions/decide.js'
 
 export interface LeaderLockLimits {
@@ -133,13 +133,15 @@ export class LeaderLocks implements RegionObserver {
     })
   }
 
-  /** The mutations that replicate those of the locks that are still in memory. */
-  modifiesOf({ region, term, engineKeys }: Unsaved): readonly Modify[] {
+  /** The batch that replicates those of the locks that are still in memory. */
+  batchOf({ region, term, engineKeys }: Unsaved): Batch {
     const locks = this.#locksOf(region.regionId, term)
-    return engineKeys.flatMap(engineKey => {
+    const changes = new Changes()
+    for (const engineKey of engineKeys) {
       const held = locks?.get(textKey(engineKey))
-      return held === undefined ? [] : { cf: Cf.Lock, key: engineKey, value: held.record }
-    })
+      if (held !== undefined) changes.changeLock(engineKey, held.record)
+    }
+    return changes.finish()
   }
 
   #locksOf(regionId: RegionId, term: Term): Map<string, Held> | undefined {
@@ -174,13 +176,13 @@ export class LeaderLocks implements RegionObserver {
    * Applies a decision in memory if it changes only in-memory pessimistic locks.
    * @returns false if nothing was done, and the decision must go through Raft
    */
-  carryOut({ region, term }: RegionView, { modifies, acquired, memoryLocks }: Decision<unknown>): boolean {
+  carryOut({ region, term }: RegionView, { batch, acquired, memoryLocks }: Decision<unknown>): boolean {
     const led = this.#led.get(region.regionId)
-    if (led?.term !== term || memoryLocks.length > 0) return false
+    if (led?.term !== term || memoryLocks.length > 0 || batch.changesVersions) return false
     let fresh = 0
     let bytes = 0
-    for (const { cf, key, value } of modifies) {
-      if (cf !== Cf.Lock || (value !== undefined && value[0] !== LockType.Pessimistic)) return false
+    for (const { engineKey: key, record: value } of batch.lockChanges) {
+      if (value !== undefined && value[0] !== LockType.Pessimistic) return false
       const isHeld = led.locks.size > 0 && led.locks.has(textKey(key))
       if (value === undefined && !isHeld) return false
       if (value !== undefined) bytes += heldBytes(key, value)
@@ -188,7 +190,7 @@ export class LeaderLocks implements RegionObserver {
     }
     // A lock that is neither in memory nor newly acquired is in the engine, and must be changed there.
     if (fresh !== acquired.length || (bytes > 0 && !this.#hasCapacity(led, bytes))) return false
-    for (const { key, value } of modifies) {
+    for (const { engineKey: key, record: value } of batch.lockChanges) {
       const name = textKey(key)
       const replaced = led.locks.get(name)
       this.#drop(led, name)
@@ -213,10 +215,10 @@ export class LeaderLocks implements RegionObserver {
   }
 
   /** Drops the locks on keys that a Raft write changed, or may have changed. If the write was not applied, those locks are lost. */
-  forget(regionId: RegionId, modifies: readonly Modify[]): void {
+  forget(regionId: RegionId, { lockChanges }: Batch): void {
     const led = this.#led.get(regionId)
     if (led === undefined || led.locks.size === 0) return
-    for (const { cf, key } of modifies) if (cf === Cf.Lock) this.#drop(led, textKey(key))
+    for (const { engineKey } of lockChanges) this.#drop(led, textKey(engineKey))
   }
 
   /** Drops the locks in a range that is being deleted. */

@@ -1,5 +1,4 @@
 import { assert } from '../common/assert.js'
-import { ByteSlab } from '../common/encoding/byte-slab.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { contain, failed, logging, reportException, undetermined } from '../common/containment.js'
 import type { Env } from '../common/env.js'
@@ -32,7 +31,6 @@ import type { ReadTimes, RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
 import { acquirePessimisticLock } from './actions/acquire-pessimistic-lock.js'
-import type { Modify } from './actions/changes.js'
 import { decide, latestTsOf, readLock } from './actions/decide.js'
 import type { Action, Decision, Outcome } from './actions/decide.js'
 import { pessimisticRollback } from './actions/pessimistic-rollback.js'
@@ -125,9 +123,9 @@ const timesOf = <Request, Value>({ action, request }: Command<Request, Value>): 
  */
 const isUnchecked = <Request, Value>(
   { action, request }: Command<Request, Value>,
-  { outcome, modifies }: Decision<Value>,
+  { outcome, batch }: Decision<Value>,
 ): boolean =>
-  outcome.ok && action.beganAt !== undefined && (modifies.length === 0 || action.isCheck?.(request) === true)
+  outcome.ok && action.beganAt !== undefined && (batch.records.length === 0 || action.isCheck?.(request) === true)
 
 /**
  * Runs transactional commands: it takes latches on their keys, prefetches records, runs the action and proposes the changes.
@@ -139,7 +137,6 @@ export class Scheduler {
   readonly #ports: SchedulerPorts
   readonly #latches = new Latches()
   readonly #writer = new BatchWriter()
-  readonly #slab = new ByteSlab()
   /** Holds commands and their writes while the store has too many writes in progress, which usually lasts only milliseconds. */
   readonly #waiting: AdmissionQueue
   readonly #repeats: RepeatedDeletes
@@ -287,7 +284,7 @@ export class Scheduler {
         }
         held.memoryLocks = decision.memoryLocks
         const { precondition } = command.action
-        if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
+        if (decision.batch.records.length === 0) this.#end(command, held, ok(decision.outcome))
         else if (
           this.#deletes.count(viewed.value.region.regionId) === deletes &&
           locks.carryOut(viewed.value, decision)
@@ -357,10 +354,9 @@ export class Scheduler {
     deletes: number,
   ): void {
     const { context, mayUseReserve } = command
-    const { modifies } = decision
     const isVoid = (): boolean => this.#deletes.count(region.regionId) !== deletes
     // Record keys begin with the engine key, so they lie in the same region.
-    const write = { context, term, modifies, records: this.#pack(modifies), range: held.range, mayUseReserve, isVoid }
+    const write = { context, term, batch: decision.batch, range: held.range, mayUseReserve, isVoid }
     held.isDecided = true
     this.#propose(write, {
       free: () => {
@@ -410,8 +406,8 @@ export class Scheduler {
         this.#running--
         this.#latches.release(latch)
       }
-      const modifies = this.#ports.locks.modifiesOf(unsaved)
-      if (modifies.length === 0) {
+      const batch = this.#ports.locks.batchOf(unsaved)
+      if (batch.records.length === 0) {
         free()
         return done()
       }
@@ -420,11 +416,8 @@ export class Scheduler {
         term,
       } = unsaved
       const context = { regionId, epoch, peerId: peerId(0), timeoutMs: 0 }
-      const range = rangeOfKeys(modifies.map(({ key }) => key))
-      this.#propose(
-        { context, term, modifies, records: this.#pack(modifies), range, mayUseReserve: true },
-        { free, done },
-      )
+      const range = rangeOfKeys(batch.lockChanges.map(({ engineKey }) => engineKey))
+      this.#propose({ context, term, batch, range, mayUseReserve: true }, { free, done })
     })
   }
 
@@ -472,7 +465,8 @@ export class Scheduler {
       if (ended === undefined) return free()
       for (const cf of isShared ? [Cf.Lock, Cf.Write] : [Cf.Default, Cf.Lock, Cf.Write])
         this.#writer.deleteRange(cf, start, range.end)
-      const write = { context, term, modifies: [], records: this.#writer.finish(), range, mayUseReserve: true }
+      const batch = { records: this.#writer.finish(), lockChanges: [], changesVersions: true, storesValue: false }
+      const write = { context, term, batch, range, mayUseReserve: true }
       if (!isShared) return this.#propose(write, { free, done: ended })
       let unblock: (() => void) | undefined = this.#deletes.begin(region.regionId)
       const finish: WriteEnds['done'] = result => {
@@ -496,17 +490,5 @@ export class Scheduler {
     const { env, store, locks } = this.#ports
     const ends = { free: logging(env, free), done: contain(env, done, undetermined) }
     new TermWrite({ store, locks, wait: this.#waitToWrite }, write, ends).run()
-  }
-
-  #pack(modifies: readonly Modify[]): Uint8Array {
-    try {
-      for (const { cf, key, value } of modifies) {
-        if (value === undefined) this.#writer.del(cf, key)
-        else this.#writer.put(cf, key, value)
-      }
-      return this.#slab.copy(this.#writer.view())
-    } finally {
-      this.#writer.clear()
-    }
   }
 }

@@ -5,21 +5,16 @@ import type { RequestRange } from '../common/keys/request-range.js'
 import { Stage } from '../common/metrics/request-trace.js'
 import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import { Cf } from '../engine/api.js'
-import { LockType } from '../mvcc/lock.js'
-import { typeOf } from '../mvcc/record-bytes.js'
-import { WriteType } from '../mvcc/write.js'
 import type { RegionStore } from '../store/api.js'
 import type { RequestContext } from '../wire/messages.js'
-import type { Modify } from './actions/changes.js'
+import type { Batch } from './actions/changes.js'
 import type { LeaderLocks } from './leader-locks.js'
 
 export interface Decided {
   readonly context: RequestContext
   /** The term in which the command read. */
   readonly term: Term
-  readonly modifies: readonly Modify[]
-  readonly records: Uint8Array
+  readonly batch: Batch
   readonly range: RequestRange
   /** A write that finishes a transaction may use the disk reserve. So may any that stores no value, such as the prewrite of deletes. */
   readonly mayUseReserve: boolean
@@ -46,9 +41,6 @@ export interface WriteTools {
 
 type Written = Result<unknown, ServerError>
 
-const storesValue = ({ cf, value }: Modify): boolean =>
-  value !== undefined && (cf === Cf.Default || typeOf(value) === (cf === Cf.Lock ? LockType.Put : WriteType.Put))
-
 /** Proposes a command's changes in the term in which it read, and retries while the store is overloaded. */
 export class TermWrite {
   readonly #store: RegionStore
@@ -73,7 +65,7 @@ export class TermWrite {
   run(): void {
     const {
       context: { regionId, trace },
-      records,
+      batch: { records },
     } = this.#write
     trace?.enter(Stage.propose)
     if (records.length <= limits.entryBytesMax) this.#propose()
@@ -84,11 +76,11 @@ export class TermWrite {
   }
 
   #propose(): void {
-    const { context, range, records, modifies, term, isVoid } = this.#write
-    const mayUseReserve = this.#write.mayUseReserve || !modifies.some(storesValue)
+    const { context, range, batch, term, isVoid } = this.#write
+    const mayUseReserve = this.#write.mayUseReserve || !batch.storesValue
     if (isVoid?.() === true) return this.#finish(err({ kind: 'StaleCommand' }))
     this.#isSettled = false
-    this.#store.write(context, range, records, this.#onWritten, { onSettled: this.#settled, term, mayUseReserve })
+    this.#store.write(context, range, batch.records, this.#onWritten, { onSettled: this.#settled, term, mayUseReserve })
   }
 
   readonly #onWritten = (written: Written): void => {
@@ -113,7 +105,7 @@ export class TermWrite {
 
   /** An undetermined write counts as applied, so the in-memory locks on its keys are dropped. Prewrite detects a lock that was lost. */
   #free(mayBeApplied: boolean): void {
-    if (mayBeApplied) this.#locks.forget(this.#write.context.regionId, this.#write.modifies)
+    if (mayBeApplied) this.#locks.forget(this.#write.context.regionId, this.#write.batch)
     this.#ends.free()
   }
 }

@@ -3,7 +3,6 @@ import type { Ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/keys/key-error.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { ConcurrencyManager } from '../../src/mvcc/concurrency-manager.js'
 import { prefetch } from '../../src/mvcc/prefetch.js'
@@ -31,13 +30,8 @@ export class ActionStore {
   }
 
   /** Makes it visible. */
-  apply({ modifies, memoryLocks }: Decision<unknown>): void {
-    const batch = new BatchWriter()
-    for (const { cf, key, value } of modifies) {
-      if (value === undefined) batch.del(cf, key)
-      else batch.put(cf, key, value)
-    }
-    if (batch.count > 0) this.engine.write(batch.finish())
+  apply({ batch, memoryLocks }: Decision<unknown>): void {
+    if (batch.records.length > 0) this.engine.write(batch.records)
     for (const lock of memoryLocks) this.concurrency.unlock(lock)
   }
 

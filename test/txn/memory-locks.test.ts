@@ -14,12 +14,15 @@ import type { MemoryLock } from '../../src/mvcc/concurrency-manager.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { noChange } from '../../src/mvcc/last-change.js'
 import { LockType, newLock } from '../../src/mvcc/lock.js'
+import { Reader } from '../../src/mvcc/visibility.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import type { RegionStore, RegionView } from '../../src/store/api.js'
+import { prewrite } from '../../src/txn/actions/prewrite.js'
 import { TxnReads } from '../../src/txn/read/txn-reads.js'
 import type { RequestContext, Responses } from '../../src/wire/messages.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { fc } from '../fast-check.js'
+import { ActionStore } from './action-store.js'
 
 const ts = (value: number): Ts => BigInt(value) as Ts
 
@@ -94,4 +97,49 @@ t.test('many locks are taken and released together, in any order', async t => {
     assert.deepEqual(concurrency.held, of(0, 2))
   })
   await t.resolves(fc.assert(property, { numRuns: 30 }))
+})
+
+t.test('the keys of a one-phase commit block readers by their own operations, although they share locks', async t => {
+  const store = new ActionStore()
+  const ops = ['Lock', 'Put', 'Insert', 'Lock', 'Del', 'Put'] as const
+  const mutations = ops.map((op, at) => ({
+    op,
+    key: utf8(String(at)),
+    value: utf8(`value ${at}`),
+    assertion: 'None' as const,
+    pessimisticAction: 'SkipPessimisticCheck' as const,
+    expectedForUpdateTs: undefined,
+  }))
+  const decision = store.decide(prewrite, {
+    mutations,
+    primary: mutations[0]!.key,
+    startTs: ts(5),
+    forUpdateTs: ts(0),
+    minCommitTs: ts(6),
+    maxCommitTs: ts(0),
+    tryOnePc: true,
+    secondaries: undefined,
+    skipConstraintCheck: false,
+    isRetryRequest: false,
+    assertionLevel: 'Off',
+    generation: 0n,
+    lockTtl: 3n,
+    txnSize: 6n,
+    txnSource: 0n,
+  })
+  const reader = new Reader({
+    ts: ts(9),
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    needCommitTs: false,
+  })
+  const blocked = mutations.flatMap(({ key }) => store.concurrency.blocking(reader, encodeBytes(key)) ?? [])
+  t.same(
+    blocked.map(error => 'lock' in error && `${fromUtf8(error.lock.key)} ${error.lock.lockType}`),
+    ['1 Put', '2 Put', '4 Del', '5 Put'],
+  )
+  store.apply(decision)
+  t.equal(store.concurrency.memoryLocks, 0)
 })

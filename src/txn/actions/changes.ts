@@ -1,20 +1,35 @@
 import { assert } from '../../common/assert.js'
+import { ByteSlab } from '../../common/encoding/byte-slab.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { Cf } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
 import type { MemoryLock } from '../../mvcc/concurrency-manager.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { versionKey } from '../../mvcc/keys.js'
-import { encodeLock } from '../../mvcc/lock.js'
+import { encodeLock, LockType } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
-import { encodeWrite } from '../../mvcc/write.js'
+import { scratchBytes, typeOf } from '../../mvcc/record-bytes.js'
+import { encodeWrite, WriteType } from '../../mvcc/write.js'
 import type { Write } from '../../mvcc/write.js'
 
-/** One engine mutation. Those of a command form one atomic batch. Pessimistic locks may be kept in memory instead. */
-export interface Modify {
-  readonly cf: Cf
-  readonly key: Uint8Array
-  /** The value to write; undefined deletes the key. */
-  readonly value: Uint8Array | undefined
+/** A change of a key's lock. Pessimistic locks may be kept in memory instead of in the engine. */
+export interface LockChange {
+  readonly engineKey: Uint8Array
+  /** The encoded lock; undefined removes it. */
+  readonly record: Uint8Array | undefined
+}
+
+/** What a command writes. */
+export interface Batch {
+  /** All changes, as one atomic engine batch. Empty if there are none. */
+  readonly records: Uint8Array
+  /** Those of them that change locks. */
+  readonly lockChanges: readonly LockChange[]
+  /** Whether there are others. */
+  readonly changesVersions: boolean
+  /** Whether one of them stores a value. */
+  readonly storesValue: boolean
 }
 
 /** A lock that a command released, for waking the key's waiters. */
@@ -31,44 +46,88 @@ export interface AcquiredLock {
   readonly startTs: Ts
 }
 
-/** Collects a command's changes while it runs. If the command fails, all are discarded. */
+const writer = new BatchWriter()
+const slab = new ByteSlab()
+const [keyScratch, recordScratch] = [scratchBytes(), scratchBytes()]
+
+/**
+ * Collects a command's changes while it runs. If the command fails, all are discarded.
+ *
+ * Records go straight into the batch. Objects for each of them would live until Raft has applied it, which is long enough for the
+ * garbage collector to copy them. All instances share one writer, so create and `finish` one without yielding.
+ */
+// Hot path: measure changes with bench txn.
 export class Changes {
-  readonly modifies: Modify[] = []
   readonly released: ReleasedLock[] = []
   readonly acquired: AcquiredLock[] = []
   readonly memoryLocks: MemoryLock[] = []
+  readonly #lockChanges: LockChange[] = []
+  #storesValue = false
+
+  constructor() {
+    writer.clear()
+  }
+
+  get isEmpty(): boolean {
+    return writer.count === 0
+  }
 
   putLock(view: KeyView, lock: Lock): void {
     assert(view.lock === undefined || view.lock.startTs === lock.startTs, "a lock never replaces another transaction's")
     if (view.lock === undefined) this.acquired.push({ key: view.key, startTs: lock.startTs })
-    this.modifies.push({ cf: Cf.Lock, key: view.engineKey, value: encodeLock(lock) })
+    this.changeLock(view.engineKey, encodeLock(lock))
   }
 
   /** @param commitTs  0 for a rollback */
   unlock(view: KeyView, startTs: Ts, commitTs: Ts): void {
     assert(view.lock?.startTs === startTs, 'a key is unlocked only for the transaction that holds its lock')
     this.released.push({ key: view.key, startTs, commitTs })
-    this.modifies.push({ cf: Cf.Lock, key: view.engineKey, value: undefined })
+    this.changeLock(view.engineKey, undefined)
+  }
+
+  /** Writes or removes an encoded lock, without reporting it as acquired or released. */
+  changeLock(engineKey: Uint8Array, record: Uint8Array | undefined): void {
+    this.#lockChanges.push({ engineKey, record })
+    if (record === undefined) writer.del(Cf.Lock, engineKey)
+    else {
+      this.#storesValue ||= typeOf(record) === LockType.Put
+      writer.put(Cf.Lock, engineKey, record)
+    }
   }
 
   putWrite(view: KeyView, commitTs: Ts, write: Write): void {
-    this.modifies.push({ cf: Cf.Write, key: versionKey(view.engineKey, commitTs), value: encodeWrite(write) })
+    this.#storesValue ||= write.type === WriteType.Put
+    writer.put(Cf.Write, versionKey(view.engineKey, commitTs, keyScratch), encodeWrite(write, recordScratch))
   }
 
   deleteWrite(view: KeyView, commitTs: Ts): void {
-    this.modifies.push({ cf: Cf.Write, key: versionKey(view.engineKey, commitTs), value: undefined })
+    writer.del(Cf.Write, versionKey(view.engineKey, commitTs, keyScratch))
   }
 
   /** Stores a value that is too long to be inline in the lock. */
   putValue(view: KeyView, startTs: Ts, value: Uint8Array): void {
-    this.modifies.push({ cf: Cf.Default, key: versionKey(view.engineKey, startTs), value })
+    this.#storesValue = true
+    writer.put(Cf.Default, versionKey(view.engineKey, startTs, keyScratch), value)
   }
 
   deleteValue(view: KeyView, startTs: Ts): void {
-    this.modifies.push({ cf: Cf.Default, key: versionKey(view.engineKey, startTs), value: undefined })
+    writer.del(Cf.Default, versionKey(view.engineKey, startTs, keyScratch))
   }
 
   clear(): void {
-    this.modifies.length = this.released.length = this.acquired.length = this.memoryLocks.length = 0
+    this.#lockChanges.length = this.released.length = this.acquired.length = this.memoryLocks.length = 0
+    this.#storesValue = false
+    writer.clear()
+  }
+
+  finish(): Batch {
+    const batch = {
+      records: this.isEmpty ? emptyBytes : slab.copy(writer.view()),
+      lockChanges: this.#lockChanges,
+      changesVersions: writer.count > this.#lockChanges.length,
+      storesValue: this.#storesValue,
+    }
+    writer.clear()
+    return batch
   }
 }

@@ -1,4 +1,5 @@
 import { assert } from '../../common/assert.js'
+import { ByteSlab } from '../../common/encoding/byte-slab.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
@@ -10,9 +11,8 @@ import type { Mutation } from '../../mvcc/commands.js'
 import type { ConcurrencyManager, MemoryLock } from '../../mvcc/concurrency-manager.js'
 import { KeyView, Unread } from '../../mvcc/key-view.js'
 import type { KeyMemory, KeyRead } from '../../mvcc/prefetch.js'
-import { recordBytes } from '../../mvcc/record-bytes.js'
 import { Changes } from './changes.js'
-import type { AcquiredLock, Modify, ReleasedLock } from './changes.js'
+import type { AcquiredLock, Batch, ReleasedLock } from './changes.js'
 import { abort, isAhead } from './key-errors.js'
 
 /**
@@ -63,10 +63,10 @@ export type Outcome<Value> = Result<Value, readonly KeyError[]>
 export interface Decision<Value> {
   readonly kind: 'decided'
   readonly outcome: Outcome<Value>
-  readonly modifies: readonly Modify[]
+  readonly batch: Batch
   readonly released: readonly ReleasedLock[]
   readonly acquired: readonly AcquiredLock[]
-  /** Memory locks that readers already see. The caller must unlock them when `modifies` are in the engine or can no longer be applied. */
+  /** Memory locks that readers already see. The caller must unlock them when the batch is in the engine or can no longer be applied. */
   readonly memoryLocks: readonly MemoryLock[]
 }
 
@@ -84,7 +84,7 @@ export interface Fetched {
   readonly floors?: ReadonlyMap<Ts, Ts> | undefined
 }
 
-/** Runs a command on prefetched records. The caller must hold latches on the keys from before the prefetch until `modifies` are visible. */
+/** Runs a command on prefetched records. The caller must hold latches on the keys from before the prefetch until the batch is visible. */
 export function decide<Request, Value>(
   action: Action<Request, Value>,
   request: Request,
@@ -110,15 +110,16 @@ export function decide<Request, Value>(
     return { kind: 'unread', reads: widen(reads, views, error) }
   }
   if (!outcome.ok) changes.clear()
-  const { modifies, released, acquired, memoryLocks } = changes
+  const { released, acquired, memoryLocks } = changes
+  const batch = changes.finish()
   concurrency.lockAll(memoryLocks)
-  return { kind: 'decided', outcome, modifies, released, acquired, memoryLocks }
+  return { kind: 'decided', outcome, batch, released, acquired, memoryLocks }
 }
 
 const refused = (error: KeyError): Decision<never> => ({
   kind: 'decided',
   outcome: err([error]),
-  modifies: [],
+  batch: new Changes().finish(),
   released: [],
   acquired: [],
   memoryLocks: [],
@@ -126,8 +127,10 @@ const refused = (error: KeyError): Decision<never> => ({
 
 // ---- prefetch requests ----
 
-/** A long key, such as an index entry, shares a slab. Whatever keeps it beyond its command must copy it. */
-const shortLivedEngineKey = (key: Uint8Array): Uint8Array => encodeInto(recordBytes(encodedLength(key.length)), 0, key)
+const slab = new ByteSlab()
+
+/** The key shares a slab, which makes it one object to collect instead of three. Whatever keeps it beyond its command must copy it. */
+const shortLivedEngineKey = (key: Uint8Array): Uint8Array => encodeInto(slab.take(encodedLength(key.length)), 0, key)
 
 /** Reads only the key's lock. Its versions are fetched later if the command needs them. */
 export const readLock = (key: Uint8Array, startTs: Ts): KeyRead => ({

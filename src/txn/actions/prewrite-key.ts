@@ -32,8 +32,14 @@ export function prewritable(txn: PrewriteTxn, mutation: Mutation, view: KeyView)
     (lock && foreignLockRefusal(txn, mutation, view, lock)) ??
     brokenConstraint(txn, mutation, view) ??
     failedAssertion(txn, mutation, view, !skipsConstraints(txn, mutation))
-  return refusal ?? { kind: 'free', lastChange: lastChange(txn, mutation, view), previous: undefined }
+  return refusal ?? unlocked(txn, mutation, view)
 }
+
+const unlockedChange: Free = { kind: 'free', lastChange: unknownChange, previous: undefined }
+
+/** The result for a key without a lock. */
+const unlocked = (txn: PrewriteTxn, mutation: Mutation, view: KeyView): Free =>
+  mutation.op === 'Lock' ? { ...unlockedChange, lastChange: lastChange(txn, mutation, view) } : unlockedChange
 
 function foreignLockRefusal(txn: PrewriteTxn, mutation: Mutation, view: KeyView, lock: Lock): KeyError {
   if (mutation.pessimisticAction === 'DoPessimisticCheck') return lockIsLost(txn, view, `locked by ${lock.startTs}`)
@@ -91,13 +97,7 @@ function withPessimisticLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView
 function amendLostLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView): Prewritable | KeyError {
   if (view.newestTs >= txn.startTs)
     return isOver(txn, view) ?? lockIsLost(txn, view, `the key was changed at ${view.newestTs}`)
-  return (
-    failedAssertion(txn, mutation, view, true) ?? {
-      kind: 'free',
-      lastChange: lastChange(txn, mutation, view),
-      previous: undefined,
-    }
-  )
+  return failedAssertion(txn, mutation, view, true) ?? unlocked(txn, mutation, view)
 }
 
 /**

@@ -11,6 +11,7 @@ import type { KeyView } from '../../mvcc/key-view.js'
 import type { Lock } from '../../mvcc/lock.js'
 import { LockType, longerTtl, writeTypeOf } from '../../mvcc/lock.js'
 import { newWrite, shortValueBytesMax } from '../../mvcc/write.js'
+import type { Write } from '../../mvcc/write.js'
 import type { Changes } from './changes.js'
 import { earlierFloorTs, tooOld, withFloor } from './commit-floor.js'
 import type { Guardable } from './commit-floor.js'
@@ -47,19 +48,32 @@ export const prewrite: Action<Guardable<PrewriteRequest>, PrewriteOutcome> = {
     assert(commitTs === tsZero || commitTs > request.startTs, 'a transaction commits after it starts')
     const superseded = supersededIn(request.mutations)
     let floorTs = earlierFloorTs(checked.value)
+    /** A 1PC lock only blocks readers, so the keys that had no lock can share one. */
+    let shared: Lock | undefined
     for (let at = 0; at < keys.length; at++) {
       const mutation = request.mutations[at]!
       const found = checked.value[at]!
       if (found.kind === 'done' || mutation.op === 'CheckNotExists' || superseded?.has(at) === true) continue
-      let lock = lockOf(request, mutation, keys[at]!, found, commitTs, changes)
-      if (request.isGuarded === true && !lock.useOnePc) lock = withFloor(lock, keys[at]!, concurrency.maxTs)
+      const view = keys[at]!
+      const shortValue = keepValue(view, mutation, request.startTs, changes)
+      if (request.tryOnePc && commitTs !== tsZero) {
+        const type = lockTypes[mutation.op]
+        const isShared = found.previous === undefined
+        const lock = isShared && shared?.type === type ? shared : lockOf(request, mutation, found, commitTs, undefined)
+        if (isShared) shared = lock
+        changes.memoryLocks.push({ key: mutation.key, engineKey: view.engineKey, lock })
+        const write = newWrite(writeTypeOf(type), request.startTs, shortValue, found.lastChange, request.txnSource)
+        commitAtOnce(view, write, commitTs, changes)
+        continue
+      }
+      let lock = lockOf(request, mutation, found, commitTs, shortValue)
+      if (request.isGuarded === true) lock = withFloor(lock, view, concurrency.maxTs)
       const refusal = request.isFromTenant === true ? tooOld(mutation.key, lock) : undefined
       if (refusal !== undefined) return err([refusal])
       floorTs = laterTs(floorTs, lock.floorTs ?? tsZero)
       if (commitTs !== tsZero || lock.floorTs !== undefined)
-        changes.memoryLocks.push({ key: mutation.key, engineKey: keys[at]!.engineKey, lock })
-      if (lock.useOnePc) commitAtOnce(keys[at]!, lock, commitTs, changes)
-      else changes.putLock(keys[at]!, lock)
+        changes.memoryLocks.push({ key: mutation.key, engineKey: view.engineKey, lock })
+      changes.putLock(view, lock)
     }
     if (request.tryOnePc && commitTs !== tsZero) return ok(resultOf(request, commitTs, tsZero))
     const unreportedTs = isAsyncCommit(request) && commitTs === tsZero ? earlierCommitTs(checked.value) : tsZero
@@ -189,10 +203,9 @@ const noRollbacks: readonly Ts[] = []
 function lockOf(
   request: PrewriteRequest,
   mutation: Mutation,
-  view: KeyView,
   found: Free,
   commitTs: Ts,
-  changes: Changes,
+  shortValue: Uint8Array | undefined,
 ): Lock {
   const { previous } = found
   const isAsync = commitTs !== tsZero && !request.tryOnePc
@@ -202,7 +215,7 @@ function lockOf(
     primary: request.primary,
     startTs: request.startTs,
     ttl: longerTtl(request.lockTtl, previous?.ttl ?? 0n),
-    shortValue: keepValue(view, mutation, request.startTs, changes),
+    shortValue,
     forUpdateTs: previous === undefined ? request.forUpdateTs : laterTs(request.forUpdateTs, previous.forUpdateTs),
     txnSize: request.txnSize,
     minCommitTs: commitTs === tsZero ? minCommitTs : commitTs,
@@ -242,11 +255,7 @@ export function keepValue(
  * 1PC: writes the commit record directly. The lock exists only in memory, to block readers until the record is visible. No
  * protected rollback can exist at this commit timestamp, because it would have raised max_ts.
  */
-function commitAtOnce(view: KeyView, lock: Lock, commitTs: Ts, changes: Changes): void {
-  changes.putWrite(
-    view,
-    commitTs,
-    newWrite(writeTypeOf(lock.type), lock.startTs, lock.shortValue, lock.lastChange, lock.txnSource),
-  )
-  if (view.lock !== undefined) changes.unlock(view, lock.startTs, commitTs)
+function commitAtOnce(view: KeyView, write: Write, commitTs: Ts, changes: Changes): void {
+  changes.putWrite(view, commitTs, write)
+  if (view.lock !== undefined) changes.unlock(view, write.startTs, commitTs)
 }

@@ -104,7 +104,7 @@ export function withBulkWriteConflicts<Request, Value>(
     ...action,
     run(request, views, changes, concurrency) {
       const outcome = action.run(request, views, changes, concurrency)
-      if (outcome.ok && changes.modifies.length === 0) return outcome
+      if (outcome.ok && changes.isEmpty) return outcome
       for (const [at, { wasRead, expectedForUpdateTs }] of mutations(request).entries()) {
         const { engineKey } = views[at]!
         if (sealOver(history.seals, engineKey)) return err([conflictAt(beganAt(request), engineKey, tsZero)])

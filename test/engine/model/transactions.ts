@@ -2,7 +2,6 @@
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
-import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'
 import { ConcurrencyManager } from '../../../src/mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../../../src/mvcc/packed-read.js'
@@ -67,11 +66,6 @@ function recordsOf<Request, Value>(engine: RocksEngine, action: Action<Request, 
       continue
     }
     if (!decision.outcome.ok) throw new Error(`${action.name} failed with ${decision.outcome.error[0]!.kind}`)
-    const writer = new BatchWriter()
-    for (const { cf, key, value } of decision.modifies) {
-      if (value === undefined) writer.del(cf, key)
-      else writer.put(cf, key, value)
-    }
-    return writer.finish()
+    return decision.batch.records
   }
 }
