@@ -14,6 +14,7 @@ import { DuplicateRowError } from '../../client/table/row-writes.js'
 import type { Column } from '../../client/table/schema.js'
 import { Table } from '../../client/table/table.js'
 import { textOf } from '../../client/table/text-forms.js'
+import type { Value } from '../../client/table/values.js'
 import { KeyExistsError, RetryableTxnError } from '../../client/txn/errors.js'
 import type { Transaction } from '../../client/txn/transaction.js'
 import { BadRow } from './bad-row.js'
@@ -46,22 +47,31 @@ export interface LoaderOptions {
 
 interface Batch {
   readonly rows: FileRow[]
-  /** The texts of their primary keys. */
-  readonly keys: string[]
+  /** Their primary keys, as `keyOf` gives them. */
+  readonly keys: Set<Value>
   chars: number
+  /** Set when the batch is sent. It resolves when the batch has ended, also after a failure. */
+  ended?: Promise<void>
 }
+
+const newBatch = (): Batch => ({ rows: [], keys: new Set(), chars: 0 })
 
 const cellText = ({ name, type }: Column, row: Row): string | null =>
   row[name] === null ? null : textOf(type, row[name]!)
 
+/** A primitive value that is equal for the rows with the same primary key. */
+function keyOf(primaryKey: readonly Column[], row: Row): Value {
+  const first = row[primaryKey[0]!.name]!
+  if (primaryKey.length === 1 && typeof first !== 'object') return first
+  return JSON.stringify(primaryKey.map(column => cellText(column, row)))
+}
+
 export class Loader {
   readonly counts = { written: 0, unchanged: 0 }
   #table: Promise<AnyTable> | undefined
-  #next: Batch = { rows: [], keys: [], chars: 0 }
-  /** Each promise resolves when its batch has ended, also after a failure. */
-  readonly #inFlight = new Map<Batch, Promise<void>>()
-  /** By the text of a primary key: the batch that has it, until that has ended. */
-  readonly #batchOf = new Map<string, Batch>()
+  #next = newBatch()
+  /** Not a Map, whose old tables would keep the rows of ended batches until a full garbage collection (see in-flight.ts). */
+  #inFlight: Batch[] = []
   #readingBatches = 0
   #failure: { readonly error: unknown } | undefined
 
@@ -73,13 +83,11 @@ export class Loader {
 
   /** @returns a promise if the next row has to wait. It rejects with the failure of an earlier batch */
   add(fileRow: FileRow): Promise<void> | undefined {
-    const texts = this.shape.primaryKey.map(column => cellText(column, fileRow.row)!)
-    const key = texts.length === 1 ? texts[0]! : JSON.stringify(texts)
-    const earlier = this.#batchOf.get(key)
-    if (earlier !== undefined) return this.#waitFor(earlier).then(() => this.add(fileRow))
+    const key = keyOf(this.shape.primaryKey, fileRow.row)
     const batch = this.#next
-    this.#batchOf.set(key, batch)
-    batch.keys.push(key)
+    const earlier = batch.keys.has(key) ? batch : this.#inFlight.find(({ keys }) => keys.has(key))
+    if (earlier !== undefined) return this.#waitFor(earlier).then(() => this.add(fileRow))
+    batch.keys.add(key)
     batch.rows.push(fileRow)
     batch.chars += fileRow.chars
     const isFull = (batch.rows.length + 1) * this.shape.keysPerRow > batchKeysMax || batch.chars >= batchChars
@@ -88,7 +96,7 @@ export class Loader {
 
   async #waitFor(batch: Batch): Promise<void> {
     if (batch === this.#next) await this.#send()
-    await this.#inFlight.get(batch)
+    await batch.ended
   }
 
   /** Writes the last rows. A file without rows still creates its table. */
@@ -100,23 +108,22 @@ export class Loader {
 
   /** Waits for the batches in flight, after which the counts are final. */
   async settle(): Promise<void> {
-    await Promise.all(this.#inFlight.values())
+    await Promise.all(this.#inFlight.map(({ ended }) => ended!))
   }
 
   async #send(): Promise<void> {
-    if (this.#inFlight.size >= batchesInFlightMax) await Promise.race(this.#inFlight.values())
+    if (this.#inFlight.length >= batchesInFlightMax) await Promise.race(this.#inFlight.map(({ ended }) => ended!))
     if (this.#failure !== undefined) throw this.#failure.error
     const batch = this.#next
-    this.#next = { rows: [], keys: [], chars: 0 }
-    const ended = this.#write(batch.rows)
+    this.#next = newBatch()
+    this.#inFlight.push(batch)
+    batch.ended = this.#write(batch.rows)
       .catch((error: unknown) => {
         this.#failure ??= { error }
       })
       .finally(() => {
-        this.#inFlight.delete(batch)
-        for (const key of batch.keys) this.#batchOf.delete(key)
+        this.#inFlight = this.#inFlight.filter(other => other !== batch)
       })
-    this.#inFlight.set(batch, ended)
   }
 
   async #write(given: readonly FileRow[]): Promise<void> {

@@ -31,29 +31,67 @@ const csvProblems: Readonly<Record<string, string>> = {
 
 const tooWide = (line: number): BadRow => new BadRow({ line }, `the row has more than the limit of ${cellsMax} cells`)
 
+const [quote, lineFeed, carriageReturn] = [0x22, 0x0a, 0x0d]
+
+/**
+ * Follows the parser through its input, to find the line of each record and the cells that had quotes. The parser's own count takes a
+ * CRLF inside quotes for two lines, and it reports quotes only to `cast`, for which it builds three objects per cell.
+ */
+class CsvCursor {
+  /** Where the next record begins. */
+  line = 0
+  #text = ''
+  #at = 0
+
+  constructor(readonly delimiter: string) {}
+
+  append(text: string): void {
+    this.#text = this.#text.slice(this.#at) + text
+    this.#at = 0
+  }
+
+  /** Moves past a cell that the parser has accepted, and past its delimiter or line ending. */
+  // Hot path: measure changes with bench postgres.
+  pass(cell: string): Cell {
+    const text = this.#text
+    const first = this.delimiter.charCodeAt(0)
+    let at = this.#at
+    let quotes = 0
+    while (at < text.length) {
+      const code = text.charCodeAt(at++)
+      if (code === quote) quotes++
+      else if (code === lineFeed || (code === carriageReturn && text[at] !== '\n')) {
+        this.line++
+        if (quotes % 2 === 0) break
+      } else if (code === first && quotes % 2 === 0 && text.startsWith(this.delimiter, at - 1)) {
+        at += this.delimiter.length - 1
+        break
+      }
+    }
+    this.#at = at
+    return { text: cell, isBare: quotes === 0 }
+  }
+}
+
 /** @throws BadRow */
 export async function* csvRecords(
   chunks: AsyncIterable<readonly Line[]>,
   { delimiter = ',', trim = false }: { readonly delimiter?: string; readonly trim?: boolean },
 ): AsyncGenerator<CellRecord[]> {
   let records: CellRecord[] = []
-  /** Where the next record begins. The parser's own count takes a CRLF inside quotes for two lines. */
-  let line = 0
-  let cells: Cell[] = []
+  const cursor = new CsvCursor(delimiter)
   const parser = new Parser({
     delimiter,
     trim,
     record_delimiter: ['\r\n', '\n', '\r'],
     relax_column_count: true,
     max_record_size: rowCharsMax,
-    cast(text, { quoting }) {
-      if (cells.push({ text, isBare: !quoting }) > cellsMax) throw tooWide(line)
-      return text
-    },
-    on_record() {
-      records.push({ line, cells })
-      line += cells.reduce((sum, { text, isBare }) => sum + (isBare ? 0 : (text.match(/\r\n?|\n/g)?.length ?? 0)), 1)
-      cells = []
+    // The rest of a row that is too wide becomes one cell.
+    ignore_last_delimiters: cellsMax + 1,
+    on_record(texts: string[]) {
+      const { line } = cursor
+      if (texts.length > cellsMax) throw tooWide(line)
+      records.push({ line, cells: texts.map(text => cursor.pass(text)) })
       return null
     },
   })
@@ -62,17 +100,24 @@ export async function* csvRecords(
   async function* feed(text: string | undefined): AsyncGenerator<CellRecord[]> {
     const error = await new Promise<Error | null | undefined>(resolve => {
       if (text === undefined) parser.end(resolve as () => void)
-      else parser.write(text, resolve)
+      else {
+        cursor.append(text)
+        parser.write(text, resolve)
+      }
     })
     yield records
     records = []
-    if (error instanceof CsvError)
-      throw new BadRow({ line }, `cell ${cells.length + 1}: ${csvProblems[error.code] ?? error.message}`)
+    if (error instanceof CsvError) {
+      const [{ line }, cell] = [cursor, Number(error['index']) + 1]
+      throw cell > cellsMax
+        ? tooWide(line)
+        : new BadRow({ line }, `cell ${cell}: ${csvProblems[error.code] ?? error.message}`)
+    }
     if (error) throw error
   }
   for await (const lines of chunks) {
     if (lines.length === 0) continue
-    line ||= lines[0]!.number
+    cursor.line ||= lines[0]!.number
     yield* feed(lines.map(({ text, ending }) => text + ending).join(''))
   }
   yield* feed(undefined)

@@ -10,8 +10,9 @@ const word = Buffer.alloc(8)
 
 /** A row in TiDB's row format 2. A null column is absent. Columns that this program does not declare are kept. */
 export class StoredRow {
-  /** Encoded values by column id. */
-  readonly #values = new Map<number, string>()
+  /** The ids of the columns that are not null, in ascending order, and their encoded values. */
+  readonly #ids: number[] = []
+  readonly #values: string[] = []
 
   /** @throws InvalidArgumentError */
   static decode(stored: Uint8Array): StoredRow {
@@ -29,31 +30,55 @@ export class StoredRow {
     for (let at = 0, start = 0; at < count; at++) {
       const end = bytes.readUIntLE(endsAt + at * endBytes, endBytes)
       if (end < start || end > data.length) foreign()
-      row.#values.set(bytes.readUIntLE(headerBytes + at * idBytes, idBytes), data.slice(start, (start = end)))
+      row.#put(bytes.readUIntLE(headerBytes + at * idBytes, idBytes), data.slice(start, (start = end)))
     }
     return row
   }
 
   readonly get = ({ id, type }: Column): Cell => {
-    const encoded = this.#values.get(id)
+    const at = this.#placeOf(id)
+    const encoded = this.#ids[at] === id ? this.#values[at] : undefined
     if (encoded === undefined || isString(type)) return encoded ?? null
     if (type === 'double') return readOrderedDouble(encoded)
     return readCompactInteger(encoded)
   }
 
   set({ id, type }: Column, cell: Cell): void {
-    if (cell === null) this.#values.delete(id)
-    else
-      this.#values.set(
-        id,
-        typeof cell === 'string' ? cell : type === 'double' ? orderedDouble(cell as number) : compactInteger(cell),
-      )
+    if (typeof cell === 'string') return this.#put(id, cell)
+    if (cell !== null) return this.#put(id, type === 'double' ? orderedDouble(cell as number) : compactInteger(cell))
+    const at = this.#placeOf(id)
+    if (this.#ids[at] !== id) return
+    this.#ids.splice(at, 1)
+    this.#values.splice(at, 1)
+  }
+
+  #put(id: number, encoded: string): void {
+    const at = this.#placeOf(id)
+    if (at === this.#ids.length) {
+      this.#ids.push(id)
+      this.#values.push(encoded)
+    } else if (this.#ids[at] === id) this.#values[at] = encoded
+    else {
+      this.#ids.splice(at, 0, id)
+      this.#values.splice(at, 0, encoded)
+    }
+  }
+
+  /** The position of the first id that is not below this one. */
+  #placeOf(id: number): number {
+    let low = 0
+    let high = this.#ids.length
+    if (high === 0 || this.#ids[high - 1]! < id) return high
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#ids[middle]! < id) low = middle + 1
+      else high = middle
+    }
+    return low
   }
 
   encode(): Uint8Array {
-    const ids = [...this.#values.keys()]
-    if (ids.some((id, at) => at > 0 && id < ids[at - 1]!)) ids.sort((left, right) => left - right)
-    const values = ids.map(id => this.#values.get(id)!)
+    const [ids, values] = [this.#ids, this.#values]
     const data = values.join('')
     const isLarge = data.length > 0xffff || ids.at(-1)! > 0xff
     const [idBytes, endBytes] = isLarge ? [4, 4] : [1, 2]

@@ -1,11 +1,15 @@
 /** Files to rows and back, without a cluster. */
+import assert from 'node:assert/strict'
 import { lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import t from 'tap'
 import { BadRow } from '../../../src/cli/table/bad-row.js'
 import { fileRows } from '../../../src/cli/table/file-rows.js'
 import type { FileOptions } from '../../../src/cli/table/file-rows.js'
+import type { Line } from '../../../src/cli/table/file-text.js'
 import { csvWriter, jsonLinesWriter } from '../../../src/cli/table/file-writers.js'
+import { csvRecords } from '../../../src/cli/table/records.js'
 import { Shape } from '../../../src/cli/table/shape.js'
 import type { Row } from '../../../src/cli/table/shape.js'
 import { writeWhole } from '../../../src/cli/table/table-export.js'
@@ -99,6 +103,8 @@ void t.test('a bad or ambiguous file gets a message with its line, its column an
     [`${head}1,,,\n2,"a,,\n3,,,\n`, /^f:3: cell 2: a quote is never closed/],
     [`${head}1,\\N,,\n`, /^f:2: column name: \\N may mean null/],
     [`${head}${','.repeat(20_000)}`, /^f:2: .* limit of 16384 cells/],
+    [`${head}${'"a",'.repeat(20_000)}`, /^f:2: .* limit of 16384 cells/],
+    [`${head}1,"a\nb",,\n2,a"b,,\n`, /^f:4: cell 2: a quote is in the middle/],
     [`${head}1,,,01/02/2026`, /^f:2: column seenAt: .*--date-order/],
     [`${head}1,,,2026-01-02`, /^f:2: column seenAt: .*--time-zone/],
     [`${head}1,,,2026-10-25 02:30`, /^f:2: column seenAt: .*twice or never/, { timeZone: 'Europe/Berlin' }],
@@ -177,4 +183,35 @@ void t.test('an export replaces a file only with --force, and only when it is co
   t.equal(readFileSync(target, 'utf8'), 'ab')
   t.ok(lstatSync(link).isSymbolicLink())
   t.strictSame(readdirSync(scratch).sort(), ['link', 'target'])
+})
+
+void t.test('each record has its line, and each cell says whether it had quotes, wherever a chunk ends', async () => {
+  const textOf = (...signs: string[]) => fc.array(fc.constantFrom(...signs), { maxLength: 4 }).map(all => all.join(''))
+  const cell = fc.oneof(
+    textOf('a', 'ë', '😁').map(text => ({ text, isBare: true })),
+    textOf('a', ' ', '"', ',', '\t', '😀', '\r', '\n').map(text => ({ text, isBare: false })),
+  )
+  const record = fc.record({
+    cells: fc.array(cell, { minLength: 2, maxLength: 4 }),
+    ending: fc.constantFrom('\n', '\r\n', '\r'),
+  })
+  const options = fc.record({ delimiter: fc.constantFrom(',', '\t', '😀'), trim: fc.boolean() })
+  await fc.assert(
+    fc.asyncProperty(fc.array(record), options, fc.integer({ min: 1, max: 5 }), async (records, given, chunkLines) => {
+      const pad = given.trim ? ' ' : ''
+      const lines: Line[] = []
+      const expected = records.map(({ cells, ending }) => {
+        const line = lines.length + 1
+        const texts = cells.map(({ text, isBare }) => pad + (isBare ? text : `"${text.replaceAll('"', '""')}"`) + pad)
+        for (const [, text, end] of (texts.join(given.delimiter) + ending).matchAll(/([^\r\n]*)(\r\n?|\n)/g))
+          lines.push({ number: lines.length + 1, text: text!, ending: end! })
+        return { line, cells: cells.map(one => ({ ...one })) }
+      })
+      const chunks = Array.from({ length: lines.length }, (_, at) =>
+        lines.slice(at * chunkLines, (at + 1) * chunkLines),
+      )
+      const found = await Readable.from(csvRecords(Readable.from(chunks), given)).toArray()
+      assert.deepEqual(found.flat(), expected)
+    }),
+  )
 })
