@@ -26,6 +26,8 @@ export interface PackedRead<Output> {
   readonly reference: (source: RecordSource) => Output
   /** The read timestamp. Absent for a read of the newest records. */
   readonly readTs?: Ts
+  /** It would exceed the work that the addon does on the event loop, so it goes straight to a read thread. */
+  readonly isLarge?: boolean
 }
 
 /** The result of a get or scan, ready to send: the packed rows, and separately the errors of keys that could not be read. */
@@ -49,7 +51,11 @@ export const packedRows = (read: GetRead | ScanRead): PackedRead<RowsResult> => 
     read.kind === 'get' ? packRows(readKeys(source, read), read) : packRows(scanKeys(source, read), read),
 })
 
+/** The seeks that use up `hotSteps` (engine-knobs.ts). The addon would then give up, and a read thread would repeat them. */
+const hotSeeksMax = 512
+
 export const packedPrefetch = (reads: readonly KeyRead[]): PackedRead<readonly KeyMemory[]> => ({
+  isLarge: reads.length > hotSeeksMax && reads.filter(read => read.withVersions).length > hotSeeksMax,
   request: () => encodePrefetch(reads),
   decode: output => decodeMemories(output, reads),
   reference: source => prefetch(source, reads),

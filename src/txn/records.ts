@@ -143,7 +143,7 @@ export function readPacked<T>(
   if (records === undefined) return readRecords(view, false, read.reference, done, read.readTs)
   const request = read.request()
   const tryRead = (): Hot<Uint8Array> => records.tryRead(request)
-  const found = decoded(isClientRead ? () => view.tryCaches(tryRead) : tryRead, read)
+  const found = read.isLarge === true ? 'cold' : decoded(isClientRead ? () => view.tryCaches(tryRead) : tryRead, read)
   if (found !== 'cold') return done(settle(view, found))
   const pending = records.readLater(request, (output, blocks, wasResident) => {
     view.countColdRead(blocks, wasResident)
