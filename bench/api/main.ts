@@ -1,25 +1,45 @@
 /**
- * npm run bench -- api [--seconds 5] [--in-flight 64]
+ * npm run bench -- api [LOAD…] [--rounds 9] [--seconds 1.5] [--warm-up 15] [--in-flight 64] [--profile FOLDER]
  *
  * Measures `karst api` beside etcd's JSON gateway. Both have three replicas on loopback, and sync each write. The same load generator
  * sends both plain HTTP/1.1 on kept connections, and fails on any unexpected response. It needs `etcd` on the PATH.
+ *
+ * The systems take turns in each round, so both see the same machine. `--profile` keeps V8's CPU profile of the API server.
  */
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { connect as dial } from 'node:net'
+import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { digestOfToken, newToken } from '../../src/api/access.js'
 import { connect, openTable } from '../../src/client/connect/client-exports.js'
+import { inTurn } from '../harness/bench.js'
 import { folder, serve, withOwner } from '../harness/cli-service.js'
 import type { Owner } from '../harness/cli-service.js'
+import { latencyFigures, median } from '../harness/figures.js'
+import type { LoadFigures } from '../harness/figures.js'
+import { ratioOf, ratioText } from '../harness/paired.js'
+import { cpuSecondsOf } from '../harness/processes.js'
+import { say } from '../harness/progress.js'
+import { fixed, markdownTable, tableOf } from '../harness/section.js'
+import type { Cells } from '../harness/section.js'
 import { hasCommand } from '../harness/tools.js'
 import { EtcdCluster } from '../systems/etcd.js'
 
-const { values } = parseArgs({
-  options: { seconds: { type: 'string', default: '5' }, 'in-flight': { type: 'string', default: '64' } },
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: 'string', default: '9' },
+    seconds: { type: 'string', default: '1.5' },
+    'warm-up': { type: 'string', default: '15' },
+    'in-flight': { type: 'string', default: '64' },
+    profile: { type: 'string' },
+  },
 })
-const seconds = Number(values.seconds)
-const inFlight = Number(values['in-flight'])
-if (!(seconds > 0) || !Number.isInteger(inFlight) || inFlight < 1)
-  throw new Error('--seconds and --in-flight take numbers above 0')
+const [rounds, inFlight] = [Number(values.rounds), Number(values['in-flight'])]
+const [seconds, warmUpSeconds] = [Number(values.seconds), Number(values['warm-up'])]
+if (![seconds, warmUpSeconds, rounds, inFlight].every(one => one > 0) || ![rounds, inFlight].every(Number.isInteger))
+  throw new Error('--rounds and --in-flight take whole numbers above 0, and --seconds and --warm-up numbers above 0')
 if (!hasCommand('etcd')) throw new Error('etcd is not on the PATH: install the package etcd-server')
 
 const storedKeys = 16
@@ -30,19 +50,27 @@ interface Call {
   readonly body: string
   /** Text that the response must have. */
   readonly expected: string
+  /** The second request of the same operation. */
+  readonly next?: (response: string) => Call
 }
 
 interface System {
   readonly url: string
   readonly headers: string
+  /** The pids of its servers, by their role. */
+  readonly pids: Readonly<Record<string, readonly number[]>>
   get(key: string): Call
-  /** A write with the check that the key is absent. @param value  from `encode` */
-  create(key: string, value: string): Call
+  /** A write with the check that the key is absent, or as the response to a get has shown it. @param value  from `encode` */
+  write(key: string, value: string, response?: string): Call
   encode(value: string): string
 }
 
-/** One connection. Node's own client would take more CPU time than either server. */
-async function openConnection({ url, headers }: System): Promise<{ send(call: Call): Promise<void> } & Disposable> {
+interface Connection extends Disposable {
+  send(call: Call): Promise<void>
+}
+
+/** Node's own client would take more CPU time than either server. */
+async function openConnection({ url, headers }: System): Promise<Connection> {
   const { hostname, port, host } = new URL(url)
   const socket = dial({ host: hostname, port: Number(port), noDelay: true }).setEncoding('latin1')
   await once(socket, 'connect')
@@ -60,8 +88,8 @@ async function openConnection({ url, headers }: System): Promise<{ send(call: Ca
     received += chunk
     if (length === undefined ? chunk.endsWith('0\r\n\r\n') : received.length >= length) pending.resolve(received)
   })
-  return {
-    async send({ path, body, expected }) {
+  const connection: Connection = {
+    async send({ path, body, expected, next }) {
       pending = Promise.withResolvers()
       received = ''
       socket.write(
@@ -71,76 +99,68 @@ async function openConnection({ url, headers }: System): Promise<{ send(call: Ca
       const response = await pending.promise
       if (!response.startsWith('HTTP/1.1 200') || !response.includes(expected))
         throw new Error(response.slice(0, 1_000))
+      if (next !== undefined) await connection.send(next(response))
     },
     [Symbol.dispose]: () => socket.destroy(),
   }
+  return connection
 }
 
 let sequence = 0
 
-/** Runs a warm-up of the same length first. */
-async function measure(
-  system: System,
-  connections: number,
-  callOf: (count: number) => Call,
-): Promise<{ rate: number; text: string }> {
-  const startMs = performance.now() + seconds * 1_000
-  const endMs = startMs + seconds * 1_000
-  const timesMs: number[] = []
-  const work = async (): Promise<void> => {
-    using connection = await openConnection(system)
-    for (let sentMs = performance.now(); sentMs < endMs;) {
-      await connection.send(callOf(sequence++))
-      const nowMs = performance.now()
-      if (nowMs >= startMs && nowMs < endMs) timesMs.push(nowMs - sentMs)
-      sentMs = nowMs
-    }
-  }
-  await Promise.all(Array.from({ length: connections }, work))
-  timesMs.sort((left, right) => left - right)
-  const at = (share: number): string => timesMs[Math.floor(share * timesMs.length)]?.toFixed(1) ?? '-'
-  const rate = timesMs.length / seconds
-  return { rate, text: `${Math.round(rate)}/s, p50 ${at(0.5)} ms, p99 ${at(0.99)} ms` }
+interface Round extends LoadFigures {
+  /** The CPU time of an operation in microseconds, for each role. */
+  readonly cpuUs: Readonly<Record<string, number>>
 }
 
-async function measureKeys(system: System): Promise<Map<string, { rate: number; text: string }>> {
-  const results = new Map<string, { rate: number; text: string }>()
-  for (const [size, bytes, connections] of [
-    ['100 bytes', 100, inFlight],
-    ['1 MiB', 1 << 20, 4],
-  ] as const) {
-    const value = system.encode(
-      Buffer.from(crypto.getRandomValues(new Uint8Array(65_536)))
-        .toString('base64')
-        .repeat(13)
-        .slice(0, bytes),
-    )
-    using connection = await openConnection(system)
-    for (let at = 0; at < storedKeys; at++) await connection.send(system.create(`${bytes}/${at}`, value))
-    const load = `${size}, ${connections} in flight`
-    results.set(
-      `gets of ${load}`,
-      await measure(system, connections, count => system.get(`${bytes}/${count % storedKeys}`)),
-    )
-    results.set(
-      `checked writes of ${load}`,
-      await measure(system, connections, count => system.create(`new/${count}`, value)),
-    )
-  }
-  return results
+type Calls = (count: number, connection: number) => Call
+
+/** The time and the CPU time include the requests that are still in flight after `forSeconds`. */
+async function measure(system: System, count: number, callOf: Calls, forSeconds: number): Promise<Round> {
+  using stack = new DisposableStack()
+  const connections = await Promise.all(
+    Array.from({ length: count }, async () => stack.use(await openConnection(system))),
+  )
+  const roles = Object.entries({ ...system.pids, generator: [process.pid] })
+  const before = roles.map(([, pids]) => cpuSecondsOf(pids))
+  const startMs = performance.now()
+  const timesUs: number[] = []
+  await Promise.all(
+    connections.map(async (connection, at) => {
+      for (let sentMs = startMs; sentMs < startMs + forSeconds * 1_000;) {
+        await connection.send(callOf(sequence++, at))
+        const nowMs = performance.now()
+        timesUs.push((nowMs - sentMs) * 1_000)
+        sentMs = nowMs
+      }
+    }),
+  )
+  const tookSeconds = (performance.now() - startMs) / 1_000
+  const cpuUs = roles.map(
+    ([role, pids], at) => [role, ((cpuSecondsOf(pids) - before[at]!) * 1e6) / timesUs.length] as const,
+  )
+  return { ...latencyFigures(timesUs, tookSeconds), cpuUs: Object.fromEntries(cpuUs) }
+}
+
+/** @returns the field's string, with its quotes */
+function fieldOf(name: string, response: string | undefined): string | undefined {
+  if (response === undefined) return undefined
+  const start = response.indexOf(`"${name}":`) + name.length + 3
+  return response.slice(start, response.indexOf('"', start + 1) + 1)
 }
 
 async function startEtcd(owner: Owner): Promise<System> {
-  const { url } = await (await EtcdCluster.startIn(owner, folder(owner))).leader()
+  const cluster = await EtcdCluster.startIn(owner, folder(owner))
   return {
-    url,
+    url: (await cluster.leader()).url,
+    pids: { etcd: cluster.pids() },
     headers: '',
     encode: btoa,
     get: key => ({ path: '/v3/kv/range', body: `{"key":"${btoa(key)}"}`, expected: '"kvs"' }),
-    create: (key, value) => ({
+    write: (key, value, response) => ({
       path: '/v3/kv/txn',
       body:
-        `{"compare":[{"key":"${btoa(key)}","target":"CREATE","createRevision":"0"}],` +
+        `{"compare":[{"key":"${btoa(key)}","target":"MOD","modRevision":${fieldOf('mod_revision', response) ?? 0}}],` +
         `"success":[{"requestPut":{"key":"${btoa(key)}","value":"${value}"}}]}`,
       expected: '"succeeded":true',
     }),
@@ -149,25 +169,38 @@ async function startEtcd(owner: Owner): Promise<System> {
 
 const path = '/v1/keyspaces/DEFAULT'
 
-async function startKarst(owner: Owner): Promise<System & { readonly pd: string[] }> {
+interface Karst extends System {
+  readonly pd: string[]
+}
+
+/** The playground has a server too, but in its own process. This one runs as a deployed one does. */
+async function startKarst(owner: Owner): Promise<Karst> {
   const playground = serve(owner, ['playground', '--json', '--pd-port', '0', '--data-dir', folder(owner)])
-  const { api, endpoints } = (await playground.line) as { api: { url: string; token: string }; endpoints: string[] }
+  const { endpoints, pids } = (await playground.line) as { endpoints: string[]; pids: number[] }
+  const [token, accessFile] = [newToken(), join(folder(owner), 'access.toml')]
+  writeFileSync(accessFile, `[bench]\ntoken-sha256 = ["${digestOfToken(token)}"]\nread-write = ["DEFAULT"]\n`)
+  const profiling = values.profile && { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir="${resolve(values.profile)}"` }
+  const flags = ['--json', '--addr', '127.0.0.1:0', '--access-file', accessFile, '--pd', endpoints.join()]
+  const api = serve(owner, ['api', ...flags], { env: { ...process.env, ...profiling } })
   return {
     pd: endpoints,
-    url: api.url,
-    headers: `Authorization: Bearer ${api.token}\r\n`,
+    url: (await api.line)['url'] as string,
+    pids: { API: [api.pid], PD: pids.slice(0, endpoints.length), stores: pids.slice(endpoints.length) },
+    headers: `Authorization: Bearer ${token}\r\n`,
     encode: value => value,
     get: key => ({ path: `${path}/read`, body: `{"reads":[{"type":"key","key":"${key}"}]}`, expected: '"value"' }),
-    create: (key, value) => ({
+    write: (key, value, response) => ({
       path: `${path}/write`,
-      body: `{"checks":[{"type":"key","key":"${key}","version":null}],"writes":[{"type":"put","key":"${key}","value":"${value}"}]}`,
+      body:
+        `{"checks":[{"type":"key","key":"${key}","version":${fieldOf('version', response) ?? null}}],` +
+        `"writes":[{"type":"put","key":"${key}","value":"${value}"}]}`,
       expected: '"results"',
     }),
   }
 }
 
-async function measureQuery(system: System & { readonly pd: string[] }): Promise<string> {
-  await using client = await connect(system.pd)
+async function queries(karst: Karst): Promise<Calls> {
+  await using client = await connect(karst.pd)
   const columns = { id: 'integer', customer: 'integer', note: 'text' } as const
   const orders = await openTable(client, {
     name: 'orders',
@@ -177,7 +210,7 @@ async function measureQuery(system: System & { readonly pd: string[] }): Promise
   })
   const rows = Array.from({ length: tableRows }, (_, id) => ({ id, customer: id % 100, note: 'x'.repeat(100) }))
   await client.transact(txn => orders.insert(txn, rows))
-  const callOf = (count: number): Call => {
+  return count => {
     const where = [{ column: 'customer', op: 'eq', value: count % 100 }]
     return {
       path: `${path}/read`,
@@ -185,15 +218,114 @@ async function measureQuery(system: System & { readonly pd: string[] }): Promise
       expected: '"cursor"',
     }
   }
-  return (await measure(system, 1, callOf)).text
 }
 
-const etcd = await withOwner(async owner => await measureKeys(await startEtcd(owner)))
+function valueOf(system: System, bytes: number): string {
+  const text = Buffer.from(crypto.getRandomValues(new Uint8Array(65_536))).toString('base64')
+  return system.encode(text.repeat(Math.ceil(bytes / text.length)).slice(0, bytes))
+}
+
+const gets =
+  (bytes: number) =>
+  async (system: System): Promise<Calls> => {
+    using connection = await openConnection(system)
+    for (let at = 0; at < storedKeys; at++)
+      await connection.send(system.write(`${bytes}/${at}`, valueOf(system, bytes)))
+    return count => system.get(`${bytes}/${count % storedKeys}`)
+  }
+
+const writes =
+  (bytes: number) =>
+  (system: System): Calls => {
+    const value = valueOf(system, bytes)
+    return count => system.write(`new/${count}`, value)
+  }
+
+/** Each connection has its own key, so that no check fails. */
+async function updates(system: System): Promise<Calls> {
+  const value = valueOf(system, 100)
+  using connection = await openConnection(system)
+  for (let at = 0; at < inFlight; at++) await connection.send(system.write(`own/${at}`, value))
+  return (_, at) => ({ ...system.get(`own/${at}`), next: response => system.write(`own/${at}`, value, response) })
+}
+
+interface Load {
+  readonly about: string
+  readonly connections: number
+  /** Of `--warm-up`. Large values spend their time outside the code that V8 has to compile. */
+  readonly warmUpShare: number
+  readonly prepare: (karst: Karst) => Calls | Promise<Calls>
+  readonly prepareEtcd?: (etcd: System) => Calls | Promise<Calls>
+}
+
+const both = (prepare: NonNullable<Load['prepareEtcd']>) => ({ prepare, prepareEtcd: prepare })
+const [small, large] = [
+  { connections: inFlight, warmUpShare: 1 },
+  { connections: 4, warmUpShare: 1 / 8 },
+]
+
+/** The large writes come last, because their compactions would disturb the other loads. */
+const loads: Readonly<Record<string, Load>> = {
+  get: { about: 'gets of 100 bytes', ...small, ...both(gets(100)) },
+  write: { about: 'checked writes of 100 bytes to absent keys', ...small, ...both(writes(100)) },
+  update: { about: 'gets, each with a write checked on its version', ...small, warmUpShare: 1 / 2, ...both(updates) },
+  query: {
+    about: `a page of 20 of ${tableRows} rows by an index`,
+    connections: 1,
+    warmUpShare: 1 / 2,
+    prepare: queries,
+  },
+  'get-large': { about: 'gets of 1 MiB', ...large, ...both(gets(1 << 20)) },
+  'write-large': { about: 'checked writes of 1 MiB', ...large, ...both(writes(1 << 20)) },
+}
+
+function summaryOf(all: readonly Round[]): string {
+  const of = (name: 'perSecond' | 'p50' | 'p99'): number => median(all.map(round => round[name]))
+  return `${fixed(of('perSecond'))}/s, p50 ${fixed(of('p50'), 1)} ms, p99 ${fixed(of('p99'), 1)} ms`
+}
+
+const cpuOf = (all: readonly Round[]): string =>
+  Object.keys(all[0]!.cpuUs)
+    .map(role => `${role} ${fixed(median(all.map(({ cpuUs }) => cpuUs[role]!)))}`)
+    .join(', ')
+
+/** @returns the load's rows of the tables of rates and of CPU time */
+async function run(load: Load, karst: Karst, etcd: System): Promise<{ rates: Cells; cpu: Cells }> {
+  const { about, connections, warmUpShare } = load
+  const [ownCalls, otherCalls] = [await load.prepare(karst), await load.prepareEtcd?.(etcd)]
+  const turns = (round: number, forSeconds: number): Promise<(Round | undefined)[]> =>
+    inTurn(
+      round,
+      () => measure(karst, connections, ownCalls, forSeconds),
+      async () => otherCalls && (await measure(etcd, connections, otherCalls, forSeconds)),
+    )
+  const Load = `${about}, ${connections} in flight`
+  say(`${Load}: warm-up and ${rounds} rounds`)
+  await turns(0, warmUpSeconds * warmUpShare)
+  const pairs = []
+  for (let round = 0; round < rounds; round++) pairs.push(await turns(round, seconds))
+  const own = pairs.map(([one]) => one!)
+  const others = otherCalls && pairs.map(([, other]) => other!)
+  const ratio = others && ratioOf(own.map((one, at) => one.perSecond / others[at]!.perSecond))
+  const cells = (text: (all: readonly Round[]) => string): Cells => ({
+    Load,
+    'karst api': text(own),
+    "etcd's JSON gateway": others ? text(others) : '–',
+  })
+  return { rates: { ...cells(summaryOf), 'Ratio of the rates (95%)': ratioText(ratio) }, cpu: cells(cpuOf) }
+}
+
+const unknown = positionals.find(name => !Object.hasOwn(loads, name))
+if (unknown !== undefined)
+  throw new Error(`there is no load ${unknown}: the loads are ${Object.keys(loads).join(', ')}`)
+
 await withOwner(async owner => {
-  const karst = await startKarst(owner)
-  const query = await measureQuery(karst)
-  console.log("| Load | karst api | etcd's JSON gateway | Ratio of the rates |\n|---|---|---|---:|")
-  for (const [load, own] of await measureKeys(karst))
-    console.log(`| ${load} | ${own.text} | ${etcd.get(load)!.text} | ${(own.rate / etcd.get(load)!.rate).toFixed(2)} |`)
-  console.log(`| a page of 20 of ${tableRows} rows by an index, 1 in flight | ${query} | | |`)
+  const [karst, etcd] = [await startKarst(owner), await startEtcd(owner)]
+  const rows = []
+  for (const [name, load] of Object.entries(loads))
+    if (positionals.length === 0 || positionals.includes(name)) rows.push(await run(load, karst, etcd))
+  console.log(
+    `Medians of ${rounds} rounds of ${seconds} s:\n\n${markdownTable(tableOf(rows.map(({ rates }) => rates)))}`,
+  )
+  console.log(`\nMicroseconds of CPU time for each operation:\n\n${markdownTable(tableOf(rows.map(({ cpu }) => cpu)))}`)
 })
