@@ -1,7 +1,7 @@
 // @ts-check
 // Usage, as root: npm run compat -- archive [ARCHIVE] [--dir FOLDER]
 // Unpacks the archive as an ordinary user in minimal Debian 12 and 13 trees, and follows what its playground prints, without and with TLS.
-// Without ARCHIVE, it packs the working tree. FOLDER keeps the trees for the next run.
+// Then it runs `karst api` for two tenants. Without ARCHIVE, it packs the working tree. FOLDER keeps the trees for the next run.
 import assert from 'node:assert/strict'
 import { copyFileSync, chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -36,6 +36,9 @@ async function check(tree, archive) {
     assert.doesNotMatch(output, /^\/(usr|lib).*\/lib(?!(c|m|dl|rt|pthread|resolv|util)\.so)[^/]*$/m, 'only glibc comes from the system')
     console.log(`ok - ${basename(tree)}: karst playground ${flags} serves a put and a get, and stops cleanly`)
   }
+  copyFileSync(join(packageRoot, 'scripts/package/two-tenants.mjs'), join(home, 'two-tenants.mjs'))
+  chmodSync(join(home, 'two-tenants.mjs'), 0o644)
+  console.log(`ok - ${basename(tree)}: ${(await shell('"a folder"/karst-*/node/node two-tenants.mjs "$PWD/karst"')).trim()}`)
 }
 
 await runScript(async () => {

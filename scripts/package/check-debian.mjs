@@ -1,11 +1,12 @@
 // @ts-check
 // Usage, as root: npm run check:deb [-- FOLDER]
 // Boots a fresh Debian under systemd-nspawn with no network, and follows docs/install.md: install, start, put, upgrade, purge.
+// It also runs `karst api` for two tenants.
 // Then it runs the commands of compose.yaml on loopback, as the image's user. FOLDER keeps the bootstrapped system for the next run.
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -71,6 +72,7 @@ async function checkServices(shell) {
   shell('karst kv put hello world')
   shell('systemctl reload karst-pd@pd-1 karst-store@store-1')
   console.log('ok - PD and three stores start, take a write and reload')
+  console.log(`ok - ${shell('setpriv --reuid karst --regid karst --clear-groups /opt/karst/node/node /two-tenants.mjs karst 127.0.0.1:2379')}`)
 
   shell('systemctl disable karst-store@store-3; systemctl enable --now karst-node@store-3; systemctl reload karst-node@store-3')
   const running = () => shell('systemctl list-units --state=active,reloading --plain --no-legend "karst-*@*" | cut -d " " -f 1')
@@ -134,6 +136,8 @@ await runScript(async () => {
         () => run('debootstrap', 'debootstrap', ['--variant=minbase', '--include=systemd,systemd-sysv,dbus', release, base], folder))
     }
     await run('copying the system', 'cp', ['--archive', base, root], folder)
+    copyFileSync(join(packageRoot, 'scripts/package/two-tenants.mjs'), join(root, 'two-tenants.mjs'))
+    chmodSync(join(root, 'two-tenants.mjs'), 0o644)
     for (const revision of ['1', '2']) {
       await run('building the package', process.execPath, ['scripts/package/debian.mjs', join(root, 'packages'), revision], packageRoot)
     }
