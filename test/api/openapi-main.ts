@@ -5,7 +5,7 @@
  * and no response that contradicts the document. It installs both with pip, into the given folder or a temporary one.
  */
 import { execFileSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { folder, serve, withOwner } from '../../bench/harness/cli-service.js'
@@ -34,24 +34,67 @@ assert tables.sync("DEFAULT", client=client).tables[0].primary_key == ["id"]
 print("ok: the generated client reads and writes")
 `
 
-/** Random names would never find the table or its columns. */
+/**
+ * The document cannot state which tables, columns, cursors and snapshots exist, so almost every random body would get a 400 or a 404.
+ * The hook mends three of four bodies, and leaves their structure as it is. It records the statuses.
+ */
 const hooks = `
+import zlib
 import schemathesis
 
-def known(data):
+samples = {"id": [1, 2, 3], "name": ["ada", "", "a%"], "at": ["2026-01-31T15:00:00Z"], "data": [{"a": [1]}]}
+digest = lambda data: zlib.crc32(ascii(data).encode())
+pick = lambda choices, data: choices[digest(data) % len(choices)]
+column = lambda data: pick(list(samples), data)
+scalar = lambda data: pick(["id", "name", "at"], data)
+value = lambda name, data: pick(samples[name], data)
+row = lambda data: {column(item): value(column(item), item) for item in (data.items() if isinstance(data, dict) else [])}
+
+def mended(data):
     if isinstance(data, list):
-        return [known(item) for item in data]
+        return [mended(item) for item in data]
     if not isinstance(data, dict):
         return data
-    columns = ["id", "name", "at", "data"]
-    name = lambda key, text: "t" if key == "table" else columns[len(text) % 4] if key == "column" else text
-    return {key: name(key, value) if isinstance(value, str) else known(value) for key, value in data.items()}
+    data = {key: mended(item) for key, item in data.items() if key not in ("cursor", "snapshot")}
+    def mend(key, kind, make):
+        if isinstance(data.get(key), kind):
+            data[key] = make(data[key])
+    def drop(*keys):
+        for key in keys:
+            data.pop(key, None)
+    mend("hex", str, lambda text: text[: len(text) // 2 * 2])
+    mend("version", str, lambda text: text if digest(text) % 4 == 0 else None)
+    if "prefix" in data:
+        drop("start", "end")
+    if "column" in data:
+        numeric, textual = data.get("op") in ("sum", "avg"), data.get("op") in ("like", "startsWith")
+        name = data["column"] = "id" if numeric else "name" if textual else scalar(data)
+        mend("value", object, lambda item: value(name, item))
+        mend("values", list, lambda items: [value(name, item) for item in items])
+    if "table" in data:
+        data["table"] = "t"
+        mend("key", dict, lambda key: {"id": value("id", key)})
+        mend("set", dict, lambda columns: {name: item for name, item in row(columns).items() if name != "id"})
+        mend("rows", list, lambda rows: [row(item) | {"id": at + digest(rows) % 1000} for at, item in enumerate(rows)])
+        mend("select", list, lambda names: sorted({column(name) for name in names}))
+        mend("groupBy", list, lambda names: sorted({scalar(name) for name in names}))
+        drop(*(["select", "orderBy"] if "aggregates" in data else ["groupBy"]))
+        mend("aggregates", list, lambda items: [
+            {"column": "id"} | item | {"name": f"a{at}"} if isinstance(item, dict) else item for at, item in enumerate(items)])
+    return data
 
 @schemathesis.hook
 def before_call(context, case, **kwargs):
     if "{keyspace}" in case.operation.path:
         case.path_parameters["keyspace"] = "DEFAULT"
-    case.body = known(case.body)
+    if digest(case.body) % 4 != 0:
+        case.body = mended(case.body)
+
+@schemathesis.hook
+def after_call(context, case, response):
+    if case.operation.method.upper() == "POST":
+        with open("statuses.txt", "a") as file:
+            print(case.operation.path.split("/")[-1], response.status_code, file=file)
 `
 
 await withOwner(async owner => {
@@ -73,11 +116,12 @@ await withOwner(async owner => {
   const playground = serve(owner, ['playground', '--in-memory', '--stores', '1', '--pd-port', '0', '--json'])
   const { api, endpoints } = (await playground.line) as { api: { url: string; token: string }; endpoints: string[] }
   await using client = await connect(endpoints)
-  await openTable(client, {
+  const table = await openTable(client, {
     name: 't',
     columns: { id: 'integer', name: 'text?', at: 'timestamp?', data: 'json?' },
     primaryKey: ['id'],
   })
+  await client.transact(txn => table.insert(txn, [{ id: 2 }, { id: 3 }]))
 
   run('openapi-python-client', 'generate', '--path', 'openapi.json', '--meta', 'none', '--fail-on-warning')
   run('python3', '-c', program, api.url, api.token)
@@ -99,4 +143,6 @@ await withOwner(async owner => {
     // A watch never ends.
     ...['--exclude-operation-id', 'watch'],
   )
+  const statuses = readFileSync(join(home, 'statuses.txt'), 'utf8').trim().split('\n').sort()
+  for (const [status, all] of Map.groupBy(statuses, line => line)) console.log(`${status}: ${all.length} cases`)
 })
