@@ -4950,11 +4950,11 @@ interface WallSample {
     readonly wallMs: number;
     /** When the timestamp was requested, on the client's monotonic clock. */
     readonly sentAtMs: number;
-    /** The last time of day that came from PD, and when it arrived. Undefined if `wallMs` is from the client's own clock. */
+    /** The last time of day that came from PD, and when it arrived. */
     readonly confirmed: {
         readonly wallMs: number;
         readonly atMs: number;
-    } | undefined;
+    };
 }
 /** What a client knows about its network path to the PD leader. */
 interface PdPath {
@@ -6120,18 +6120,18 @@ declare class Backoff {
 }
 
 /** The keys of one request, as indexes into the caller's list. */
-type Part = readonly number[];
+type Part$1 = readonly number[];
 interface BatchShape<N extends RpcName> {
     readonly name: N;
     /** Wire keys, in the caller's order. */
     readonly keys: readonly Uint8Array[];
     /** The bytes that a request carries for a key, apart from the key itself. */
     readonly valueBytes: (index: number) => number;
-    readonly request: (context: RequestContext, part: Part) => Requests[N];
+    readonly request: (context: RequestContext, part: Part$1) => Requests[N];
     /** @returns how many keys at the start of the part the response covers; the rest are requested again */
-    readonly take: (part: Part, value: Responses[N]) => number;
+    readonly take: (part: Part$1, value: Responses[N]) => number;
     /** Called for each attempt of a write whose outcome is unknown. */
-    readonly onUndetermined?: (part: Part) => void;
+    readonly onUndetermined?: (part: Part$1) => void;
 }
 
 /**
@@ -6718,6 +6718,12 @@ interface ReadAccess {
     pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>;
 }
 type ReadAt = Requests['KvGet']['at'];
+/** A get that waits to be sent together with others. */
+interface PendingGet {
+    readonly key: Uint8Array;
+    readonly resolve: (found: Found | Promise<Found>) => void;
+    readonly reject: (error: unknown) => void;
+}
 interface Page {
     readonly rows: Row[];
     readonly resume: Uint8Array | undefined;
@@ -6731,10 +6737,19 @@ declare class SnapshotReads implements Passes {
     committed: readonly Ts[];
     /** What a table has read ahead. `batchGet` requests none of these keys. */
     absent: AbsentKeys | undefined;
+    /** Gets the size of each response to `batchGet`, and throws to end the call. */
+    onFetched: ((bytes: number) => void) | undefined;
     constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, source?: SnapshotSource);
-    /** The time of day of the snapshot, by which rows expire. */
-    get wallTimeMs(): number;
+    /** The time of day of the snapshot, by which rows expire. Undefined while PD has not sent one. */
+    get wallTimeMs(): number | undefined;
+    /** Waits for `wallTimeMs`. This machine's clock cannot stand in, because it may be the one that has put PD's timestamps ahead. */
+    timeOfDay(deadline: Deadline): Promise<number>;
     get(key: Uint8Array, deadline: Deadline, { isExplained, withCommitTs }?: Extras): Promise<Found>;
+    /**
+     * Like a `get` with the commit timestamp for each key, in one request for each region. The gets may be of unrelated callers, so none
+     * waits for another's region or lock, or fails with another's error: after any trouble, each goes on alone.
+     */
+    getEach(gets: readonly PendingGet[], deadline: Deadline): void;
     /** Reads from the leaders at a new timestamp. */
     renewed(deadline: Deadline): Promise<SnapshotReads>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
@@ -7105,6 +7120,8 @@ interface Batch {
 declare class WatchFeed {
     /** Set for a feed whose watches began at different times. It ends at any ingest after its cursor, which some may have passed. */
     isShared: boolean;
+    /** Gets the bytes that the feed buffers, before they grow and after they shrink. */
+    onHeld: ((bytes: number) => void) | undefined;
     /** @param range  wire keys */
     constructor(calls: TxnCalls, blockers: WatchBlockers, range: {
         readonly start: Uint8Array;
@@ -7115,6 +7132,24 @@ declare class WatchFeed {
     close(): void;
 }
 
+/**
+ * Where a watch holds changes: in a feed, until all regions have caught up; in its queue at a shared feed; or in the batch that it is
+ * delivering.
+ */
+type Part = 'feed' | 'queue' | 'batch';
+/** Reports what one watch buffers to a program that limits the memory of all its watches. */
+declare class WatchMeter {
+    readonly onHeld: (bytes: number) => void;
+    readonly end: (reason: Error) => void;
+    /**
+     * @param onHeld  gets the total whenever it changes, and throws to refuse it
+     * @param end  ends the watch with that error
+     */
+    constructor(onHeld: (bytes: number) => void, end: (reason: Error) => void);
+    /** @returns false if the watch has ended because of it, so that the new bytes must be dropped */
+    set(part: Part, bytes: number): boolean;
+}
+
 interface Received {
     readonly batch: Batch;
     readonly bytes: number;
@@ -7123,12 +7158,13 @@ interface Received {
 declare class Listener {
     readonly from: Ts;
     readonly leave: () => void;
+    readonly meter?: WatchMeter | undefined;
     /** The last batch taken, and the last one that had changes. */
     last: Batch | undefined;
     lastChanged: Batch | undefined;
     /** Called when `poll` has a new result. */
     onNews: (() => void) | undefined;
-    constructor(from: Ts, leave: () => void);
+    constructor(from: Ts, leave: () => void, meter?: WatchMeter | undefined);
     onPoll(received: Received): void;
     /** Leaves the feed. After the queued batches, the watch continues with a feed of its own. */
     fallBehind(): void;
@@ -7202,7 +7238,7 @@ declare class WatchFeeds {
     get isClosed(): boolean;
     open(range: KeyRange, cursor: Cursor, withOldValues: boolean): WatchFeed;
     /** @returns undefined: the shared feed of this range is past `from`, or there is none and `from` is old */
-    join(range: KeyRange, from: Ts, withOldValues: boolean): Listener | undefined;
+    join(range: KeyRange, from: Ts, withOldValues: boolean, meter?: WatchMeter): Listener | undefined;
     closeAll(): void;
 }
 /**

@@ -5,12 +5,18 @@ import type { Capacities } from './limits.js'
 type Resource = keyof Capacities
 type Usage = Record<Resource, number>
 
-const nothing = (): Usage => ({ requests: 0, watches: 0, bytes: 0 })
-const nouns = { requests: 'requests in progress', watches: 'watches', bytes: 'bytes of requests and responses' }
+const nothing = (): Usage => ({ requests: 0, watches: 0, bytes: 0, watchBytes: 0 })
+const nouns = {
+  requests: 'requests in progress',
+  watches: 'watches',
+  bytes: 'bytes of requests and responses',
+  watchBytes: 'bytes of changes buffered for watches',
+}
+const resources = Object.keys(nouns) as Resource[]
 
 /** What one request holds. */
 export interface Ticket {
-  /** @throws ApiError if the caller or the server has no capacity left */
+  /** A negative amount is returned. @throws ApiError if the caller or the server has no capacity left */
   take(resource: Resource, amount: number): void
   /** Returns all that was taken. */
   release(): void
@@ -27,7 +33,9 @@ export class Admission {
     const own = nothing()
     let isReleased = false
     const add = (resource: Resource, amount: number): void => {
-      for (const usage of [own, ofCaller, this.used]) usage[resource] += amount
+      own[resource] += amount
+      ofCaller[resource] += amount
+      this.used[resource] += amount
     }
     return {
       take: (resource, amount) => {
@@ -42,7 +50,7 @@ export class Admission {
       },
       release: () => {
         isReleased = true
-        for (const resource of ['requests', 'watches', 'bytes'] as const) add(resource, -own[resource])
+        for (const resource of resources) if (own[resource] !== 0) add(resource, -own[resource])
       },
     }
   }

@@ -189,13 +189,14 @@ export class App {
     },
   }
 
-  async #watch({ http, keyspace }: Call): Promise<Response> {
+  async #watch({ http, keyspace, ticket }: Call): Promise<Response> {
     const { outgoing } = http.env
     const given = validated(WatchParameters, { ...http.req.query() })
     const parameters = { ...given, from: http.req.header('Last-Event-ID') || given.from }
     const ending = new AbortController()
     const stream = {
       outgoing,
+      ticket,
       signal: ending.signal,
       authorize: () => void this.#authorized(routes.watch, http, keyspace),
     }

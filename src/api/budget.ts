@@ -18,7 +18,7 @@ export class Budget {
     this.#take()
   }
 
-  /** Counts what a query fetches or a transaction buffers, which can far exceed the body and the results. @throws ApiError */
+  /** Counts what a request fetches from the stores or buffers, which can far exceed the body and the results. @throws ApiError */
   readonly countWork = (bytes: number): void => {
     const { workBytesMax } = apiLimits
     if ((this.#workBytes += bytes) > workBytesMax) {

@@ -8,6 +8,7 @@ const ownStatuses = {
   Unauthenticated: 401,
   NotFound: 404,
   MethodNotAllowed: 405,
+  RequestTimeout: 408,
   CheckFailed: 409,
   NoSuchRow: 409,
   IdempotencyKeyReused: 422,

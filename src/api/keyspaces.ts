@@ -2,10 +2,12 @@
 import type { KarstClient } from '../client/client.js'
 import { KeyspaceReplacedError } from '../client/errors.js'
 import { IdempotencyRecords } from './idempotency.js'
+import { SharedSnapshots } from './shared-snapshots.js'
 import { Tables } from './tables.js'
 
 export interface Keyspace {
   readonly client: KarstClient
+  readonly snapshots: SharedSnapshots
   readonly tables: Tables
   readonly records: IdempotencyRecords
 }
@@ -19,7 +21,12 @@ export class Keyspaces {
   async use<T>(name: string, run: (keyspace: Keyspace) => Promise<T>): Promise<T> {
     const opening = this.#open.getOrInsertComputed(name, async () => {
       const client = await this.root.keyspace(/^\d+$/.test(name) ? Number(name) : name)
-      return { client, tables: new Tables(client), records: new IdempotencyRecords(client) }
+      return {
+        client,
+        snapshots: new SharedSnapshots(client),
+        tables: new Tables(client),
+        records: new IdempotencyRecords(client),
+      }
     })
     let keyspace: Keyspace | undefined
     try {

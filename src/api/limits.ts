@@ -15,7 +15,7 @@ export const apiLimits = {
   pageBytes: 4 << 20,
   /** The results of all reads or checks of one request. */
   resultBytesMax: 32 << 20,
-  /** What the queries of one request fetch from the stores, and what its transaction buffers. */
+  /** What the queries and writes of one request fetch from the stores, and what its transaction buffers. */
   workBytesMax: 128 << 20,
   /** The rows or groups that a query holds in order to sort them. */
   bufferRowsMax: 100_000,
@@ -29,6 +29,6 @@ export const apiLimits = {
   idleConnectionMs: 65_000,
 } as const
 
-/** What all requests together may hold. One caller gets half of each. */
-export const capacities = { requests: 1_024, watches: 512, bytes: 512 << 20 } as const
+/** What all requests together may hold. One caller gets half of each. Watches have their own bytes, so slow ones block no write. */
+export const capacities = { requests: 1_024, watches: 512, bytes: 512 << 20, watchBytes: 512 << 20 } as const
 export type Capacities = Readonly<Record<keyof typeof capacities, number>>

@@ -31,6 +31,12 @@ export class RequestMetrics {
       values[`api_request_seconds_sum{route="${route}"}`] = sumMs / 1_000
       values[`api_request_seconds_count{route="${route}"}`] = buckets.at(-1)!
     }
-    return { ...values, api_requests_in_progress: used.requests, api_watches: used.watches, api_held_bytes: used.bytes }
+    return {
+      ...values,
+      api_requests_in_progress: used.requests,
+      api_watches: used.watches,
+      api_held_bytes: used.bytes,
+      api_watch_bytes: used.watchBytes,
+    }
   }
 }

@@ -18,6 +18,7 @@ import { apiLimits } from './limits.js'
 import { Page } from './page.js'
 import { runQuery } from './queries.js'
 import type { Shape } from './schemas.js'
+import type { SharedSnapshot } from './shared-snapshots.js'
 import { jsonOfRow } from './tables.js'
 import type { JsonTable } from './tables.js'
 
@@ -29,14 +30,16 @@ const scanRowsMax = 256
 
 /** The reads of one request, at one snapshot. */
 export class Reader {
-  readonly #tables = new Map<string, Promise<JsonTable>>()
   readonly #endMs = performance.now() + apiLimits.requestMs
+  #tables: Map<string, Promise<JsonTable>> | undefined
   #history: Promise<string> | undefined
 
+  /** @param shared  if `source` is its snapshot */
   constructor(
     readonly keyspace: Keyspace,
     readonly source: Source,
     readonly budget: Budget,
+    readonly shared?: SharedSnapshot,
   ) {}
 
   get #leftMs(): number {
@@ -44,12 +47,14 @@ export class Reader {
   }
 
   table(name: string): Promise<JsonTable> {
+    this.#tables ??= new Map()
     return this.#tables.getOrInsertComputed(name, () => this.keyspace.tables.find(this.source, name))
   }
 
   /** Names the cluster, the keyspace and its last restore. After a restore, the same timestamp can stand for other data. */
-  history(): Promise<string> {
-    const { source } = this
+  history(): string | Promise<string> {
+    const { source, shared } = this
+    if (shared !== undefined) return shared.history
     const access = source instanceof Transaction ? Transaction.accessOf(source) : Snapshot.accessOf(source)
     return (this.#history ??= access
       .reads({})
@@ -59,14 +64,16 @@ export class Reader {
 
   /** @param list  the name of the list in the request, for errors */
   all(list: string, reads: readonly Shape<'Read'>[]): Promise<Result[]> {
-    return mapLimited([...reads.entries()], concurrentReads, ([at, read]) => inPart(list, at, () => this.#read(read)))
+    const one = (at: number): Promise<Result> => inPart(list, at, () => this.#read(reads[at]!))
+    return reads.length === 1 ? one(0).then(result => [result]) : mapLimited([...reads.keys()], concurrentReads, one)
   }
 
   async #read(read: Shape<'Read'>): Promise<Result> {
     switch (read.type) {
       case 'key': {
-        const options = { withCommitTs: true, timeoutMs: this.#leftMs } as const
-        const { value, commitTs } = await this.source.get(plainKey(read.key), options)
+        const key = plainKey(read.key)
+        const { value, commitTs } = await (this.shared?.get(key) ??
+          this.source.get(key, { withCommitTs: true, timeoutMs: this.#leftMs }))
         if (value === undefined) return { version: null }
         const json = jsonOfBytes(value)
         this.budget.countResult(JSON.stringify(json).length)
@@ -143,6 +150,11 @@ export async function read(
   request: Shape<'ReadRequest'>,
   ticket: Ticket,
 ): Promise<Shape<'ReadResponse'>> {
+  const shared = request.snapshot === undefined ? await keyspace.snapshots.next() : undefined
+  if (shared !== undefined) {
+    const reader = new Reader(keyspace, shared.snapshot, new Budget(ticket), shared)
+    return { snapshot: shared.text, results: await reader.all('reads', request.reads) }
+  }
   const given = request.snapshot === undefined ? undefined : /^(\d{1,19})@(.+)$/.exec(request.snapshot)
   if (given === null) throw invalid('snapshot must be that of an earlier response')
   const snapshot = keyspace.client.snapshot(given && BigInt(given[1]!))

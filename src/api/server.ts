@@ -1,9 +1,10 @@
 /** The listener: TLS, the limits on connections, and a graceful stop. */
 import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { Server } from 'node:http'
+import { createServer, maxHeaderSize, STATUS_CODES } from 'node:http'
+import type { Server, ServerResponse } from 'node:http'
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { getRequestListener } from '@hono/node-server'
 import type { KarstClient } from '../client/client.js'
 import { hostOf, isLoopback, portOf } from '../runtime/network/advertise.js'
@@ -11,7 +12,7 @@ import type { LogSink } from '../runtime/process/logging.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { Access } from './access.js'
 import { App, errorResponse } from './app.js'
-import { failureOf, invalid } from './errors.js'
+import { ApiError, failureOf, invalid, statuses } from './errors.js'
 import { apiLimits, capacities } from './limits.js'
 import type { Capacities } from './limits.js'
 
@@ -44,9 +45,11 @@ export interface ApiServer {
   close(): Promise<void>
 }
 
-/** A write that fails a check runs two transactions. */
+/** A write that fails a check may run two transactions. */
 const stopMsMax = 2 * apiLimits.requestMs + 1_000
 const stopPollMs = 20
+/** How often Node looks for requests that arrive too slowly. */
+const checkMs = 1_000
 
 /** @throws StartupError */
 export function checkListener(address: string, hasTls: boolean): void {
@@ -57,16 +60,45 @@ export function checkListener(address: string, hasTls: boolean): void {
   )
 }
 
+function malformed({ code, message }: NodeJS.ErrnoException): ApiError {
+  const { headersMs, stallMs } = apiLimits
+  if (code === 'ERR_HTTP_REQUEST_TIMEOUT')
+    return new ApiError(
+      'RequestTimeout',
+      `a request has ${headersMs} ms for its headers, and ${stallMs} ms in all: retry`,
+    )
+  if (code === 'HPE_HEADER_OVERFLOW')
+    return new ApiError('LimitExceeded', `the URL and the headers have more than ${maxHeaderSize} bytes`)
+  return invalid(`this is not an HTTP/1.1 request: ${message}`)
+}
+
+/**
+ * Responds to a request that Node's parser has refused. If an earlier request of the connection is still running, this only closes it:
+ * the client would take the error for the outcome of that request, which may be a write. Node has no public name for `_httpMessage`.
+ */
+function refuseMalformed(cause: Error, socket: Duplex & { readonly _httpMessage?: ServerResponse | null }): void {
+  const unfinished = socket._httpMessage
+  if (socket.writable && !unfinished?.headersSent && !unfinished?.req.complete) {
+    const error = failureOf(malformed(cause))
+    const [status, body] = [statuses[error.code], `${JSON.stringify({ error })}\n`]
+    const headers = `Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close`
+    socket.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${body}`)
+  }
+  socket.destroy()
+}
+
 function createListener(app: App, https: HttpsKeys | undefined): Server {
   const { headersMs, stallMs, idleConnectionMs, connectionsMax } = apiLimits
   const listener = getRequestListener(app.hono.fetch, {
     errorHandler: () => errorResponse(failureOf(invalid('the URL or the Host header is not valid'))),
   })
-  const timeouts = {
+  const options = {
+    // Hono refuses a request without it, in the JSON form.
+    requireHostHeader: false,
     headersTimeout: headersMs,
     requestTimeout: stallMs,
     keepAliveTimeout: idleConnectionMs,
-    connectionsCheckingInterval: 1_000,
+    connectionsCheckingInterval: checkMs,
   }
   // A client with a token needs no certificate, so `Access` checks whether the handshake has verified one.
   const tls = https && {
@@ -75,11 +107,11 @@ function createListener(app: App, https: HttpsKeys | undefined): Server {
     rejectUnauthorized: false,
     handshakeTimeout: headersMs,
   }
-  const server =
-    tls === undefined ? createServer(timeouts, listener) : createTlsServer({ ...timeouts, ...tls }, listener)
+  const server = tls === undefined ? createServer(options, listener) : createTlsServer({ ...options, ...tls }, listener)
   server.maxConnections = connectionsMax
-  server.timeout = stallMs
-  return server
+  // A stalled request gets its 408 first.
+  server.timeout = stallMs + 2 * checkMs
+  return server.on('clientError', refuseMalformed)
 }
 
 /** @throws StartupError */

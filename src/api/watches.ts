@@ -2,7 +2,8 @@
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import type * as v from 'valibot'
-import type { Watch } from '../client/txn/watch.js'
+import { Watch } from '../client/txn/watch.js'
+import type { Ticket } from './admission.js'
 import { ApiError, invalid } from './errors.js'
 import { bytesOfJson, jsonOfBytes, plainKey, reservedFor } from './keys.js'
 import type { Keyspace } from './keyspaces.js'
@@ -17,6 +18,7 @@ export const eventText = (event: string, data: object, id?: string): string =>
 
 export interface Stream {
   readonly outgoing: ServerResponse
+  readonly ticket: Ticket
   /** Aborts when the connection closes or the server stops. */
   readonly signal: AbortSignal
   /** Throws if the caller has lost its access. */
@@ -30,7 +32,7 @@ export interface Stream {
 export async function sendChanges(
   { client, tables }: Keyspace,
   { key, prefix, table: name, from, withState }: v.InferOutput<typeof WatchParameters>,
-  { outgoing, signal, authorize }: Stream,
+  { outgoing, ticket, signal, authorize }: Stream,
 ): Promise<void> {
   if ([key, prefix, name].filter(one => one !== undefined).length > 1)
     throw invalid('a watch takes only one of key, prefix and table')
@@ -38,6 +40,7 @@ export async function sendChanges(
 
   const send = async (text: string): Promise<void> => {
     authorize()
+    ticket.take('watchBytes', text.length)
     if (!outgoing.headersSent) {
       outgoing.writeHead(200, {
         'Content-Type': 'text/event-stream',
@@ -49,11 +52,17 @@ export async function sendChanges(
     }
     // While this waits, the watch fetches nothing more. The server closes a connection that stalls for too long.
     if (!outgoing.write(text)) await once(outgoing, 'drain', { signal })
+    ticket.take('watchBytes', -text.length)
   }
 
   const forward = async <C>(watch: Watch<C>, jsonOf: (change: C) => Shape<'Change'> | undefined): Promise<void> => {
     // A watch waits through an outage, which a client without a response could not tell from a dead server.
     const timer = setTimeout(() => outgoing.headersSent || watch.close(), apiLimits.requestMs)
+    let heldBytes = 0
+    Watch.meter(watch, bytes => {
+      ticket.take('watchBytes', bytes - heldBytes)
+      heldBytes = bytes
+    })
     let skipped = 0
     try {
       for await (const change of watch) {

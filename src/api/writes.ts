@@ -21,9 +21,19 @@ export async function write(
       ? keyspace.client.transact(body, transactOptions)
       : keyspace.records.once(call, body, transactOptions)
   const budget = new Budget(ticket)
+  if (call === undefined && onlyCreates(request)) {
+    try {
+      return await transact(txn => Promise.resolve(create(txn, request, budget)))
+    } catch (error) {
+      // The usual way finds out which part has failed.
+      if (statuses[failureOf(error).code] >= 500) throw error
+    }
+  }
   try {
     return await transact(async txn => {
       budget.beginAttempt()
+      // An upsert or an insert reads all the stored rows that have its keys at once.
+      Transaction.meter(txn, budget.countWork)
       return { status: 200, body: await apply(new Reader(keyspace, txn, budget), txn, request) }
     })
   } catch (thrown) {
@@ -35,6 +45,30 @@ export async function write(
 }
 
 const transactOptions = { isolation: 'serializable', withinMs: apiLimits.requestMs } as const
+
+/** Whether the call only puts distinct keys, and its checks only require some of those to be absent. */
+function onlyCreates({ checks = [], writes }: Shape<'WriteRequest'>): boolean {
+  const keys = new Set<unknown>()
+  // Hex could spell the same key in another way.
+  for (const one of writes) if (one.type === 'put' && typeof one.key === 'string') keys.add(one.key)
+  return (
+    checks.length > 0 &&
+    keys.size === writes.length &&
+    checks.every(check => check.type === 'key' && check.version === null && keys.has(check.key))
+  )
+}
+
+/** The stores test the checks as they write, so the call needs no read, and one timestamp instead of two. */
+function create(txn: Transaction, { checks = [], writes }: Shape<'WriteRequest'>, budget: Budget): Outcome {
+  const checked = new Set(checks.map(check => (check as Shape<'KeyCheck'>).key))
+  for (const { key, value } of writes as Shape<'Put'>[]) {
+    if (checked.has(key)) txn.insert(plainKey(key), bytesOfJson(value))
+    else txn.put(plainKey(key), bytesOfJson(value))
+  }
+  budget.beginAttempt()
+  budget.countWork(Transaction.accessOf(txn).bufferedBytes())
+  return { status: 200, body: { results: writes.map(() => ({})) } }
+}
 
 async function apply(
   reader: Reader,

@@ -1,13 +1,17 @@
 /** Reads, checked writes and idempotency, through two servers. */
+import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { apiLimits } from '../../src/api/limits.js'
+import { SharedSnapshots } from '../../src/api/shared-snapshots.js'
 import { dropTable, openTable } from '../../src/client/table/index.js'
 import { CommitUndeterminedError } from '../../src/client/txn/errors.js'
+import { LockResolver } from '../../src/client/txn/lock-resolver.js'
+import { SnapshotReads } from '../../src/client/txn/snapshot-reads.js'
 import { Transaction } from '../../src/client/txn/transaction.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { key, outcomeOf, put, serveApi } from './kit.js'
-import type { Caller } from './kit.js'
+import type { Caller, Reply } from './kit.js'
 
 useSteadyClock()
 const cluster = await startCluster({ stores: 1 })
@@ -147,6 +151,76 @@ await t.test('a snapshot serves later requests at any server, but only in its ow
   t.equal(outcomeOf(await api.as('app', 'shop').send('read', { reads: [key('snap')], snapshot })), '410 MissedIngest')
   const future = snapshot!.replace(/^\d+/, String(2n ** 62n))
   t.match(outcomeOf(await api.send('read', { reads: [key('snap')], snapshot: future })), /^400 /)
+})
+
+await t.test('concurrent reads share a request, and each gets its own result', async t => {
+  const names = ['absent', 'empty', 'one', 'one', 'large', 'large', 'large', 'two'].map(name => `joint/${name}`)
+  for (const [name, value] of Object.entries({ empty: '', one: '1', large: 'x'.repeat(3 << 20), two: '2' }))
+    await api.write([put(`joint/${name}`, value)])
+  const { snapshot } = (await api.send('read', { reads: [key('k')] })).body
+  const alone = await Promise.all(names.map(name => api.read(key(name), snapshot)))
+  const calls = t.capture(SnapshotReads.prototype, 'getEach', SnapshotReads.prototype.getEach)
+  // A server's first read always shares its snapshot, however far PD looks.
+  const { api: fresh } = await serveApi(t, cluster)
+  t.ok(isDeepStrictEqual((await fresh.send('read', { reads: names.map(key) })).body.results, alone))
+  t.equal(calls().length, 1)
+})
+
+await t.test("a key's lock delays only the reads of that key", async t => {
+  await api.write([put('joint/free', 'free'), put('joint/locked', 'old')])
+  const [prewritten, passing] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const txn = client.begin({ asyncCommit: false, onePc: false })
+  txn.put('joint/locked', 'new')
+  Transaction.checkAtCommit(txn, () => {
+    prewritten.resolve()
+    return passing.promise
+  })
+  const commit = txn.commit()
+  await prewritten.promise
+  const { pass } = LockResolver.prototype
+  t.capture(LockResolver.prototype, 'pass', async function (this: LockResolver, ...args: Parameters<typeof pass>) {
+    await commit
+    return await pass.apply(this, args)
+  })
+  const shared = (await new SharedSnapshots(client).next())!
+  const [locked, free] = ['joint/locked', 'joint/free'].map(name => shared.get(Buffer.from(name)))
+  t.equal(Buffer.from((await free!).value!).toString(), 'free')
+  passing.resolve()
+  const { value, commitTs } = await locked!
+  t.strictSame([Buffer.from(value!).toString(), commitTs], ['new', await commit])
+})
+
+await t.test('a read that follows a write sees it, while other reads keep snapshots open', async t => {
+  const stale = await Promise.all(
+    Array.from({ length: 8 }, async (_, at) => {
+      for (let round = 0; round < 20; round++) {
+        await client.transact(txn => txn.put(`fresh/${at}`, String(round)))
+        if ((await api.read(key(`fresh/${at}`))).value !== String(round)) return true
+      }
+      return false
+    }),
+  )
+  t.notOk(stale.includes(true))
+})
+
+await t.test('of concurrent calls that create a key, one wins, and the others name their check', async t => {
+  const absent = (name: string): object => ({ ...key(name), version: null })
+  const create = (at: number): Promise<Reply> =>
+    api.write(
+      [put(`new/${at}`), put('new/seat', String(at)), put('new/log', String(at))],
+      [absent(`new/${at}`), absent('new/seat')],
+    )
+  await api.write([put('new/log'), put('new/seat')])
+  await api.write([{ type: 'delete', key: 'new/seat' }])
+  const outcomes = (await Promise.all([0, 1, 2, 3, 4, 5, 6, 7].map(create))).map(outcomeOf)
+  t.strictSame(outcomes.toSorted(), ['200', ...Array<string>(7).fill('409 CheckFailed checks[1]')])
+  const winner = String(outcomes.indexOf('200'))
+  t.strictSame((await api.read({ type: 'range', prefix: 'new/' })).entries, [
+    { key: `new/${winner}`, value: 'v' },
+    { key: 'new/log', value: winner },
+    { key: 'new/seat', value: winner },
+  ])
+  t.equal(outcomeOf(await api.write([put('new/bad', '\ud800')], [absent('new/bad')])), '400 InvalidArgument writes[0]')
 })
 
 await t.test('a check fails after any change of what its read returned, and then nothing is written', async t => {

@@ -1,7 +1,9 @@
 /** Access control, limits, overload and the stop. */
 import { once } from 'node:events'
+import { maxHeaderSize } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
 import t from 'tap'
 import { Access, digestOfToken } from '../../src/api/access.js'
 import { Admission } from '../../src/api/admission.js'
@@ -163,6 +165,49 @@ await t.test('bad bodies are refused', async t => {
     t.equal(outcomeOf(await replyOf(response as IncomingMessage)), '413 LimitExceeded')
 })
 
+await t.test(
+  'malformed HTTP gets the JSON form, unless that could pass for the response to an earlier request',
+  async t => {
+    const exchange = (sent: string): Promise<string> => {
+      const socket = connect(Number(new URL(api.url).port), '127.0.0.1')
+      socket.write(sent)
+      return text(socket)
+    }
+    const start = 'POST /v1/keyspaces/DEFAULT/write HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer app\r\n'
+    const requests: [string, number, string][] = [
+      ['not HTTP\r\n\r\n', 400, 'InvalidArgument'],
+      ['GET /live HTTP/1.1\r\nConnection: close\r\n\r\n', 400, 'InvalidArgument'],
+      [`${start}Transfer-Encoding: chunked\r\n\r\nzz\r\n`, 400, 'InvalidArgument'],
+      [`${start}X: ${'x'.repeat(maxHeaderSize)}\r\n\r\n`, 413, 'LimitExceeded'],
+    ]
+    for (const [sent, status, code] of requests) {
+      const [head, body] = (await exchange(sent)).split('\r\n\r\n')
+      t.match(head, new RegExp(`^HTTP/1.1 ${status} [^]*Content-Type: application/json`, 'i'))
+      t.has(JSON.parse(body!), { error: { code, isUndetermined: false } })
+    }
+    const write = JSON.stringify({ writes: [put('before-garbage')] })
+    t.notMatch(
+      await exchange(`${start}Content-Length: ${write.length}\r\n\r\n${write}not HTTP\r\n\r\n`),
+      /isUndetermined/,
+    )
+  },
+)
+
+await t.test('a request that arrives too slowly gets a 408 in the JSON form', async t => {
+  const limits = apiLimits as { headersMs: number; stallMs: number }
+  const { headersMs, stallMs } = limits
+  t.teardown(() => Object.assign(limits, { headersMs, stallMs }))
+  Object.assign(limits, { headersMs: 50, stallMs: 100 })
+  const { api: own } = await serveApi(t, cluster)
+  const start = 'POST /v1/keyspaces/DEFAULT/write HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer app\r\n'
+  const responses = [start, `${start}Content-Length: 2\r\n\r\n{`].map(sent => {
+    const socket = connect(Number(new URL(own.url).port), '127.0.0.1')
+    socket.write(sent)
+    return text(socket)
+  })
+  for (const response of await Promise.all(responses)) t.match(response, /^HTTP\/1.1 408 [^]*"code":"RequestTimeout"/)
+})
+
 await t.test("overload is refused at once, and one caller cannot take the others' share", async t => {
   const { api: small } = await serveApi(t, cluster, { capacities: { ...capacities, requests: 2, bytes: 2_000 } })
   const first = heldWrite(small)
@@ -195,6 +240,20 @@ await t.test('what a request holds for a small response counts too', async t => 
   t.match(outcomeOf(await small.write(updates)), /^429 TooManyRequests/)
   t.equal(outcomeOf(await small.write(updates.slice(0, 1))), '200')
   t.equal(outcomeOf(await small.send('read', { reads: [{ ...query, select: ['id'] }] })), '200')
+  await untilMetric(small, 'api_held_bytes 0')
+})
+
+await t.test('the stored rows that an upsert or an insert reads count too', async t => {
+  await openTable(client, { ...definition, name: 'replaced' })
+  const rowsOf = (text: string, ids = [1, 2, 3, 4]): object[] => ids.map(id => ({ id, text }))
+  await api.write([{ type: 'insert', table: 'replaced', rows: rowsOf('x'.repeat(4_000)) }])
+  const { api: small } = await serveApi(t, cluster, { capacities: { ...capacities, bytes: 20_000 } })
+  for (const type of ['insert', 'upsert'])
+    t.equal(
+      outcomeOf(await small.write([{ type, table: 'replaced', rows: rowsOf('') }])),
+      '429 TooManyRequests writes[0]',
+    )
+  t.equal(outcomeOf(await small.write([{ type: 'upsert', table: 'replaced', rows: rowsOf('', [1]) }])), '200')
   await untilMetric(small, 'api_held_bytes 0')
 })
 

@@ -1,6 +1,7 @@
 import { ServerResponse } from 'node:http'
 import t from 'tap'
 import { Access } from '../../src/api/access.js'
+import { capacities } from '../../src/api/limits.js'
 import { dropTable, openTable } from '../../src/client/table/index.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -110,4 +111,23 @@ await t.test('the server buffers one event for a slow reader, which misses nothi
   t.strictSame(received, keys)
   t.ok(bufferedMax < 2 * value.length, `${bufferedMax} bytes`)
   await events.return()
+})
+
+await t.test("what watches buffer counts against their caller's share", async t => {
+  const { api: small } = await serveApi(t, cluster, { capacities: { ...capacities, watchBytes: 60_000 } })
+  const value = 'x'.repeat(4_000)
+  const live = await watch(small, 'prefix=full/')
+  // Each of these fits, and the watch returns its bytes before the next.
+  let lastId: string | undefined
+  for (let round = 0; round < 20; round++) {
+    await api.write([put('full/0', value)])
+    lastId = (await next(live)).id
+  }
+  t.ok(lastId)
+  await api.write(Array.from({ length: 10 }, (_, at) => put(`full/${at}`, value)))
+  t.equal((await next(live)).data.error?.code, 'TooManyRequests')
+  t.equal((await next(await watch(small, 'prefix=full/', lastId))).data.error?.code, 'TooManyRequests')
+  t.equal(outcomeOf(await small.send('watch?prefix=full/&withState=true')), '429 TooManyRequests')
+  const isReturned = async (): Promise<boolean> => (await small.send('/metrics')).text.includes('api_watch_bytes 0\n')
+  await waitFor('the return of all bytes', patienceMs, async () => (await isReturned()) || undefined)
 })

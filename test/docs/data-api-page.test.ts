@@ -73,7 +73,7 @@ const sections = [
     ),
   ),
   '## Errors',
-  `An error is an ${link('ErrorResponse')}, unless the request is not valid HTTP. A 429 or 503 has \`Retry-After\`.\n` +
+  `An error is an ${link('ErrorResponse')}. A 429 or 503 has \`Retry-After\`.\n` +
     'Only a 500 or 504 can leave the outcome of a write unknown.',
   markdownTable(
     ['Status', 'Codes'],
@@ -96,7 +96,7 @@ const sections = [
       ],
       ["the results of a request's reads or checks", mib(apiLimits.resultBytesMax), 413],
       [
-        "what a request's queries fetch from the stores, and the rows and keys that it writes",
+        "what a request's queries, inserts and upserts fetch from the stores, and the rows and keys that it writes",
         mib(apiLimits.workBytesMax),
         413,
       ],
@@ -107,13 +107,18 @@ const sections = [
         `${(resource === 'bytes' ? mib : number)(capacities[resource])}, and half of that for one caller`,
         '503; 429 for one caller',
       ]),
+      [
+        'the changes that watches buffer',
+        `${mib(capacities.watchBytes)}, and half of that for one caller`,
+        'the watch ends with `Unavailable`; `TooManyRequests` for one caller',
+      ],
       ['connections', number(apiLimits.connectionsMax), 'closed at once'],
       [
         'the arrival of a request',
         `${apiLimits.headersMs / 1_000} s for its headers, and ${apiLimits.stallMs / 1_000} s in all`,
-        '408 without a body',
+        408,
       ],
-      ['a response or a watch that makes no progress', `${apiLimits.stallMs / 1_000} s`, 'closed'],
+      ['a response or a watch that makes no progress', `about ${apiLimits.stallMs / 1_000} s`, 'closed'],
       ['an idle connection', `${apiLimits.idleConnectionMs / 1_000} s`, 'closed'],
     ],
   ),

@@ -9,6 +9,8 @@ import type { WallSample } from '../../pd/api.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
+import type { BatchShape } from '../batch.js'
+import { TimeoutError } from '../errors.js'
 import type { Backoff } from '../flow/backoff.js'
 import { explaining } from '../explain.js'
 import { outcomeError, ownValue } from '../raw-scan.js'
@@ -81,6 +83,15 @@ const noTimeOfDay =
 
 type ReadAt = Requests['KvGet']['at']
 
+/** A get that waits to be sent together with others. */
+export interface PendingGet {
+  readonly key: Uint8Array
+  readonly resolve: (found: Found | Promise<Found>) => void
+  readonly reject: (error: unknown) => void
+}
+
+const withTs: Extras = { isExplained: false, withCommitTs: true }
+
 export type Reads = Pick<SnapshotReads, 'get' | 'batchGet' | 'pages'>
 
 interface Page {
@@ -98,6 +109,8 @@ export class SnapshotReads implements Passes {
   committed: readonly Ts[] = []
   /** What a table has read ahead. `batchGet` requests none of these keys. */
   absent: AbsentKeys | undefined
+  /** Gets the size of each response to `batchGet`, and throws to end the call. */
+  onFetched: ((bytes: number) => void) | undefined
 
   readonly #own: readonly Ts[]
   readonly #readFrom: ReadFrom | undefined
@@ -162,6 +175,49 @@ export class SnapshotReads implements Passes {
     }
   }
 
+  /**
+   * Like a `get` with the commit timestamp for each key, in one request for each region. The gets may be of unrelated callers, so none
+   * waits for another's region or lock, or fails with another's error: after any trouble, each goes on alone.
+   */
+  // Hot path: measure changes with bench api.
+  getEach(gets: readonly PendingGet[], deadline: Deadline): void {
+    const isSettled = new Array<boolean>(gets.length).fill(false)
+    const settle = (at: number, found?: Found): void => {
+      isSettled[at] = true
+      gets[at]!.resolve(found ?? this.get(gets[at]!.key, deadline, withTs))
+    }
+    if (gets.length === 1) return settle(0)
+    const keys = gets.map(({ key }) => key)
+    const values = new Array<Uint8Array | undefined>(keys.length)
+    const shape: BatchShape<'KvGet'> = {
+      name: 'KvGet',
+      keys,
+      valueBytes: noBytes,
+      request: (context, part) => ({ context, at: this.readAt(true), keys: part.map(at => keys[at]!) }),
+      take: (part, { errors, rows, commitTs, keysRead }) => {
+        if (errors.length > 0) {
+          for (const at of part) settle(at)
+          return part.length
+        }
+        fill(values, keys, part, rows)
+        let row = 0
+        for (const at of part.slice(0, keysRead)) {
+          const value = values[at]
+          values[at] = undefined
+          settle(at, { value, waterfall: undefined, commitTs: value && commitTs[row++] })
+        }
+        return keysRead
+      },
+    }
+    this.calls.batch(shape, deadline, this.#from).catch((error: unknown) => {
+      for (const [at, { reject }] of gets.entries()) {
+        if (isSettled[at]) continue
+        if (error instanceof TimeoutError) reject(error)
+        else settle(at)
+      }
+    })
+  }
+
   /** Reads from the leaders at a new timestamp. */
   async renewed(deadline: Deadline): Promise<SnapshotReads> {
     return new SnapshotReads(this.calls, this.#resolver, await this.calls.timestamp(deadline))
@@ -193,6 +249,7 @@ export class SnapshotReads implements Passes {
         request: (context, part) => ({ context, at: this.readAt(), keys: part.map(at => keys[at]!) }),
         take: (part, response) => {
           if (response.errors.length === 0) {
+            this.onFetched?.(response.rows.bytes.length)
             fill(values, keys, part, response.rows)
             return response.keysRead
           }

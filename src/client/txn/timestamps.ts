@@ -20,6 +20,8 @@ export class Timestamps {
   hasRead = false
   /** A key was locked at its latest version. A snapshot that is taken afterwards must not be older. */
   hasLocked = false
+  /** See `Transaction.meter`. */
+  onFetched: ((bytes: number) => void) | undefined
   #starting: Promise<void> | undefined
   #reads: SnapshotReads | undefined
 
@@ -102,6 +104,7 @@ export class Timestamps {
     const { calls, resolver, readFrom } = this.#context
     if (this.#reads?.ts !== ts)
       this.#reads = new SnapshotReads(calls, resolver, ts, { readFrom: this.#options.readFrom ?? readFrom })
+    this.#reads.onFetched = this.onFetched
     return this.#reads
   }
 }

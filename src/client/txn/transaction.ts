@@ -141,6 +141,11 @@ export class Transaction {
   /** @internal The snapshot's timestamp. It is above `startTs` if the snapshot waited for locks. */
   static readonly readTsOf = (txn: Transaction): Ts | undefined => txn.#timestamps.readTs
 
+  /** @internal For a caller that limits its memory. `onFetched` gets the size of each response to a batch get, and may throw. */
+  static meter(txn: Transaction, onFetched: (bytes: number) => void): void {
+    txn.#timestamps.onFetched = onFetched
+  }
+
   /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
   static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T> {
     return txn.#track(call)

@@ -86,6 +86,8 @@ export class WatchFeed {
   #isClosed = false
   /** Set for a feed whose watches began at different times. It ends at any ingest after its cursor, which some may have passed. */
   isShared = false
+  /** Gets the bytes that the feed buffers, before they grow and after they shrink. */
+  onHeld: ((bytes: number) => void) | undefined
   #wake: (() => void) | undefined
 
   /** @param range  wire keys */
@@ -138,6 +140,10 @@ export class WatchFeed {
 
   // --- delivery ----------------------------------------------------------------------------------------------------
 
+  get #heldBytes(): number {
+    return this.#stretches.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+
   #take(): Batch {
     let resolvedTs = markOf(this.#stretches[0]!)
     for (const stretch of this.#stretches) if (markOf(stretch) < resolvedTs) resolvedTs = markOf(stretch)
@@ -149,6 +155,7 @@ export class WatchFeed {
       take(stretch, (resolvedTs + 1n) as Ts, due)
       if (markOf(stretch) === resolvedTs) break
     }
+    this.onHeld?.(this.#heldBytes)
     return { changes: due.map(({ change }) => change), resolvedTs }
   }
 
@@ -213,6 +220,9 @@ export class WatchFeed {
   ): void {
     if (this.isShared && ingestedTs !== undefined)
       return this.#fail(new MissedIngestError(`versions were ingested into the watched range at ${ingestedTs}`))
+    const bytes = changes.bytes.length + (oldValues?.bytes.length ?? 0)
+    if (bytes > 0) this.onHeld?.(this.#heldBytes + bytes)
+    if (this.#isClosed) return
     stretch.backoff = undefined
     const oldRows = oldValues?.unpack().values()
     for (const { key, value } of changes.unpack()) {
@@ -227,7 +237,7 @@ export class WatchFeed {
       const whole = old === undefined ? change : { ...change, oldValue: old.key.length > 0 ? old.value : undefined }
       stretch.found.push({ change: whole, ts, key: engineKeyOf(key) })
     }
-    stretch.bytes += changes.bytes.length + (oldValues?.bytes.length ?? 0)
+    stretch.bytes += bytes
     stretch.cursor = { ts: next, key: nextKey }
     if (heldBy !== undefined) this.#unblock(stretch, regionId, [heldBy, ...alsoHeldBy])
     this.#awake()

@@ -2,6 +2,7 @@ import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { MissedIngestError } from '../errors.js'
 import type { Batch, Change, WatchFeed } from './watch-feed.js'
+import type { WatchMeter } from './watch-meter.js'
 
 interface Received {
   readonly batch: Batch
@@ -15,7 +16,8 @@ const overheadBytes = 64
 export const bytesOfChange = ({ key, value, oldValue }: Change): number =>
   overheadBytes + key.length + (value?.length ?? 0) + (oldValue?.length ?? 0)
 
-const bytesOf = ({ changes }: Batch): number => changes.reduce((sum, one) => sum + bytesOfChange(one), overheadBytes)
+export const bytesOfBatch = ({ changes }: Batch): number =>
+  changes.reduce((sum, one) => sum + bytesOfChange(one), overheadBytes)
 
 /** One feed for all watches of a client that follow the same range from the present. */
 export class SharedFeed {
@@ -42,14 +44,21 @@ export class SharedFeed {
   }
 
   /** Adds a listener to the feed. @returns undefined if the feed may already have delivered changes after `from` */
-  join(from: Ts): Listener | undefined {
+  join(from: Ts, meter?: WatchMeter): Listener | undefined {
     if (from < this.#deliveredTs) return undefined
-    const listener = new Listener(from, () => {
+    const leave = (): void => {
       this.#listeners.delete(listener)
       if (this.#listeners.size === 0) this.#end()
-    })
+    }
+    const listener = new Listener(from, leave, meter)
+    if (meter !== undefined) this.feed.onHeld = this.#charge
     this.#listeners.add(listener)
     return listener
+  }
+
+  /** The feed's own buffers count for one listener: the oldest that can afford them. */
+  readonly #charge = (bytes: number): void => {
+    for (const { meter } of this.#listeners) if (meter?.set('feed', bytes) === true) return
   }
 
   async #run(): Promise<void> {
@@ -57,7 +66,7 @@ export class SharedFeed {
       for (;;) {
         const batch = await this.feed.next()
         this.#deliveredTs = laterTs(batch.resolvedTs, (batch.changes.at(-1)?.commitTs ?? tsZero) as Ts)
-        const received = { batch, bytes: bytesOf(batch) }
+        const received = { batch, bytes: bytesOfBatch(batch) }
         for (const listener of this.#listeners) listener.onPoll(received)
       }
     } catch (error) {
@@ -88,10 +97,12 @@ export class Listener {
   constructor(
     readonly from: Ts,
     readonly leave: () => void,
+    readonly meter?: WatchMeter,
   ) {}
 
   onPoll(received: Received): void {
     if (this.#bytes + received.bytes > waitingBytesMax && this.#waiting.length > 0) return this.fallBehind()
+    if (this.meter?.set('queue', this.#bytes + received.bytes) === false) return
     this.#waiting.push(received)
     this.#bytes += received.bytes
     this.onNews?.()
@@ -120,6 +131,7 @@ export class Listener {
     const received = this.#waiting.shift()
     if (received === undefined) return this.#error ?? (this.#isBehind ? 'behind' : undefined)
     this.#bytes -= received.bytes
+    this.meter?.set('queue', this.#bytes)
     const { changes, resolvedTs } = received.batch
     // Filter out changes from before this watch began, which the shared feed may still be delivering.
     const { from } = this

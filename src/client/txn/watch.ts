@@ -25,10 +25,11 @@ import { WatchFeed } from './watch-feed.js'
 import type { Batch, Change, Cursor } from './watch-feed.js'
 import { ChangeIterator, ownBatches } from './watch-iterator.js'
 import type { Batches } from './watch-iterator.js'
+import { WatchMeter } from './watch-meter.js'
 import { checkHistory, historyText, positionText, toPosition } from './watch-position.js'
 import type { Position } from './watch-position.js'
 import { checkResumable, stateTimestamps } from './watch-resume.js'
-import { SharedFeed } from './watch-shared.js'
+import { bytesOfBatch, SharedFeed } from './watch-shared.js'
 import type { Listener } from './watch-shared.js'
 import { transactionBytesDefault, TransactionGrouper } from './watch-transactions.js'
 import type { WatchEvent, WatchTransactionsOptions } from './watch-transactions.js'
@@ -113,7 +114,7 @@ export class WatchFeeds {
   }
 
   /** @returns undefined: the shared feed of this range is past `from`, or there is none and `from` is old */
-  join(range: KeyRange, from: Ts, withOldValues: boolean): Listener | undefined {
+  join(range: KeyRange, from: Ts, withOldValues: boolean, meter?: WatchMeter): Listener | undefined {
     const name = `${withOldValues} ${range.start.length} ${textKey(range.start)}${textKey(range.end)}`
     let shared = this.#shared.get(name)
     if (shared === undefined) {
@@ -123,7 +124,7 @@ export class WatchFeeds {
       })
       this.#shared.set(name, shared)
     }
-    return shared.join(from)
+    return shared.join(from, meter)
   }
 
   closeAll(): void {
@@ -169,6 +170,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   #changes: ChangeIterator | undefined
   #decode: ChangeDecoder<C> | undefined
   #checkStart: StartCheck | undefined
+  #meter: WatchMeter | undefined
   #isUsed = false
   #isClosed = false
 
@@ -220,6 +222,15 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     decoding.#decode = decode
     decoding.#checkStart = checkStart
     return decoding
+  }
+
+  /**
+   * @internal For a caller that limits its memory, before it iterates the watch. `onHeld` gets the bytes of the changes that the watch
+   * buffers whenever they change, and throws to end the watch.
+   */
+  static meter<T>(watch: Watch<T>, onHeld: (bytes: number) => void): void {
+    watch.#meter = new WatchMeter(onHeld, watch.#end)
+    watch.#decode ??= change => change as T
   }
 
   /** Everything committed up to this timestamp has been delivered, so a new watch can resume from it. 0: nothing yet. */
@@ -308,14 +319,16 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   }
 
   async *#decoded(decode: ChangeDecoder<C>): AsyncGenerator<C, void, undefined> {
-    for await (const { changes, resolvedTs } of ownBatches(this.#batches())) {
-      for (const change of changes) {
+    for await (const batch of ownBatches(this.#batches())) {
+      if (this.#meter?.set('batch', bytesOfBatch(batch)) === false) throw this.#reason!
+      for (const change of batch.changes) {
         const position = { key: copyBytes(change.key), commitTs: change.commitTs }
         const decoded = await decode(change)
         this.#deliver(position)
         if (decoded !== undefined) yield decoded
       }
-      this.#taken(resolvedTs)
+      this.#meter?.set('batch', 0)
+      this.#taken(batch.resolvedTs)
       if (this.#onProgress !== undefined) await this.#report(this.#onProgress)
     }
   }
@@ -414,6 +427,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
       const cursor = typeof begin === 'bigint' ? yield* this.#fromNow(begin) : begin
       this.#hold(cursor.key.length === 0 ? cursor.ts : tsPrevious(cursor.ts))
       const feed = this.#feeds.open(this.#range, cursor, this.#withOldValues)
+      feed.onHeld = this.#meter && (bytes => this.#meter!.set('feed', bytes))
       this.#leave = () => {
         feed.close()
       }
@@ -440,7 +454,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     const cursor = { ts, key: emptyBytes }
     this.#hold(ts)
     if (this.#withState) yield* this.#state(ts)
-    const listener = this.#withState ? undefined : this.#feeds.join(this.#range, ts, this.#withOldValues)
+    const listener = this.#withState ? undefined : this.#feeds.join(this.#range, ts, this.#withOldValues, this.#meter)
     if (listener === undefined) return cursor
     this.#leave = reason => {
       if (reason instanceof AbortedError) listener.clear()

@@ -392,6 +392,7 @@ const sentences: Readonly<Record<string, string>> = {
   api_requests_in_progress: 'Requests that karst api is serving, without watches.',
   api_watches: 'Open watches of karst api.',
   api_held_bytes: 'Bodies and results of the requests that karst api is serving.',
+  api_watch_bytes: 'Changes that karst api buffers for its watches.',
   transport_unfinished_bytes: 'Memory used by partially received frames.',
   transport_unfinished_connections_total: 'Connections closed because a frame was not completed.',
   transport_refused_connections_total: 'Connections rejected by the total or per-address connection limit.',
