@@ -21,7 +21,8 @@ const format = 1
 const checksumBytes = 4
 const headerBytes = 1 + checksumBytes
 
-const spelled = (term: Term): unknown =>
+/** A JSON value that is equal for equal terms. */
+export const spelled = (term: Term): unknown =>
   term.kind === 'call'
     ? [term.signature, ...term.args.map(spelled)]
     : term.kind === 'column'

@@ -6,7 +6,7 @@ import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
 import { execute, queryFields } from './execution.js'
 import type { QueryOptions } from './execution.js'
-import { Cursors } from './page-cursor.js'
+import { Cursors, spelled } from './page-cursor.js'
 import { tableLimits } from './schema.js'
 import type { Column } from './schema.js'
 import type { SortKey, Statement } from './statement.js'
@@ -87,7 +87,13 @@ const has = (terms: readonly Term[], column: Column): boolean =>
 
 /** A cursor is not encrypted, and a sort key can be a secret, such as a session's token. @throws InvalidArgumentError */
 function checkDisclosure({ fields }: Statement, orderBy: readonly SortKey[]): void {
-  const hidden = orderBy.flatMap(({ term }) => columnsIn(term)).find(column => !has([...fields.values()], column))
+  const textOf = (term: Term): string => JSON.stringify(spelled(term))
+  const selected = new Set(fields.values().map(textOf))
+  const hiddenIn = (term: Term): Column[] => {
+    if (selected.has(textOf(term))) return []
+    return term.kind === 'call' ? term.args.flatMap(hiddenIn) : columnsIn(term)
+  }
+  const [hidden] = orderBy.flatMap(({ term }) => hiddenIn(term))
   if (hidden === undefined) return
   throw new InvalidArgumentError(
     `the cursor of a page would disclose ${hidden.name}, which orders the rows but is not selected: ` +

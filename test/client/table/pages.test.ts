@@ -157,6 +157,15 @@ void t.test('a cursor does not disclose an index column that the query does not 
   t.strictSame([await discloses(query), await discloses(query.select('id', 'team'))], [true, false])
 })
 
+void t.test('a page may sort by a computed value that it returns, without the columns behind it', async t => {
+  const totals = (query: ReturnType<typeof items.query>) =>
+    query.select(row => ({ id: row.id, total: row.price.times(2) }))
+  const byPriceTimes = (factor: number) => totals(items.query().orderBy(row => row.price.times(factor)))
+  for (const query of [totals(items.query()).orderBy('total'), byPriceTimes(2)])
+    t.strictSame((await allPages(query, 7)).flat(), await query.orderBy('id').toArray())
+  await t.rejects(byPriceTimes(3).page(7), { message: /would disclose price,/ })
+})
+
 void t.test('a cursor does not disclose a primary key or a sort key that the query does not return', async t => {
   const columns = { user: 'integer', token: 'text', device: 'text' } as const
   const table = await openTable(client, { name: 'sessions', columns, primaryKey: ['user', 'token'] })
