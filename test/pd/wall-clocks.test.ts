@@ -44,3 +44,19 @@ void t.test('a delayed heartbeat does not set the time back, and a silent host i
   t.equal(errorAt(80_000), 0)
   t.end()
 })
+
+void t.test('the only other host still counts while it is down, until its stores are removed', t => {
+  let stores = ['a:1', 'a:2', 'b:1'].map(address => ({ address, state: 'up' as const }))
+  const clocks = new WallClocks('a:2379', () => stores)
+  const errorAt = (ms: number, ownMs: number): number | undefined => {
+    clocks.onHeartbeat('a:1', trueMs + ms + ownMs, ms)
+    const nowMs = clocks.nowMs({ wallMs: trueMs + ms + ownMs, monotonicMs: ms })
+    return nowMs && nowMs - trueMs - ms
+  }
+  clocks.onHeartbeat('b:1', trueMs, 0)
+  t.equal(errorAt(hourMs, 5), 5)
+  t.equal(errorAt(2 * hourMs, hourMs), 0, "a jump of PD's own clock is still noticed")
+  stores = stores.slice(0, 2)
+  t.equal(errorAt(3 * hourMs, hourMs), hourMs)
+  t.end()
+})

@@ -39,9 +39,13 @@ export class WallClocks {
 
   onHeartbeat(address: string, wallMs: number, monotonicMs: number): void {
     const host = hostNameOf(address)
-    for (const [name, { heardAtMs }] of this.#hosts) if (monotonicMs - heardAtMs > silentMsMax) this.#hosts.delete(name)
+    const isSecondClock = host !== this.#ownHost && wallMs !== 0
+    // If all other hosts are down, their last offsets still check PD's clock. Without any, tables whose rows expire could not be read.
+    if (isSecondClock || !this.#hasOtherHosts())
+      for (const [name, { heardAtMs }] of this.#hosts)
+        if (monotonicMs - heardAtMs > silentMsMax) this.#hosts.delete(name)
     const earlier = this.#hosts.get(host)?.offsetsMs
-    if (host !== this.#ownHost && wallMs !== 0 && (earlier !== undefined || this.#hosts.size < hostsMax)) {
+    if (isSecondClock && (earlier !== undefined || this.#hosts.size < hostsMax)) {
       const offsetsMs = [...(earlier ?? []), wallMs - monotonicMs].slice(-readingsMax)
       this.#hosts.set(host, { heardAtMs: monotonicMs, offsetsMs })
     }
