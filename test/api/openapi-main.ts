@@ -57,7 +57,7 @@ def mended(data):
         return data
     data = {key: mended(item) for key, item in data.items() if key not in ("cursor", "snapshot")}
     def mend(key, kind, make):
-        if isinstance(data.get(key), kind):
+        if key in data and isinstance(data[key], kind):
             data[key] = make(data[key])
     def drop(*keys):
         for key in keys:
