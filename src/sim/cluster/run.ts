@@ -28,6 +28,7 @@ import {
   createQuietRegions,
   hasManyRegions,
   describeStoreLeases,
+  replacementMs,
   restDeadlineOf,
   withoutStoreLeases,
   withStoreLeases,
@@ -250,7 +251,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
       )
     }
     missing = unconverged(world)
-    if (missing !== undefined && tookMs > convergeMsMax + slackMs) {
+    if (missing !== undefined && tookMs > convergeMsMax + slackMs + replacementMs(world.plan)) {
       throw new OracleFailure(
         'a healed cluster converges',
         file,

@@ -83,4 +83,11 @@ export function restDeadlineOf(world: ClusterWorld, waitMs: number): () => numbe
   }
 }
 
+/**
+ * The time to replace a reverted store that has the many regions. Each needs a snapshot for its new replica, and perhaps one for a
+ * lagging voter. A plan may allow one snapshot at a time, over a round trip of 600 ms.
+ */
+export const replacementMs = (plan: ClusterPlan): number =>
+  plan.revertsStore && hasManyRegions(plan) ? 2 * many.regions * many.moveMs : 0
+
 export const hasManyRegions = ({ storeLeases }: ClusterPlan): boolean => storeLeases?.quietRegions === many.regions
