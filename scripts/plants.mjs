@@ -127,7 +127,7 @@ export async function buildPlanted(plant, outfile, sourcemap = false, contents =
   const texts = plantedFiles(plant)
   await build({
     absWorkingDir: root, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node', target: 'node26',
-    sourcemap, logLevel: 'silent', external: ['#first-use'],
+    sourcemap, logLevel: 'silent', external: ['#first-use', '#package'],
     stdin: { contents, resolveDir: root },
     plugins: [{
       name: 'plant',
