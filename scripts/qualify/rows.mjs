@@ -35,6 +35,8 @@ export const rows = [
   { name: 'tso', minutes: 3, command: `${karst} verify tso --rounds 30` },
   { name: 'append', minutes: 2, command: `${karst} verify append --seconds 90 --faults all` },
   { name: 'bank', minutes: 2, command: `${karst} verify bank --seconds 90 --faults all` },
+  { name: 'api-faults', minutes: 3, command: 'node dist/test/api/faults-main.js --seconds 120' },
+  { name: 'openapi', minutes: 4, programs: ['python3'], command: 'node dist/test/api/openapi-main.js' },
   { name: 'upgrade', minutes: 8, programs: release, command: 'node dist/test/releases/upgrade-main.js' },
 
   // The simulator uses one core, so two halves run at once.
