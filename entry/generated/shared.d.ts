@@ -6132,6 +6132,8 @@ interface BatchShape<N extends RpcName> {
     readonly take: (part: Part$1, value: Responses[N]) => number;
     /** Called for each attempt of a write whose outcome is unknown. */
     readonly onUndetermined?: (part: Part$1) => void;
+    /** If set, a key without a cached route leaves the batch and is passed to this, so that the other keys do not wait for PD. */
+    readonly onUnrouted?: (index: number) => void;
 }
 
 /**

@@ -30,7 +30,7 @@ const scanRowsMax = 256
 
 /** The reads of one request, at one snapshot. */
 export class Reader {
-  readonly #endMs = performance.now() + apiLimits.requestMs
+  readonly #endMs: number
   #tables: Map<string, Promise<JsonTable>> | undefined
   #history: Promise<string> | undefined
 
@@ -40,7 +40,9 @@ export class Reader {
     readonly source: Source,
     readonly budget: Budget,
     readonly shared?: SharedSnapshot,
-  ) {}
+  ) {
+    this.#endMs = performance.now() + (shared?.leftMs ?? apiLimits.requestMs)
+  }
 
   get #leftMs(): number {
     return Math.max(1, Math.ceil(this.#endMs - performance.now()))

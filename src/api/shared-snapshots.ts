@@ -27,6 +27,11 @@ export class SharedSnapshot {
     this.text = `${reads.ts}@${history}`
   }
 
+  /** What the wait for the timestamp has left of the requests' time limit. */
+  get leftMs(): number {
+    return this.deadline.atMs - this.reads.calls.nowMs
+  }
+
   /** Reads a key with its commit timestamp. @throws LimitExceededError */
   get(userKey: Uint8Array): Promise<Found> {
     const key = toTxnKey(this.keyspace, userKey)

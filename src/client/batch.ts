@@ -33,6 +33,8 @@ export interface BatchShape<N extends RpcName> {
   readonly take: (part: Part, value: Responses[N]) => number
   /** Called for each attempt of a write whose outcome is unknown. */
   readonly onUndetermined?: (part: Part) => void
+  /** If set, a key without a cached route leaves the batch and is passed to this, so that the other keys do not wait for PD. */
+  readonly onUnrouted?: (index: number) => void
 }
 
 /** Keys that one region held when they were looked up. `first` is an engine key and `last` a wire key. */
@@ -158,7 +160,11 @@ export class Batch<N extends RpcName> {
       ) {
         const first = engineKeyOf(key)
         if (!isHere) route = this.#router.find({ key: first, isBefore: false })
-        if (route === undefined) return void this.#locate(plan, at, first).catch(this.#reject)
+        if (route === undefined) {
+          if (this.#shape.onUnrouted === undefined) return void this.#locate(plan, at, first).catch(this.#reject)
+          this.#shape.onUnrouted(index)
+          continue
+        }
         groups.push((group = { part: [], first, last: key }))
         bytes = 0
       }
@@ -167,6 +173,7 @@ export class Batch<N extends RpcName> {
       bytes += keyBytes
     }
     let left = groups.length
+    if (left === 0) return plan.done()
     if (left > 1 && this.#settings.progress === undefined)
       this.#settings = { ...this.#settings, progress: newProgress() }
     const sent = (): void => {

@@ -1,9 +1,13 @@
 /** Reads, checked writes and idempotency, through two servers. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { apiLimits } from '../../src/api/limits.js'
 import { SharedSnapshots } from '../../src/api/shared-snapshots.js'
+import { TimeoutError } from '../../src/client/errors.js'
+import type { Place } from '../../src/client/routing/route-finder.js'
 import { dropTable, openTable } from '../../src/client/table/index.js'
+import { TxnCalls } from '../../src/client/txn/calls.js'
 import { CommitUndeterminedError } from '../../src/client/txn/errors.js'
 import { LockResolver } from '../../src/client/txn/lock-resolver.js'
 import { SnapshotReads } from '../../src/client/txn/snapshot-reads.js'
@@ -188,6 +192,33 @@ await t.test("a key's lock delays only the reads of that key", async t => {
   passing.resolve()
   const { value, commitTs } = await locked!
   t.strictSame([Buffer.from(value!).toString(), commitTs], ['new', await commit])
+})
+
+await t.test('a key whose region PD cannot name does not fail the reads of other keys', async t => {
+  await api.write([put('joint/a', 'a'), put('joint/z', 'z')])
+  const shared = (await new SharedSnapshots(client).next())!
+  const { router } = shared.reads.calls
+  const [find, locate] = [router.find.bind(router), router.locate.bind(router)]
+  const isInHole = (place: Place): boolean => Buffer.from(place.key).includes('????')
+  t.capture(router, 'find', (place: Place) => (isInHole(place) ? undefined : find(place)))
+  t.capture(router, 'locate', (...args: Parameters<typeof locate>) =>
+    isInHole(args[0]) ? Promise.reject(new TimeoutError(1, 'no region holds the key yet')) : locate(...args),
+  )
+  const gets = ['????????', 'a', 'z'].map(name => shared.get(Buffer.from(`joint/${name}`)))
+  const [, ...others] = await Promise.allSettled(gets)
+  t.has(others, [{ status: 'fulfilled' }, { status: 'fulfilled' }])
+})
+
+await t.test("the wait for a shared timestamp counts against a read's time limit", async t => {
+  const { api: fresh } = await serveApi(t, cluster)
+  const { timestamp } = TxnCalls.prototype
+  t.capture(TxnCalls.prototype, 'timestamp', async function (this: TxnCalls, ...args: Parameters<typeof timestamp>) {
+    await sleep(200)
+    return await timestamp.apply(this, args)
+  })
+  const timeouts = t.capture(AbortSignal, 'timeout', AbortSignal.timeout)
+  await fresh.read({ type: 'range', prefix: 'joint/a' })
+  t.ok(timeouts().at(-1)!.args[0] <= apiLimits.requestMs - 100)
 })
 
 await t.test('a read that follows a write sees it, while other reads keep snapshots open', async t => {

@@ -208,6 +208,7 @@ export class SnapshotReads implements Passes {
         }
         return keysRead
       },
+      onUnrouted: settle,
     }
     this.calls.batch(shape, deadline, this.#from).catch((error: unknown) => {
       for (const [at, { reject }] of gets.entries()) {
