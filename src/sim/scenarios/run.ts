@@ -17,7 +17,7 @@ export async function runScenario(
   seed: number,
   print?: (line: string) => void,
 ): Promise<ScenarioOutcome> {
-  const { options, plan, create } = scenarios[name]!
+  const { options, plan, create } = await scenarios[name]!()
   const counts: Record<string, number> = {}
   const count = (what: string, times = 1): void => {
     counts[what] = (counts[what] ?? 0) + times

@@ -116,7 +116,7 @@ export class BackgroundStore extends Store {
       this.#work('catchUp', 1 / 4)
       return entries
     }
-    const node = { matchOf: () => 1, progressOf: () => ({ next: 1 }), resumeAppends: send }
+    const node = { isReplicating: () => false, matchOf: () => 1, progressOf: () => ({ next: 1 }), resumeAppends: send }
     const peer = { runsRaft: true, peerRef: () => ({ storeId: 3 }), node }
     send()
   }
