@@ -311,6 +311,8 @@ test(
     cluster.world.oracles.isOn = false
     const reverts = [reverted, ahead, lagging].map(host => site.copy(host))
     await site.write('new')
+    // A store reports its syncs to PD ten times a second.
+    await cluster.pause(200)
     for (const revert of reverts) revert()
     t.match(await site.start(reverted), refused)
     const [absent] = site.members
