@@ -233,6 +233,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   world.heal()
   const started = world.scheduler.now
   const slackMs = 2 * longestElectionMs(world.plan)
+  const deadlineMs = restDeadlineOf(world, convergeMsMax + slackMs + replacementMs(world.plan))
   const writer = world.clients[0]!
   const unwritten = new Set(world.keys)
   let missing: string | undefined
@@ -251,7 +252,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
       )
     }
     missing = unconverged(world)
-    if (missing !== undefined && tookMs > convergeMsMax + slackMs + replacementMs(world.plan)) {
+    if (missing !== undefined && world.scheduler.now > deadlineMs()) {
       throw new OracleFailure(
         'a healed cluster converges',
         file,
