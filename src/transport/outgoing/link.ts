@@ -282,7 +282,9 @@ export class Link implements ConnectionHandler {
     const outcome = this.#handshake.onHello(hello.value)
     const refusal = 'reason' in outcome ? outcome.reason : this.#owner.refuses(hello.value)
     if (refusal !== undefined || 'reason' in outcome) {
-      this.#protocolError(refusal ?? '', 'reason' in outcome ? outcome.code : undefined)
+      // PD can name a new store to the others before that store has learnt its own id. It counts as not up yet.
+      if (!('reason' in outcome) && hello.value.role === 'store' && hello.value.nodeId === 0) this.#fail(refusal!)
+      else this.#protocolError(refusal ?? '', 'reason' in outcome ? outcome.code : undefined)
       return undefined
     }
     if (outcome.proof !== undefined) {
