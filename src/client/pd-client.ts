@@ -213,8 +213,8 @@ class RemotePdClient extends PdWrites implements PdClient {
   }
 
   /**
-   * Registers a store. Each request waits for a sync of PD's log, and a store cannot start without it. So the time limit
-   * doubles after each failure, until it suits PD's disks.
+   * Sends a request without which a store cannot start. It may wait for a sync of PD's log, or bring a long list over a slow link. So
+   * the time limit doubles after each failure, until it suits them.
    */
   async #register<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
     try {
@@ -397,8 +397,8 @@ class RemotePdClient extends PdWrites implements PdClient {
     await (instance === undefined ? this.#call('PutStore', request) : this.#register('PutStore', request))
   }
 
-  async getStores(): Promise<readonly StoreMeta[]> {
-    return (await this.#call('GetStores', {})).stores
+  async getStores(isJoining = false): Promise<readonly StoreMeta[]> {
+    return (await (isJoining ? this.#register('GetStores', {}) : this.#call('GetStores', {}))).stores
   }
 
   async getStore(storeId: number): Promise<Responses['GetStores']> {

@@ -96,7 +96,7 @@ class Join {
     guard.witnesses.learnMembers(members)
     if (known !== undefined) await this.#checkForDuplicate(known)
     const findings = known && (await this.#checkForRevert(known))
-    await this.#options.prepare?.(await this.#request(() => pd.getStores()))
+    await this.#options.prepare?.(await this.#request(() => pd.getStores(true)))
     const identity = known ?? (await this.#takeIdentity())
     const { intent } = keeper
     const firstRegion = intent && (await this.#offer(identity, intent))
@@ -114,7 +114,7 @@ class Join {
    */
   async #checkForDuplicate({ clusterId, storeId: id }: StoreIdentity): Promise<void> {
     const { pd, metaOf, probeIdentity } = this.#options
-    const address = (await this.#request(() => pd.getStores())).find(store => store.storeId === id)?.address
+    const address = (await this.#request(() => pd.getStores(true))).find(store => store.storeId === id)?.address
     if (address === undefined || address === '' || address === metaOf(id).address) return
     const found = await probeIdentity?.(address)
     if (
@@ -135,7 +135,7 @@ class Join {
   /** Refuses a copy from the store's last run, before it registers. PD itself refuses a copy from an earlier run, and a tombstone. */
   async #checkForRevert({ storeId: id }: StoreIdentity): Promise<StartFindings> {
     const { pd, keeper, guard, lossConsent } = this.#options
-    const stores = await this.#request(() => pd.getStores())
+    const stores = await this.#request(() => pd.getStores(true))
     guard.witnesses.learnStores(id, stores)
     const findings = await guard.checkStart()
     const isLeftToPd =
@@ -166,7 +166,7 @@ class Join {
     while (
       stores > 0 &&
       env.clock.monotonicMs() < untilMs &&
-      (await this.#request(() => pd.getStores())).length < stores
+      (await this.#request(() => pd.getStores(true))).length < stores
     ) {
       await new Promise<void>(resolve => {
         env.setTimer(othersPollMs, resolve)
@@ -198,7 +198,7 @@ class Join {
   /** Registers the store's current address and a new incarnation. Nothing is served before that. */
   async #register(identity: StoreIdentity, findings: StartFindings | undefined): Promise<number> {
     const { env, pd, metaOf, keeper, raftLog, guard, lossConsent } = this.#options
-    const stores = await this.#request(() => pd.getStores())
+    const stores = await this.#request(() => pd.getStores(true))
     checkApi(metaOf(identity.storeId), stores)
     await this.#options.prepare?.(stores)
     guard.witnesses.learnStores(identity.storeId, stores)
@@ -226,7 +226,7 @@ class Join {
       return await this.#request(call)
     } catch (error) {
       if (!(error instanceof PdRefusedError)) throw error
-      const stores = await this.#request(() => pd.getStores())
+      const stores = await this.#request(() => pd.getStores(true))
       const own = stores.find(store => store.storeId === identity.storeId)
       if (own?.state !== 'tombstone' && error.error.kind === 'InvalidArgument' && error.error.code === 'OutdatedCopy')
         throw new OutdatedCopyError(identity.storeId, error)
