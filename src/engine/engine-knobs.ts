@@ -77,8 +77,8 @@ export const engineKnobs = {
   /** An iterator keeps memtables and files alive, so the GC filter releases its own after this many records. */
   filterRecordsPerIterator: knob('engine.gc.records-per-iterator', { usual: 4_096, least: 1 }),
 
-  /** A batch of up to this size costs less on the event loop than the hop to the apply thread and back. */
-  inlineBatchBytes: knob('engine.write.inline-bytes', { usual: 64 * kib, least: 0 }),
+  /** A larger batch goes to the apply thread. Its small records would take the event loop milliseconds, and the hop costs far less. */
+  inlineBatchBytes: knob('engine.write.inline-bytes', { usual: 32 * kib, least: 0 }),
   /** A range of up to this many rows is deleted row by row, because a range tombstone slows every later read of the memtable. */
   pointDeletesMax: knob('engine.write.point-deletes', { usual: 32, least: 0 }),
   /** A memtable is flushed at this many range tombstones. It sorts them for the first read after each write: 20 ms at some 10,000. */
