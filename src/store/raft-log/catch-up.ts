@@ -39,6 +39,8 @@ const bytesMax = { replicating: 1 << 20, append: 256 << 10, probe: 16 << 10 } as
 /** The work for an entry beyond that for its data, in bytes. */
 const entryCostBytes = 256
 const appendEntriesMax = 256
+/** The reads at a time for one store's followers that lag without a probe. */
+const laggingReadsMax = 8
 const pollMs = 10
 
 interface Append {
@@ -77,6 +79,8 @@ interface Recipient {
   /** The leaders whose next append is being read from the disk. It counts against the window, by an estimate of its size. */
   readonly reading: Map<Peer, PeerId>
   readingCost: number
+  /** The reads for followers that lag without a probe, which have no cost in the window, and the leaders that wait for one. */
+  readonly lagging: { reads: number; readonly waiting: Map<Peer, PeerId> }
   inFlight: Append[]
   inFlightCost: number
   acknowledgedAtMs: number
@@ -196,16 +200,34 @@ export class CatchUp {
     const [id, { next }] = [peer.regionId, peer.node.progressOf(to)!]
     const count = Math.min(appendEntriesMax, log.firstCached(id) - next)
     if (count <= 0 || loaded?.[0]?.index === next) return false
-    const cost =
-      Math.ceil(Math.min(readBytesMax, (count * log.entryBytes(id)) / entriesIn(log, id))) + count * entryCostBytes
+    const lagging = peer.node.isReplicating(to) ? recipient.lagging : undefined
+    if (lagging?.reads === laggingReadsMax) {
+      lagging.waiting.set(peer, to)
+      return true
+    }
+    const bytes = Math.ceil(Math.min(readBytesMax, (count * log.entryBytes(id)) / entriesIn(log, id)))
+    const cost = lagging === undefined ? bytes + count * entryCostBytes : 0
     log.entriesLater(id, logIndex(next), logIndex(next + count), readBytesMax, result => {
       recipient.reading.delete(peer)
       recipient.readingCost -= cost
-      this.#shared.guarded(() => this.#resume(peer, to, result))
+      this.#shared.guarded(() => {
+        if (lagging !== undefined) this.#passOnRead(lagging)
+        this.#resume(peer, to, result)
+      })
     })
     recipient.reading.set(peer, to)
     recipient.readingCost += cost
+    if (lagging !== undefined) lagging.reads++
     return true
+  }
+
+  #passOnRead(lagging: Recipient['lagging']): void {
+    lagging.reads--
+    for (const [peer, to] of lagging.waiting) {
+      if (lagging.reads === laggingReadsMax) return
+      lagging.waiting.delete(peer)
+      this.#resume(peer, to)
+    }
   }
 
   #enqueue({ waiting }: Recipient, priority: Priority, peer: Peer, to: PeerId): void {
@@ -253,7 +275,8 @@ export class CatchUp {
     if (recipient === undefined) {
       const waiting = { urgent: new Map<Peer, PeerId>(), paced: new Map<Peer, PeerId>() }
       const window = { reading: new Map<Peer, PeerId>(), readingCost: 0, inFlight: [], inFlightCost: 0 }
-      recipient = { storeId, waiting, behind: new Map(), acknowledgedAtMs: -Infinity, ...window }
+      const lagging = { reads: 0, waiting: new Map<Peer, PeerId>() }
+      recipient = { storeId, waiting, behind: new Map(), lagging, acknowledgedAtMs: -Infinity, ...window }
       this.#recipients.set(storeId, recipient)
     }
     return recipient

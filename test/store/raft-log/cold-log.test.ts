@@ -113,6 +113,29 @@ await t.test(
   },
 )
 
+await t.test('the reads for lagging followers are bounded, and all get their turn', async t => {
+  const keys = [...'abcdefghijkl']
+  const stores = new Stores(3, { checksInvariants: false, raftInflightMessagesMax: 1 })
+  stores.latencyMs = () => 0.5
+  const ids = keys.map((_, at) => stores.splitOff(keys[at + 1] ?? 'm'))
+  for (const id of ids) stores.lead(id, 1)
+  for (const key of keys) stores.mustPut(key, 'v')
+  stores.mustAgree(t)
+  stores.keeps = ({ from, message }) => from.storeId === 3 && message.type === MessageType.AppendResponse
+  for (const key of keys) for (let at = 0; at < 5; at++) stores.mustPut(key, 'v'.repeat(200 << 10))
+  chill(stores, 1)
+  const log = stores.on(1).log!
+  const [read, held] = [log.entriesLater.bind(log), [] as (() => void)[]]
+  log.entriesLater = (...call) => void held.push(() => read(...call))
+  stores.keeps = undefined
+  stores.world.runFor(300)
+  t.equal(held.length, 8)
+  log.entriesLater = read
+  for (const start of held) start()
+  stores.mustAgree(t)
+  t.same([stores.snapshots, stores.fatal], [0, []])
+})
+
 await t.test('reads that wait for the disk count against the window', async t => {
   const { stores } = away('abcdefghijklmnop', 40, 8 << 10)
   stores.world.runFor(2_500)
