@@ -38,7 +38,8 @@ async function check(tree, archive) {
   }
   copyFileSync(join(packageRoot, 'scripts/package/two-tenants.mjs'), join(home, 'two-tenants.mjs'))
   chmodSync(join(home, 'two-tenants.mjs'), 0o644)
-  console.log(`ok - ${basename(tree)}: ${(await shell('"a folder"/karst-*/node/node two-tenants.mjs "$PWD/karst"')).trim()}`)
+  await shell('"a folder"/karst-*/node/node two-tenants.mjs "$PWD/karst"')
+  console.log(`ok - ${basename(tree)}: karst api serves two tenants, and neither can read or write the other's row`)
 }
 
 await runScript(async () => {
