@@ -4993,7 +4993,8 @@ interface PdClient {
     allocIds(count: number): Promise<number>;
     /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
     putStore(store: StoreMeta, force?: boolean, instance?: StoreIncarnation): Promise<void>;
-    getStores(): Promise<readonly StoreMeta[]>;
+    /** @param isJoining  for a store that cannot start without the list. The time limit then grows, as for its registration */
+    getStores(isJoining?: boolean): Promise<readonly StoreMeta[]>;
     /** One store, if it exists. */
     getStore(storeId: number): Promise<Responses['GetStores']>;
     /**
