@@ -157,7 +157,17 @@ export async function faultsMeanwhile(
     reports.push(report)
     options.onProgress?.(`${[report.kind, ...report.nodes].join(' ')}${report.bit ? '' : ' (no effect)'}`)
   }
+  if (cluster !== undefined && reports.some(({ kind }) => kind.startsWith('kill'))) await awaitStores(cluster)
   return reports
+}
+
+/** A short run could otherwise pass before a killed store has shown that it can recover. One that exits counts as a crash. */
+async function awaitStores({ stores, crashes }: ProcessCluster): Promise<void> {
+  for (const node of stores)
+    await waitFor(`the start of store-${node.index}`, patienceMs, async () => {
+      if (crashes.some(crash => crash.node === node)) return true
+      return (await fetch(`http://${node.statusAddress}/ready`, { method: 'HEAD' })).ok || undefined
+    })
 }
 
 /** Adds a final read of every key to the history. */
