@@ -211,7 +211,7 @@ export class CatchUp {
       recipient.reading.delete(peer)
       recipient.readingCost -= cost
       this.#shared.guarded(() => {
-        if (lagging !== undefined) this.#passOnRead(lagging)
+        if (lagging !== undefined) this.#passOnRead(recipient)
         this.#resume(peer, to, result)
       })
     })
@@ -221,12 +221,18 @@ export class CatchUp {
     return true
   }
 
-  #passOnRead(lagging: Recipient['lagging']): void {
+  #passOnRead(recipient: Recipient): void {
+    const { lagging } = recipient
     lagging.reads--
     for (const [peer, to] of lagging.waiting) {
       if (lagging.reads === laggingReadsMax) return
       lagging.waiting.delete(peer)
-      this.#resume(peer, to)
+      if (!peer.isLiveLeader || peer.node.isReplicating(to)) this.#resume(peer, to)
+      else {
+        // It has been probed meanwhile, so the window and the rate apply.
+        this.#enqueue(recipient, this.#isUrgent(peer, to) ? 'urgent' : 'paced', peer, to)
+        this.#setTimer(pollMs)
+      }
     }
   }
 

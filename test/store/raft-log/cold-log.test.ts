@@ -1,7 +1,8 @@
 // A log that has left the page cache is read only in the background.
 import t from 'tap'
+import type { Test } from 'tap'
 import { StorageError } from '../../../src/common/errors.js'
-import { logIndex, regionId, term } from '../../../src/common/ids.js'
+import { logIndex, regionId, storeId, term } from '../../../src/common/ids.js'
 import type { RegionId } from '../../../src/common/ids.js'
 import { err } from '../../../src/common/result.js'
 import type { RaftLog, ReadDone } from '../../../src/engine/api.js'
@@ -113,7 +114,8 @@ await t.test(
   },
 )
 
-await t.test('the reads for lagging followers are bounded, and all get their turn', async t => {
+/** Store 3 lags in twelve regions without a probe, and store 1's reads of the old entries are held back. */
+function laggingWithHeldReads(t: Test) {
   const keys = [...'abcdefghijkl']
   const stores = new Stores(3, { checksInvariants: false, raftInflightMessagesMax: 1 })
   stores.latencyMs = () => 0.5
@@ -129,11 +131,34 @@ await t.test('the reads for lagging followers are bounded, and all get their tur
   log.entriesLater = (...call) => void held.push(() => read(...call))
   stores.keeps = undefined
   stores.world.runFor(300)
+  const release = (): void => {
+    log.entriesLater = read
+    for (const start of held) start()
+    stores.mustAgree(t)
+    t.same([stores.snapshots, stores.fatal], [0, []])
+  }
+  return { stores, held, release }
+}
+
+await t.test('the reads for lagging followers are bounded, and all get their turn', async t => {
+  const { held, release } = laggingWithHeldReads(t)
   t.equal(held.length, 8)
-  log.entriesLater = read
-  for (const start of held) start()
-  stores.mustAgree(t)
-  t.same([stores.snapshots, stores.fatal], [0, []])
+  release()
+})
+
+await t.test('a follower that is probed while it waits for such a read is admitted like any other', async t => {
+  const { stores, held, release } = laggingWithHeldReads(t)
+  const store = stores.on(1).store!
+  store.budget.waitMs = () => 1_000
+  stores.keeps = ({ from }) => from.storeId === 3
+  store.onLinkDown(storeId(3))
+  held.shift()!()
+  stores.world.runFor(50)
+  t.equal(held.length, 7, 'no read has started')
+  Reflect.deleteProperty(store.budget, 'waitMs')
+  stores.keeps = undefined
+  store.onLinkUp(storeId(3))
+  release()
 })
 
 await t.test('reads that wait for the disk count against the window', async t => {
