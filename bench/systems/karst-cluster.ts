@@ -12,7 +12,7 @@ import { noLog } from '../../src/runtime/process/logging.js'
 import { commandTls } from '../../src/security/command-tls.js'
 import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
 import { freePorts } from '../../src/verify/free-ports.js'
-import { isAlive, ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
+import { isAlive, isReady, ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
 import type { PeerInfo, RequestContext } from '../../src/wire/messages.js'
 import { newFolder, wait, type Bench } from '../harness/bench.js'
 import { fetchPage } from '../harness/fetch-page.js'
@@ -430,13 +430,7 @@ export class KarstCluster {
 /** As a load balancer or a rolling restart asks it. @throws BenchError */
 export async function untilReady(node: NodeProcess): Promise<void> {
   for (const untilMs = performance.now() + readyMsMax; performance.now() < untilMs; await pause(100)) {
-    if (
-      await fetch(`http://${node.statusAddress}/ready`, { signal: AbortSignal.timeout(1_000) }).then(
-        answer => answer.ok,
-        () => false,
-      )
-    )
-      return
+    if (await isReady(node)) return
   }
   throw new BenchError(`${node.kind} ${node.index} is not ready ${readyMsMax / 1_000} s after its restart`)
 }

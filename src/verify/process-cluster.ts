@@ -317,6 +317,13 @@ async function inZones(nodes: readonly NodeProcess[], plan: ZonePlan | undefined
   return placed
 }
 
+/** Asks as a load balancer does. A node that does not respond within a second is not ready. */
+export const isReady = ({ statusAddress }: NodeProcess): Promise<boolean> =>
+  fetch(`http://${statusAddress}/ready`, { method: 'HEAD', signal: AbortSignal.timeout(1_000) }).then(
+    ({ ok }) => ok,
+    () => false,
+  )
+
 export function isAlive(node: NodeProcess): boolean {
   return node.child !== undefined && node.child.exitCode === null && node.child.signalCode === null
 }

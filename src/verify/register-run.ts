@@ -6,6 +6,7 @@ import { checkRegister } from './linearizability/register.js'
 import type { RegisterVerdict } from './linearizability/register.js'
 import { Nemesis } from './nemesis.js'
 import type { FaultKind, FaultReport } from './nemesis.js'
+import { isReady } from './process-cluster.js'
 import type { ProcessCluster } from './process-cluster.js'
 import { seededRandom } from './random.js'
 import { runRegister } from './register-workload.js'
@@ -157,17 +158,16 @@ export async function faultsMeanwhile(
     reports.push(report)
     options.onProgress?.(`${[report.kind, ...report.nodes].join(' ')}${report.bit ? '' : ' (no effect)'}`)
   }
-  if (cluster !== undefined && reports.some(({ kind }) => kind.startsWith('kill'))) await awaitStores(cluster)
+  if (cluster !== undefined && reports.some(({ kind }) => kind.startsWith('kill'))) await awaitNodes(cluster)
   return reports
 }
 
-/** A short run could otherwise pass before a killed store has shown that it can recover. One that exits counts as a crash. */
-async function awaitStores({ stores, crashes }: ProcessCluster): Promise<void> {
-  for (const node of stores)
-    await waitFor(`the start of store-${node.index}`, patienceMs, async () => {
-      if (crashes.some(crash => crash.node === node)) return true
-      return (await fetch(`http://${node.statusAddress}/ready`, { method: 'HEAD' })).ok || undefined
-    })
+/** A short run could otherwise pass before a killed node has shown that it can recover. A crash decides the verdict, and ends the wait. */
+async function awaitNodes({ nodes, crashes }: ProcessCluster): Promise<void> {
+  for (const node of nodes) {
+    const isDone = async (): Promise<true | undefined> => crashes.length > 0 || (await isReady(node)) || undefined
+    await waitFor(`the start of ${node.kind}-${node.index}`, patienceMs, isDone)
+  }
 }
 
 /** Adds a final read of every key to the history. */

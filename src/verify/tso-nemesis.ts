@@ -1,7 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { PdClient } from '../pd/api.js'
-import { isPaused } from './process-cluster.js'
+import { isPaused, isReady } from './process-cluster.js'
 import type { NodeProcess, ProcessCluster } from './process-cluster.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
@@ -47,9 +47,7 @@ export class TsoNemesis {
       'all members of PD',
       patienceMs,
       async () => {
-        for (const { statusAddress } of members) {
-          if (!(await fetch(`http://${statusAddress}/ready`, { method: 'HEAD' })).ok) return undefined
-        }
+        for (const member of members) if (!(await isReady(member))) return undefined
         const voters = (await this.pd.getMembers()).filter(member => member.role === 'voter')
         const leader = voters.find(member => member.isLeader)
         return voters.length === members.length ? members.find(node => `pd-${node.index}` === leader?.name) : undefined
