@@ -1,6 +1,9 @@
 import { join } from 'node:path'
+import * as v from 'valibot'
 import { NewerFormatError } from '../common/encoding/byte-codec.js'
 import { fromUtf8, utf8 } from '../common/encoding/bytes.js'
+import { count, parseJsonAs, recordOf, texts } from '../common/encoding/json-shape.js'
+import type { JsonOf } from '../common/encoding/json-shape.js'
 import { regionId } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
 import { LogStateKind } from '../engine/api.js'
@@ -12,38 +15,40 @@ import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { LogStorage } from './storage.js'
 
-/** A PD member's identity. The record in its Raft log is authoritative, and PD.json is a readable copy. */
-export interface PdIdentity {
-  readonly format: 1
-  readonly name: string
-  /** The member's id; 0 until it has been given one. Until then it takes no part in Raft and has promised nothing. */
-  readonly memberId: number
-  /** The names of all members at this member's first start. */
-  readonly members: readonly string[]
-  /** A token that is generated once per folder. Folders from older versions have none, but they have a history. */
-  readonly token?: number
-  /** The tokens of the folders that founded the group with this one, by member name. */
-  readonly tokens?: Readonly<Record<string, number>>
-  /** The incarnation and addresses of the latest start. If the member still responds there, this folder is a copy. */
-  readonly life?: number
-  readonly addresses?: readonly string[]
-  /** For a member that joined later: the founding members, and the members' addresses at the time. */
-  readonly founderIds?: readonly number[]
-  readonly peers?: readonly { readonly name: string; readonly memberId: number; readonly peerUrls: readonly string[] }[]
-  readonly witnesses?: MemberWitnesses
-  /** How the member found out, while it ran, that it is an earlier copy of itself. */
-  readonly revertEvidence?: string | undefined
-  /** The last incarnation that was started with `--accept-data-loss`. */
-  readonly lossAcceptedBy?: number | undefined
-}
-
 /** The nodes that a member last reported its syncs to. A start asks them before it replays the log. */
-export interface MemberWitnesses {
-  readonly clusterId: string
-  readonly generation: number
-  readonly members: readonly { readonly memberId: number; readonly address: string }[]
-  readonly stores: readonly { readonly storeId: StoreId; readonly address: string }[]
-}
+const memberWitnesses = v.object({
+  clusterId: v.string(),
+  generation: v.number(),
+  members: v.array(v.object({ memberId: v.number(), address: v.string() })),
+  stores: v.array(v.object({ storeId: v.custom<StoreId>(Number.isSafeInteger), address: v.string() })),
+})
+export type MemberWitnesses = JsonOf<typeof memberWitnesses>
+
+/** A PD member's identity. The record in its Raft log is authoritative, and PD.json is a readable copy. */
+const pdIdentity = v.object({
+  format: v.literal(1),
+  name: v.string(),
+  /** The member's id; 0 until it has been given one. Until then it takes no part in Raft and has promised nothing. */
+  memberId: count,
+  /** The names of all members at this member's first start. */
+  members: texts,
+  /** A token that is generated once per folder. Folders from older versions have none, but they have a history. */
+  token: v.exactOptional(v.number()),
+  /** The tokens of the folders that founded the group with this one, by member name. */
+  tokens: v.exactOptional(recordOf(v.number())),
+  /** The incarnation and addresses of the latest start. If the member still responds there, this folder is a copy. */
+  life: v.exactOptional(v.number()),
+  addresses: v.exactOptional(texts),
+  /** For a member that joined later: the founding members, and the members' addresses at the time. */
+  founderIds: v.exactOptional(v.array(v.number())),
+  peers: v.exactOptional(v.array(v.object({ name: v.string(), memberId: v.number(), peerUrls: texts }))),
+  witnesses: v.exactOptional(memberWitnesses),
+  /** How the member found out, while it ran, that it is an earlier copy of itself. */
+  revertEvidence: v.optional(v.string()),
+  /** The last incarnation that was started with `--accept-data-loss`. */
+  lossAcceptedBy: v.optional(v.number()),
+})
+export type PdIdentity = JsonOf<typeof pdIdentity>
 
 const ownRecord = regionId(0)
 
@@ -148,14 +153,7 @@ const howToGoOn = ({ name, members }: PdIdentity): string =>
 
 function parse(text: string, what: string, advice = ''): PdIdentity {
   refuseNewerIdentity(text, what)
-  try {
-    const identity = JSON.parse(text) as PdIdentity
-    if (identity.format === 1 && Number.isSafeInteger(identity.memberId) && Array.isArray(identity.members))
-      return identity
-  } catch (error) {
-    throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}${advice}`, {
-      cause: error,
-    })
-  }
-  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id${advice}`)
+  const parsed = parseJsonAs(pdIdentity, text)
+  if (parsed.ok) return parsed.value
+  throw new StartupError('dataDirDamaged', `${what} cannot be read: ${parsed.error}${advice}`)
 }

@@ -1,5 +1,8 @@
 import { join } from 'node:path'
+import * as v from 'valibot'
 import { fromUtf8, utf8 } from '../common/encoding/bytes.js'
+import { count, parseJsonAs, texts, word } from '../common/encoding/json-shape.js'
+import type { JsonOf } from '../common/encoding/json-shape.js'
 import type { Random } from '../common/env.js'
 import { regionId, storeId } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
@@ -24,30 +27,29 @@ export interface StoreIdentity {
 }
 
 /** The first region, which is offered to PD but may not be written yet. After a crash the offer is repeated. */
-export interface BootstrapIntent {
-  readonly regionId: number
-  readonly peerId: number
-}
+const bootstrapIntent = v.object({ regionId: v.number(), peerId: v.number() })
+export type BootstrapIntent = JsonOf<typeof bootstrapIntent>
 
-interface IdentityFile {
+const identityFile = v.object({
   /** Above 1 only in STORE.json. */
-  readonly format: StoreFormat
-  readonly clusterId: string
-  readonly storeId: number
-  readonly bootstrap?: BootstrapIntent
+  format: v.picklist([1, 2]),
+  clusterId: v.pipe(v.string(), v.digits()),
+  storeId: count,
+  bootstrap: v.exactOptional(bootstrapIntent),
   /** Only in the Raft log's record: the last incarnation that PD confirmed, followed by later ones that it may know. */
-  readonly lives?: readonly number[]
+  lives: v.exactOptional(v.array(v.number())),
   /** Only in the record: the highest PD generation that this store has accepted. */
-  readonly pdGeneration?: number
+  pdGeneration: v.exactOptional(v.number()),
   /** Only in the record: the last known addresses of PD's members, because all those in `--pd` may have left. */
-  readonly pdAddresses?: readonly string[]
+  pdAddresses: v.exactOptional(texts),
   /** Only in the record: the key view that the cluster has recorded for its standard ports. */
-  readonly standardView?: KeyView | undefined
+  standardView: v.optional(word<KeyView>()),
   /** Only in the record: how the store found out, while it ran, that it is an earlier copy of itself. */
-  readonly revertEvidence?: string | undefined
+  revertEvidence: v.optional(v.string()),
   /** Only in the record: the last incarnation that was started with `--accept-data-loss`. */
-  readonly lossAcceptedBy?: number | undefined
-}
+  lossAcceptedBy: v.optional(v.number()),
+})
+type IdentityFile = JsonOf<typeof identityFile>
 
 const storeRecord = regionId(0)
 /** The most incarnations kept. Each start that PD did not confirm adds one. */
@@ -290,13 +292,7 @@ export const howToReplace = (id: number): string =>
 
 function parse(text: string, what: string, advice = ''): IdentityFile {
   refuseNewerIdentity(text, what, storeFormatMax)
-  try {
-    const file = JSON.parse(text) as IdentityFile
-    if ([1, 2].includes(file.format) && /^\d+$/.test(file.clusterId) && Number.isSafeInteger(file.storeId)) return file
-  } catch (error) {
-    throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}${advice}`, {
-      cause: error,
-    })
-  }
-  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id${advice}`)
+  const parsed = parseJsonAs(identityFile, text)
+  if (parsed.ok) return parsed.value
+  throw new StartupError('dataDirDamaged', `${what} cannot be read: ${parsed.error}${advice}`)
 }

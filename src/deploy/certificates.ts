@@ -3,7 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../common/encoding/json.js'
+import { parseJsonAs } from '../common/encoding/json-shape.js'
 import { shellWord } from '../common/shell.js'
 import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
@@ -14,7 +14,15 @@ import { clockOffsetMsMax, sha256Of } from './checks.js'
 import { decoded, isOwnName, migrated, unmigrated } from './migrations/shared-name.js'
 import type { Credentials } from './render.js'
 import type { Topology } from './topology.js'
-import { accessText, addonNamesOf, firstNameOf, hasReached, initialTrust, wantedCertificates } from './trust.js'
+import {
+  accessText,
+  addonNamesOf,
+  firstNameOf,
+  hasReached,
+  initialTrust,
+  trustSchema,
+  wantedCertificates,
+} from './trust.js'
 import type { Trust, WantedCertificate } from './trust.js'
 
 /** The folder of a new CA, until it has replaced the old one. */
@@ -69,14 +77,10 @@ export class Certificates {
   /** @throws CommandError */
   get trust(): Trust {
     const path = this.#path('trust.json')
-    const parsed = parseJson(readFileIfThere(path) ?? JSON.stringify({ ...initialTrust, ...unmigrated }))
-    const trust = parsed.ok ? parsed.value : undefined
-    if (
-      isObject(trust) &&
-      Object.entries(initialTrust).every(([key, one]) => one === null || typeof trust[key] === typeof one)
-    )
-      return decoded(trust as unknown as Trust, role => addonNamesOf(this.#topology, role))
-    throw new CommandError('config', `${path} is damaged: restore it from your copy of the folder`, exitCodes.usage)
+    const parsed = parseJsonAs(trustSchema, readFileIfThere(path) ?? JSON.stringify({ ...initialTrust, ...unmigrated }))
+    if (parsed.ok) return decoded<Trust>(parsed.value, role => addonNamesOf(this.#topology, role))
+    const message = `${path} is damaged: ${parsed.error}. Restore it from your copy of the folder`
+    throw new CommandError('config', message, exitCodes.usage)
   }
 
   update(change: Partial<Trust>): void {

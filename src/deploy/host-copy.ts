@@ -1,10 +1,12 @@
 /** The copy of the topology that `deploy` and `reload` leave on the PD hosts, for `recover`. It has no key of the CA or of a client. */
+import * as v from 'valibot'
+import type { JsonOf } from '../common/encoding/json-shape.js'
 import { readText } from '../runtime/files/text-file.js'
 import { sha256Of } from './checks.js'
 import { forAll } from './executor.js'
 import type { Extension } from './extension.js'
 import { topologyPath } from './folder.js'
-import type { State } from './state.js'
+import { stateSchema } from './state.js'
 import { tenantsOf } from './topology-grants.js'
 import { clusterTask } from './trust-steps.js'
 
@@ -15,9 +17,11 @@ export const copyPaths = {
   serial: '/etc/karst/cluster-copy-serial',
 } as const
 
-export interface HostCopy extends Pick<State, 'founders' | 'hosts' | 'tenants'> {
-  readonly topology: string
-}
+export const hostCopy = v.object({
+  topology: v.string(),
+  ...v.pick(stateSchema, ['founders', 'hosts', 'tenants']).entries,
+})
+export type HostCopy = JsonOf<typeof hostCopy>
 
 export const copyExtension: Extension = {
   probe: () => `sha256sum ${copyPaths.content} | each hash`,

@@ -1,8 +1,9 @@
 /** Finds the hosts of a cluster from some of them, without its folder, and reads what each has. It changes nothing. */
+import { parseJsonAs } from '../common/encoding/json-shape.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { shellWord } from '../common/shell.js'
 import { forAll } from './executor.js'
-import { copyPaths } from './host-copy.js'
+import { copyPaths, hostCopy } from './host-copy.js'
 import type { HostCopy } from './host-copy.js'
 import {
   addonCertificatePaths,
@@ -123,10 +124,8 @@ async function membershipOf(remote: Remote, host: Host, read: ReadHost): Promise
 function newestCopy(hosts: readonly ReadHost[]): HostCopy | undefined {
   const serialOf = ({ files }: ReadHost): number => Number(files.get(copyPaths.serial)) || 0
   for (const { files } of hosts.toSorted((left, right) => serialOf(right) - serialOf(left))) {
-    const parsed = parseJson(files.get(copyPaths.content) ?? '')
-    const copy = parsed.ok && isObject(parsed.value) ? parsed.value : {}
-    if (typeof copy['topology'] === 'string' && Array.isArray(copy['hosts']) && Array.isArray(copy['founders']))
-      return copy as unknown as HostCopy
+    const parsed = parseJsonAs(hostCopy, files.get(copyPaths.content) ?? '')
+    if (parsed.ok) return parsed.value
   }
   return undefined
 }

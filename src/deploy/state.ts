@@ -1,49 +1,57 @@
 /** state.json: what the commands must remember of a cluster. Everything else they read from the hosts and from PD. */
 import { join } from 'node:path'
-import { isObject, parseJson } from '../common/encoding/json.js'
+import * as v from 'valibot'
+import { parseJsonAs, texts, word } from '../common/encoding/json-shape.js'
+import type { JsonOf } from '../common/encoding/json-shape.js'
+import { isObject } from '../common/encoding/json.js'
 import { readFileIfThere } from '../runtime/files/files.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import type { CertificateFiles } from '../security/certificate-authority.js'
 import type { ClusterEvent } from '../wire/event-messages.js'
 import type { Addon, Service } from './layout.js'
 
-export interface HostRecord {
-  readonly address: string
-  readonly services: readonly Service[]
+const hostRecord = v.object({
+  address: v.string(),
+  services: v.array(word<Service>()),
   /** Absent if the host has none. */
-  readonly addons?: readonly Addon[]
-  readonly disks: readonly string[]
+  addons: v.exactOptional(v.array(word<Addon>())),
+  disks: texts,
   /** Whether the host's PD member joins an existing group, instead of being one of the founders. */
-  readonly joins: boolean
-}
+  joins: v.boolean(),
+})
+export type HostRecord = JsonOf<typeof hostRecord>
 
-export interface UnrecordedEvent {
-  readonly event: ClusterEvent
+const unrecordedEvent = v.object({
+  event: v.custom<ClusterEvent>(isObject),
   /** Set until the host is known to have the file that the event describes. */
-  readonly awaits?: { readonly address: string; readonly path: string; readonly sha256: string }
-}
+  awaits: v.exactOptional(v.object({ address: v.string(), path: v.string(), sha256: v.string() })),
+})
+export type UnrecordedEvent = JsonOf<typeof unrecordedEvent>
 
-export interface State {
-  readonly format: 1
+export const stateSchema = v.object({
+  format: v.literal(1),
   /** Rises before each change of a host's files, so that an older copy of the folder is noticed. */
-  readonly serial?: number
-  readonly tls: boolean
+  serial: v.exactOptional(v.number()),
+  tls: v.boolean(),
   /** Whether PD has served once. From then on, no member may start a new group. */
-  readonly isFounded: boolean
+  isFounded: v.boolean(),
   /** The addresses in `initial-cluster`. PD refuses another list, so it stays as it is when members come and go. */
-  readonly founders: readonly string[]
-  readonly hosts: readonly HostRecord[]
+  founders: texts,
+  hosts: v.array(hostRecord),
   /** The instances that still have to restart. They are recorded before their files change, so that no interruption loses one. */
-  readonly pendingRestarts: readonly string[]
+  pendingRestarts: texts,
   /** Whether `karst cluster restart` added them, and so continues with them. */
-  readonly isRestarting: boolean
+  isRestarting: v.boolean(),
   /** The certificate names whose grants follow the topology. */
-  readonly tenants?: readonly string[]
+  tenants: v.exactOptional(texts),
   /** The changes of settings that PD's event history does not have yet. */
-  readonly unrecorded?: readonly UnrecordedEvent[]
+  unrecorded: v.exactOptional(v.array(unrecordedEvent)),
   /** The host that a command has begun to stop and not yet returned to service, and whether it put the node into maintenance. */
-  readonly interrupted: { readonly address: string; readonly maintenance: boolean } | null
-}
+  interrupted: v.nullable(v.object({ address: v.string(), maintenance: v.boolean() })),
+})
+export type State = JsonOf<typeof stateSchema>
+
+const newerState = v.object({ format: v.pipe(v.number(), v.gtValue(1)) })
 
 export const statePath = (folder: string): string => join(folder, 'state.json')
 export const secretPath = (folder: string): string => join(folder, 'cluster-secret')
@@ -65,12 +73,10 @@ export function readState(folder: string): State | undefined {
     throw refused(`cannot be read: ${(error as Error).message}`)
   }
   if (text === undefined) return undefined
-  const parsed = parseJson(text)
-  const state = parsed.ok ? parsed.value : undefined
-  if (isObject(state) && Number(state['format']) > 1) throw refused('was written by a newer karst: use that one')
-  if (!isObject(state) || !['founders', 'hosts', 'pendingRestarts'].every(key => Array.isArray(state[key])))
-    throw refused('is damaged: restore it from your copy of the folder')
-  return state as unknown as State
+  if (parseJsonAs(newerState, text).ok) throw refused('was written by a newer karst: use that one')
+  const parsed = parseJsonAs(stateSchema, text)
+  if (parsed.ok) return parsed.value
+  throw refused(`is damaged: ${parsed.error}. Restore it from your copy of the folder`)
 }
 
 /** @throws CommandError */

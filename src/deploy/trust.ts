@@ -1,5 +1,7 @@
 /** tls/trust.json: which certificates the cluster accepts, and how far a change of that has come. */
 import { createHash } from 'node:crypto'
+import * as v from 'valibot'
+import { recordOf, texts, word } from '../common/encoding/json-shape.js'
 import type { Role } from '../common/roles.js'
 import type { AccessList } from '../security/access-list.js'
 import { tenantsOf } from './topology-grants.js'
@@ -25,6 +27,16 @@ export interface Trust extends Omit<AccessList, 'roles'>, SharedNameRecord {
   /** The SHA-256 of each earlier CA file, which a host that was skipped may still have. */
   readonly earlierCas: readonly string[]
 }
+
+export const trustSchema = v.object({
+  sharesName: v.boolean(),
+  listed: recordOf(texts),
+  withdrawn: recordOf(v.string()),
+  withdrawnIssuers: texts,
+  pending: recordOf(v.string()),
+  caPhase: v.nullable(word<CaPhase>()),
+  earlierCas: texts,
+})
 
 export const initialTrust: Trust = {
   ...migrated,

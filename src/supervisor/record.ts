@@ -1,18 +1,17 @@
 /** NODE.json: what a node has decided once and must find again. Every data directory has a copy. */
-import { isObject, parseJson } from '../common/encoding/json.js'
-import type { Labels } from '../meta/labels.js'
+import * as v from 'valibot'
+import { count, parseJsonAs, recordOf } from '../common/encoding/json-shape.js'
+import type { JsonOf } from '../common/encoding/json-shape.js'
 import { refuseNewerIdentity } from '../runtime/files/data-version.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 
 export const recordFile = 'NODE.json'
 
 /** A store's listen addresses. '': off, or for `standardGrpc` the store's default. */
-export interface Listeners {
-  readonly address: string
-  readonly status: string
-  readonly grpc: string
-  readonly standardGrpc: string
-}
+const listeners = v.object({ address: v.string(), status: v.string(), grpc: v.string(), standardGrpc: v.string() })
+export type Listeners = JsonOf<typeof listeners>
+
+export const slotPattern = /^slot-\d+$/
 
 /**
  *   active ─► draining ─► released ─► (deleted, and dropped from the record)
@@ -23,38 +22,43 @@ export interface Listeners {
  */
 const storeStates = ['active', 'draining', 'returning', 'released'] as const
 
-export interface StoreRecord {
+const storeRecord = v.object({
   /** The store's number, which is unique within the node and never reused. It is not the store's id. */
-  readonly number: number
+  number: count,
   /** The id of the data directory. */
-  readonly disk: string
-  /** The store's folder, relative to the data directory. It is `.` for a store that was adopted in place. */
-  readonly folder: string
+  disk: v.string(),
+  /**
+   * The store's folder, relative to the data directory. It is `.` for a store that was adopted in place. It is checked strictly, because
+   * the node deletes it after a drain.
+   */
+  folder: v.union([v.literal('.'), v.pipe(v.string(), v.regex(slotPattern))]),
   /** The store's id; 0 until it has registered. */
-  readonly storeId: number
-  readonly state: (typeof storeStates)[number]
-  readonly listeners: Listeners
+  storeId: count,
+  state: v.picklist(storeStates),
+  listeners,
   /** The labels that an adopted store had. */
-  readonly labels: Labels
-}
+  labels: recordOf(v.string()),
+})
+export type StoreRecord = JsonOf<typeof storeRecord>
 
-export interface NodeRecord {
-  readonly nodeId: string
+const nodeRecord = v.object({
+  nodeId: v.string(),
   /** The cluster id; '' until a store has registered. */
-  readonly clusterId: string
+  clusterId: v.string(),
   /** The number of the next new store. 1: the node has never had a store. */
-  readonly nextNumber: number
+  nextNumber: count,
   /** The last path of each data directory by its id, for messages. A directory is recognised by its id, so it may move. */
-  readonly disks: Readonly<Record<string, string>>
+  disks: recordOf(v.string()),
   /** The labels of all stores, unless the configuration has others. */
-  readonly labels: Labels
+  labels: recordOf(v.string()),
   /** The address settings from which the ports were assigned, by configuration key. */
-  readonly bases: Readonly<Record<string, string>>
-  readonly statusAddress: string
-  readonly stores: readonly StoreRecord[]
+  bases: recordOf(v.string()),
+  statusAddress: v.string(),
+  stores: v.array(storeRecord),
   /** The default block caches grow with a large host. Absent in a record of 0.5.0 or earlier, whose host may rely on the smaller ones. */
-  readonly isDedicated?: boolean
-}
+  isDedicated: v.exactOptional(v.boolean()),
+})
+export type NodeRecord = JsonOf<typeof nodeRecord>
 
 export interface RecordCopy {
   /** The id of the directory that holds this copy. */
@@ -76,63 +80,31 @@ export const compareCopies = (left: RecordCopy, right: RecordCopy): number =>
 export const noListeners: Listeners = { address: '', status: '', grpc: '', standardGrpc: '' }
 /** The name of a store's folder. It avoids `store-N`, which would suggest a store id. */
 export const slotName = (number: number): string => `slot-${number}`
-export const slotPattern = /^slot-\d+$/
 
 export const recordText = ({ disk, revision, amendment, record }: RecordCopy): string =>
   `${JSON.stringify({ format: 1, disk, revision, ...(amendment > 0 && { amendment }), ...record }, undefined, 2)}\n`
 
-const isTexts = (value: unknown): boolean =>
-  isObject(value) && Object.values(value).every(one => typeof one === 'string')
-const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
-
-/** The folder is checked strictly, because the node deletes it after a drain. */
-function isStore(value: unknown): boolean {
-  if (!isObject(value)) return false
-  const { number, disk, folder, storeId, state, listeners, labels } = value
-  return (
-    isCount(number) &&
-    isCount(storeId) &&
-    typeof disk === 'string' &&
-    storeStates.some(one => one === state) &&
-    isTexts(labels) &&
-    typeof folder === 'string' &&
-    (folder === '.' || slotPattern.test(folder)) &&
-    isObject(listeners) &&
-    Object.keys(noListeners).every(name => typeof listeners[name] === 'string')
-  )
-}
+const storedCopy = v.object({
+  format: v.literal(1),
+  disk: v.string(),
+  revision: count,
+  amendment: v.optional(count),
+  ...nodeRecord.entries,
+})
 
 /** @throws StartupError('dataDirDamaged' | 'dataDirTooNew') */
 export function parseRecord(text: string, path: string): RecordCopy {
   refuseNewerIdentity(text, path)
-  const parsed = parseJson(text)
-  const {
-    format,
-    disk,
-    revision,
-    amendment = 0,
-    ...record
-  } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
-  const { nodeId, clusterId, nextNumber, disks, labels, bases, statusAddress, stores } = record
-  const isValid =
-    format === 1 &&
-    [disk, nodeId, clusterId, statusAddress].every(one => typeof one === 'string') &&
-    [revision, amendment, nextNumber].every(isCount) &&
-    [disks, labels, bases].every(isTexts) &&
-    Array.isArray(stores) &&
-    stores.every(isStore)
-  if (isValid)
-    return {
-      disk: disk as string,
-      revision: revision as number,
-      amendment: amendment as number,
-      record: record as unknown as NodeRecord,
-    }
-  throw new StartupError(
-    'dataDirDamaged',
-    `${path} is damaged. Check its disk, and delete the file. The node then restores it from another data ` +
-      'directory, or else adopts the stores that it finds',
-  )
+  const parsed = parseJsonAs(storedCopy, text)
+  if (!parsed.ok) {
+    throw new StartupError(
+      'dataDirDamaged',
+      `${path} is damaged: ${parsed.error}. Check its disk, and delete the file. The node then restores it from another data ` +
+        'directory, or else adopts the stores that it finds',
+    )
+  }
+  const { format: _format, disk, revision, amendment = 0, ...record } = parsed.value
+  return { disk, revision, amendment, record }
 }
 
 export const withStore = (record: NodeRecord, number: number, change: Partial<StoreRecord>): NodeRecord => ({

@@ -2,7 +2,9 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../common/encoding/json.js'
+import * as v from 'valibot'
+import { parseJsonAs } from '../common/encoding/json-shape.js'
+import type { JsonOf } from '../common/encoding/json-shape.js'
 import { accessMarkerName, folderNames, keysFileName, runMarkerName } from '../runtime/files/data-folder.js'
 import { refuseNewerIdentity, storeFormatMax } from '../runtime/files/data-version.js'
 import { readFileIfThere } from '../runtime/files/files.js'
@@ -14,10 +16,8 @@ const [identityFile, ...dataEntries] = folderNames.store
 /** What a store writes beside its data. */
 const otherEntries = ['online-config.json', 'space_placeholder_file', keysFileName, runMarkerName, accessMarkerName]
 
-export interface FolderIdentity {
-  readonly clusterId: string
-  readonly storeId: number
-}
+const folderIdentity = v.object({ clusterId: v.string(), storeId: v.number() })
+export type FolderIdentity = JsonOf<typeof folderIdentity>
 
 /** @returns undefined if the folder has no STORE.json @throws StartupError */
 export function identityIn(folder: string): FolderIdentity | undefined {
@@ -25,12 +25,11 @@ export function identityIn(folder: string): FolderIdentity | undefined {
   const text = readFileIfThere(path)
   if (text === undefined) return undefined
   refuseNewerIdentity(text, path, storeFormatMax)
-  const parsed = parseJson(text)
-  const { clusterId, storeId } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
-  if (typeof clusterId === 'string' && typeof storeId === 'number') return { clusterId, storeId }
+  const parsed = parseJsonAs(folderIdentity, text)
+  if (parsed.ok) return { clusterId: parsed.value.clusterId, storeId: parsed.value.storeId }
   throw new StartupError(
     'dataDirDamaged',
-    `${path} is damaged: it lacks a valid id. Delete it: the store restores it from its Raft log`,
+    `${path} is damaged: ${parsed.error}. Delete it: the store restores it from its Raft log`,
   )
 }
 

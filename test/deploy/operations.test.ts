@@ -1,7 +1,7 @@
 /** The commands against modelled hosts: their order, their refusals, and interruptions between their effects. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
-import { existsSync, rmSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { configPathOf, founderDropInOf, hostPaths, instanceOf } from '../../src/deploy/layout.js'
@@ -9,6 +9,7 @@ import { healthOf } from '../../src/deploy/live-cluster.js'
 import type { StatusJson } from '../../src/deploy/live-cluster.js'
 import { deploy, render, renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
 import { clientFiles } from '../../src/deploy/render.js'
+import { readState, statePath } from '../../src/deploy/state.js'
 import { folder } from '../cli/kit.js'
 import { assertSettled, interruptEverywhere } from './model-checks.js'
 import { Model, release } from './model.js'
@@ -443,6 +444,17 @@ t.test('a folder that is outdated or has lost its state changes nothing', async 
     upgrade(model.session, next),
     /the PD member pd-10\.0\.0\.9, store 40 on 10\.0\.0\.9, which this folder/,
   )
+})
+
+t.test('a state.json that is damaged or of a newer karst is refused with the cause', async t => {
+  const { path, state } = await deployed()
+  const readWith = (change: object) => () => {
+    writeFileSync(statePath(path), JSON.stringify({ ...state, ...change }))
+    return readState(path)
+  }
+  t.throws(readWith({ isFounded: undefined }), /state\.json is damaged: it lacks isFounded\. Restore it/)
+  t.throws(readWith({ hosts: [{ address: 1 }] }), /state\.json is damaged: hosts\.0\.address: /)
+  t.throws(readWith({ format: 2, hosts: {} }), /state\.json was written by a newer karst/)
 })
 
 t.test('an older copy of the folder, or one with another CA, changes nothing', async t => {

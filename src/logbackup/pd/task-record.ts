@@ -1,7 +1,9 @@
 /** Reads and changes the task in PD's etcd store. */
+import * as v from 'valibot'
 import { ByteWriter } from '../../common/encoding/byte-codec.js'
 import { fromUtf8, prefixEnd, textKey, utf8 } from '../../common/encoding/bytes.js'
-import { isObject, parseJson } from '../../common/encoding/json.js'
+import { count, recordOf, texts } from '../../common/encoding/json-shape.js'
+import { parseJson } from '../../common/encoding/json.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { readU64, tsZero, writeU64 } from '../../common/keys/ts-codec.js'
@@ -21,8 +23,8 @@ export interface Progress {
   /** The last `.meta` file of each store, by store id. */
   readonly heads: Readonly<Record<string, string>>
   /** Set once the log has ended for good. It is kept here, because `br log resume` deletes the keys of a pause. */
-  readonly endReason?: string
-  readonly endCause?: string
+  readonly endReason?: string | undefined
+  readonly endCause?: string | undefined
   /** See `LogTask`. */
   readonly bases: readonly string[]
   /** The newest of them whose manifest is written, or 0. */
@@ -42,23 +44,39 @@ const noProgress: Progress = {
   homes: {},
 }
 
-export const isTsText = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
+const tsText = v.pipe(v.string(), v.regex(/^\d{1,19}$/))
+export const isTsText = (text: unknown): text is string => v.is(tsText, text)
 
-const isTextList = (list: unknown): list is string[] =>
-  Array.isArray(list) && list.every(one => typeof one === 'string')
+const storedTs = v.pipe(
+  tsText,
+  v.transform(text => BigInt(text) as Ts),
+)
+/** A field that is invalid counts as absent, so that it does not cost the checkpoint. */
+const lenient = <Schema extends v.GenericSchema>(schema: Schema) => v.fallback(v.optional(schema), undefined)
 
-function publicationOf(stored: unknown): LogPublication | undefined {
-  const { number, id, previousId, checkpointTs, heads, bases, registryTs }: Record<string, unknown> = isObject(stored)
-    ? stored
-    : {}
-  if (!Number.isSafeInteger(number) || typeof id !== 'string' || typeof previousId !== 'string') return undefined
-  if (!isTsText(checkpointTs) || !isTextList(heads) || !isTextList(bases)) return undefined
-  const times = {
-    checkpointTs: BigInt(checkpointTs) as Ts,
-    ...(isTsText(registryTs) && { registryTs: BigInt(registryTs) as Ts }),
-  }
-  return { number: number as number, id, previousId, heads, bases, ...times }
-}
+/** Release 0.5.0 stores no `bases`. Up to 0.6.0 there is no `baseTs` and no `endCause`. */
+const storedProgress = v.object({
+  logId: v.string(),
+  checkpointTs: storedTs,
+  fromTs: storedTs,
+  heads: recordOf(v.string()),
+  endReason: lenient(v.string()),
+  endCause: lenient(v.string()),
+  bases: lenient(v.pipe(v.array(tsText), v.nonEmpty())),
+  baseTs: lenient(storedTs),
+  publication: lenient(
+    v.object({
+      number: count,
+      id: v.string(),
+      previousId: v.string(),
+      checkpointTs: storedTs,
+      heads: texts,
+      bases: texts,
+      registryTs: lenient(storedTs),
+    }),
+  ),
+  homes: v.fallback(recordOf(v.string()), {}),
+})
 
 function rangeOf(name: string): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } {
   const key = keyBytes(name)
@@ -161,32 +179,10 @@ export class TaskRecord {
 
   #parse(stored: KeyValue | undefined): Progress {
     const parsed = stored && parseJson(fromUtf8(stored.value))
-    const {
-      logId,
-      checkpointTs,
-      fromTs,
-      heads,
-      endReason,
-      endCause,
-      bases,
-      baseTs,
-      publication,
-      homes,
-    }: Record<string, unknown> = parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
-    if (logId !== this.#logId || !isTsText(checkpointTs) || !isTsText(fromTs) || !isObject(heads)) return noProgress
-    // Release 0.5.0 stores no `bases`, so the list begins at the checkpoint. Up to 0.6.0 there is no `baseTs` and no `endCause`.
-    const listed = Array.isArray(bases) && bases.length > 0 && bases.every(isTsText) ? bases : [checkpointTs]
-    return {
-      checkpointTs: BigInt(checkpointTs) as Ts,
-      fromTs: BigInt(fromTs) as Ts,
-      heads: heads as Progress['heads'],
-      bases: listed,
-      baseTs: BigInt(isTsText(baseTs) ? baseTs : listed.at(-1)!) as Ts,
-      publication: publicationOf(publication),
-      homes: isObject(homes) ? (homes as Homes) : {},
-      ...(typeof endCause === 'string' && { endCause }),
-      ...(typeof endReason === 'string' && { endReason }),
-    }
+    const { success, output } = v.safeParse(storedProgress, parsed?.ok === true && parsed.value)
+    if (!success || output.logId !== this.#logId) return noProgress
+    const { logId: _logId, bases = [String(output.checkpointTs)], ...progress } = output
+    return { ...progress, bases, baseTs: progress.baseTs ?? (BigInt(bases.at(-1)!) as Ts) }
   }
 
   /**
@@ -232,10 +228,10 @@ export class TaskRecord {
    * @returns false if the task or the progress has changed since this call
    */
   end(reason: string, cause: EndCause | undefined, atMs: number): Promise<boolean> {
-    const progress = { endReason: reason, ...(cause && !this.hasEnded && { endCause: cause }), ...this.progress }
-    return this.saveProgress(progress, [
+    const { endReason = reason, endCause = this.hasEnded ? undefined : cause } = this.progress
+    return this.saveProgress({ ...this.progress, endReason, endCause }, [
       putOp({ key: keyBytes(this.#keys.pause) }),
-      putOp({ key: keyBytes(`${this.#keys.errors}0`), value: failureOf(Math.floor(atMs), progress.endReason) }),
+      putOp({ key: keyBytes(`${this.#keys.errors}0`), value: failureOf(Math.floor(atMs), endReason) }),
     ])
   }
 

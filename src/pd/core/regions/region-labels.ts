@@ -1,56 +1,44 @@
 /** Region label rules: labels on key ranges. Each rule is a JSON value in the etcd store. */
+import * as v from 'valibot'
 import { utf8 } from '../../../common/encoding/bytes.js'
-import { isObject, parseJson } from '../../../common/encoding/json.js'
+import { parseJsonAs } from '../../../common/encoding/json-shape.js'
+import type { JsonOf } from '../../../common/encoding/json-shape.js'
 import type { KeyHistory } from '../etcd/key-history.js'
 import type { KeyValue } from '../etcd/types.js'
 import { afterAllKeys, keyText } from '../key-text.js'
 
-export interface RegionLabel {
-  readonly key: string
-  readonly value: string
+const regionLabel = v.object({
+  key: v.string(),
+  value: v.string(),
   /** The strings that the client sent. */
-  readonly ttl?: string
-  readonly startAt?: string
+  ttl: v.exactOptional(v.string()),
+  startAt: v.exactOptional(v.string()),
   /** Wall-clock time. Absent if the label does not expire. */
-  readonly expiresAtMs?: number
-}
+  expiresAtMs: v.exactOptional(v.number()),
+})
+export type RegionLabel = JsonOf<typeof regionLabel>
 
 /** Engine keys as text. Empty end: no bound. */
-interface Range {
-  readonly start: string
-  readonly end: string
-}
+const keyRange = v.object({ start: v.string(), end: v.string() })
+type Range = JsonOf<typeof keyRange>
 
-export interface LabelRule {
-  readonly id: string
+const labelRule = v.object({
+  id: v.string(),
   /** Where rules overlap, the label of the higher index wins. */
-  readonly index: number
-  readonly labels: readonly RegionLabel[]
-  readonly ranges: readonly Range[]
-}
+  index: v.number(),
+  labels: v.array(regionLabel),
+  ranges: v.array(keyRange),
+})
+export type LabelRule = JsonOf<typeof labelRule>
 
 const prefix = '/karst/region-label/'
 const span = { start: prefix, end: prefix + afterAllKeys }
 export const labelRuleKey = (id: string): Uint8Array => utf8(prefix + id)
 
-const hasTexts = (value: unknown, ...names: string[]): value is Record<string, unknown> =>
-  isObject(value) && names.every(name => typeof value[name] === 'string')
-const isListOf = (value: unknown, isValid: (one: unknown) => boolean): boolean =>
-  Array.isArray(value) && value.every(isValid)
-const isLabel = (label: unknown): boolean =>
-  hasTexts(label, 'key', 'value') && (label['expiresAtMs'] === undefined || typeof label['expiresAtMs'] === 'number')
-
 /** Any etcd client can write these keys. A value that is not a rule is ignored. */
 function ruleOf({ key, value }: KeyValue): LabelRule | undefined {
-  const parsed = parseJson(new TextDecoder().decode(value))
-  const rule = parsed.ok ? parsed.value : undefined
-  const isRule =
-    hasTexts(rule, 'id') &&
-    typeof rule['index'] === 'number' &&
-    keyText(labelRuleKey(rule['id'] as string)) === keyText(key) &&
-    isListOf(rule['labels'], isLabel) &&
-    isListOf(rule['ranges'], range => hasTexts(range, 'start', 'end'))
-  return isRule ? (rule as unknown as LabelRule) : undefined
+  const parsed = parseJsonAs(labelRule, new TextDecoder().decode(value))
+  return parsed.ok && keyText(labelRuleKey(parsed.value.id)) === keyText(key) ? parsed.value : undefined
 }
 
 /** The value of one label key throughout the key space. */
