@@ -10,7 +10,7 @@ import { defaultScheduleConfig } from '../../src/pd/core/schedule/config.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { noLog } from '../../src/runtime/process/logging.js'
 import { commandTls } from '../../src/security/command-tls.js'
-import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
+import { testCertificate, type CertificateFiles } from '../../src/security/test-authority.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { isAlive, isReady, ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
 import type { PeerInfo, RequestContext } from '../../src/wire/messages.js'
@@ -85,8 +85,8 @@ export const anyDiskUsage = ['schedule.low-space-ratio=1', 'schedule.high-space-
 export const oneReplica = { stores: 1, pdSettings: ['replication.max-replicas=1'] } as const
 
 export const asFlags = (settings: readonly string[]): string[] => settings.flatMap(setting => ['--set', setting])
-export const newCertificate = (folder: string): CertificateFiles =>
-  new TestAuthority(join(folder, 'certificates')).create().issue('node')
+export const newCertificate = (folder: string): Promise<CertificateFiles> =>
+  testCertificate(join(folder, 'certificates'), 'node')
 /** Servers and clients share the certificate `node`. */
 export const tlsFlags = (tls: CertificateFiles | undefined): string[] =>
   tls === undefined
@@ -138,7 +138,7 @@ export class KarstCluster {
   static async prepare(bench: Bench, plan: ClusterPlan = {}): Promise<KarstCluster> {
     const { name, settings = [], pdSettings = [], set = bench.options.set ?? [], hasGrpc = false, checkout } = plan
     const folder = newFolder(bench, name)
-    const tls = plan.hasTls === true ? newCertificate(folder) : undefined
+    const tls = plan.hasTls === true ? await newCertificate(folder) : undefined
     const grpcAddress = hasGrpc ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined
     const ports = (address = '127.0.0.1:0'): string[] => [
       ...tlsFlags(tls),

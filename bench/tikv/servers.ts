@@ -65,7 +65,7 @@ async function configurePd({ pd }: Cluster, config: Readonly<Record<string, stri
 
 async function startTikv(bench: Bench, { hasTls, isSpread, cacheMib = usualCacheMib }: ServersPlan): Promise<Servers> {
   const folder = newFolder(bench, 'tikv')
-  const tls = hasTls ? newCertificate(folder) : undefined
+  const tls = hasTls ? await newCertificate(folder) : undefined
   const cluster = await TikvCluster.start(resolve(bench.options.tikvDir!), folder, bench.signal, tls, cacheMib)
   bench.teardown(() => cluster.stop())
   const pdSettings = isSpread ? await configurePd(cluster, { ...keepRegions, ...slowPatrol }) : []

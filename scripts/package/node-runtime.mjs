@@ -72,7 +72,7 @@ function copyCondaLicenses(prefix, files, folder) {
 }
 
 /**
- * Copies the executable to `folder`/node. A conda build finds its libraries in `folder`/lib, and brings `folder`/bin/openssl.
+ * Copies the executable to `folder`/node. A conda build finds its libraries in `folder`/lib.
  * @param {{ path: string, addon: string, isPinned: boolean }} runtime
  * @param {string} folder
  * @returns {string[]} the binaries
@@ -81,7 +81,6 @@ export function copyRuntime({ path: node, addon, isPinned }, folder) {
   const prefix = dirname(dirname(node))
   const isConda = existsSync(join(prefix, 'conda-meta'))
   const copies = new Map([[join(folder, 'node'), node]])
-  if (isConda && existsSync(join(prefix, 'bin/openssl'))) copies.set(join(folder, 'bin/openssl'), join(prefix, 'bin/openssl'))
   for (const library of ownLibraries(node, isPinned ? addon : undefined)) copies.set(join(folder, 'lib', basename(library)), library)
   // With `dereference`, Node 24 takes a link to a file for a directory.
   for (const [target, source] of copies) cpSync(realpathSync(source), target)

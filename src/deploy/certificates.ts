@@ -3,6 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseJsonAs } from '../common/encoding/json-shape.js'
 import { shellWord } from '../common/shell.js'
 import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
@@ -46,14 +47,14 @@ export function need(path: string, advice = 'put it back from your copy'): void 
 }
 
 /** A certificate's dates are whole seconds, and a new one must be later than the withdrawal of its name. */
-function waitUntilAfter(name: string, time: string): void {
+async function waitUntilAfter(name: string, time: string): Promise<void> {
   const waitMs = Date.parse(time) + secondMs + 50 - Date.now()
   if (waitMs > 3 * clockOffsetMsMax)
     throw new CommandError(
       'Refused',
       `the certificates of ${name} are withdrawn until ${time}: check this machine's clock`,
     )
-  if (waitMs > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, waitMs)
+  if (waitMs > 0) await sleep(waitMs)
 }
 
 export interface IssueOptions {
@@ -142,12 +143,12 @@ export class Certificates {
   }
 
   /** @param isDeployed  hosts may have the CA, so it must not be created */
-  issue(isDeployed: boolean, { renew = false, days = 365 }: IssueOptions = {}): void {
+  async issue(isDeployed: boolean, { renew = false, days = 365 }: IssueOptions = {}): Promise<void> {
     const authority = new CertificateAuthority(this.#folder)
     const { caPath } = authority.filesOf('ca')
     if (!isDeployed && !existsSync(caPath)) {
       this.update(migrated)
-      authority.create()
+      await authority.create()
     }
     need(caPath)
     const { trust } = this
@@ -166,9 +167,8 @@ export class Certificates {
       if (!renew && this.#isUsable(wanted, authorities, until)) continue
       const signer = needsNewCa || (trust.caPhase !== null && !this.hasCaKey) ? `${nextCa}/ca` : 'ca'
       need(this.#path(`${signer}-key.pem`), 'put it back from your copy, or run `karst cluster replace-ca`')
-      if (until !== undefined) waitUntilAfter(commonName, until)
-      const names = hosts.map(host => `${isIP(host) ? 'IP' : 'DNS'}:${host}`)
-      authority.issue(name, { commonName, days, hosts: names.join(',') || `DNS:${name}.invalid`, signer })
+      if (until !== undefined) await waitUntilAfter(commonName, until)
+      await authority.issue(name, { commonName, days, hosts: hosts.length > 0 ? hosts : [`${name}.invalid`], signer })
     }
   }
 
@@ -202,13 +202,10 @@ export class Certificates {
   }
 
   /** Creates a new CA unless a change is under way, and adds it to ca.pem. */
-  beginNewCa(): void {
+  async beginNewCa(): Promise<void> {
     need(this.#path('ca.pem'))
     if (this.trust.caPhase === null) {
-      new CertificateAuthority(this.#path(nextCa)).create()
-      // openssl does not sync, and from here on the hosts may depend on these files.
-      this.#write(`${nextCa}/ca-key.pem`, this.pem(`${nextCa}/ca-key`), 0o600)
-      this.#write(`${nextCa}/ca.pem`, this.pem(`${nextCa}/ca`))
+      await new CertificateAuthority(this.#path(nextCa)).create()
       this.update({ caPhase: 'trusting' })
     }
     const [old, next] = [this.pem('ca'), this.#nextCa()]

@@ -95,10 +95,10 @@ export class ClusterFolder {
    * Creates the secret, the CA and the certificates that are missing, expired or withdrawn, or lack a host name. Once hosts may
    * have the secret and the CA, it never replaces them.
    */
-  issue(options?: IssueOptions): void {
+  async issue(options?: IssueOptions): Promise<void> {
     if (this.state === undefined) createClusterSecretFile(secretPath(this.path))
     need(secretPath(this.path))
-    if (this.topology.tls) this.certificates.issue(this.state?.tls === true, options)
+    if (this.topology.tls) await this.certificates.issue(this.state?.tls === true, options)
   }
 
   get expiresAtMs(): number | undefined {

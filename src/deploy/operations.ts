@@ -52,7 +52,7 @@ export async function deploy(
   const { topology, state } = folder
   checkSkipped(folder, skipped)
   if (state?.isFounded && tlsProblem(topology, state).length > 0) throw refused(tlsProblem(topology, state))
-  folder.issue()
+  await folder.issue()
   const found = await survey(
     session,
     topology.hosts.filter(host => !skipped.includes(host.address)),
@@ -94,7 +94,7 @@ export async function upgrade(
     return await carryOut(session, planUpgrade(input, release), input.survey, course)
   const problems = [...runningProblems(input.survey, release), ...tlsProblem(folder.topology, input.state)]
   if (problems.length > 0) throw refused(problems)
-  folder.issue()
+  await folder.issue()
   return await carryOut(session, planStoppedUpgrade(input, folder.topology, release), input.survey, {
     ...course,
     prepare: () => folder.issue(),
@@ -159,7 +159,7 @@ export async function reload(session: Session, skipped: readonly string[]): Prom
     ...added.map(({ address }) => `${address}: it has not been deployed: run \`karst cluster deploy\``),
   ]
   if (problems.length > 0) throw refused(problems)
-  folder.issue()
+  await folder.issue()
   const plan = planReload({ ...input, topology, credentials: folder.credentials, release: undefined }, input)
   return await carryOut(session, plan, input.survey, {
     request: { command: 'reload' },
@@ -186,10 +186,10 @@ export async function renewCertificates(
 }
 
 /** Writes each host's files below `target`. @returns the hosts' folders */
-export function render(folder: ClusterFolder, target: string): string[] {
+export async function render(folder: ClusterFolder, target: string): Promise<string[]> {
   const { topology, state: before } = folder
   if (tlsProblem(topology, before).length > 0) throw refused(tlsProblem(topology, before))
-  folder.issue()
+  await folder.issue()
   const state = stateFor(topology, before)
   // Only `deploy` can confirm with PD that a host or a service is gone, so the records of both are kept.
   const merged = state.hosts.map(host => {

@@ -76,7 +76,7 @@ export interface Course {
   /** Without it, the extensions add no steps. */
   readonly request?: Request
   /** Runs after the approval. */
-  readonly prepare?: () => void
+  readonly prepare?: () => Promise<void> | void
   readonly awaitsHealth?: boolean
   /** Whether the plan also works on hosts below the floor. */
   readonly allowsOldHosts?: boolean
@@ -112,7 +112,7 @@ export async function carryOut(session: Session, own: Plan, surveyed: Survey, co
   if (plan.problems.length > 0) throw refused(plan.problems)
   if (!(await session.approve(planLines(plan), plan.warnings))) return false
   if (course.prepare !== undefined) {
-    course.prepare()
+    await course.prepare()
     folder.writeClientFiles()
     // A host whose clock is behind would find a new certificate not valid yet.
     await world.sleep(

@@ -18,7 +18,7 @@ import { clusterTask, publish, reissue, skippedWarning, withdrawPending } from '
 interface Round {
   readonly text: string
   /** Changes the folder. */
-  readonly prepare?: () => void
+  readonly prepare?: () => Promise<void> | void
   readonly run: (context: StepContext, hosts: readonly Host[]) => Promise<void>
 }
 
@@ -118,9 +118,9 @@ export async function withdraw(
   const names = [...new Set(targets.flatMap(namesOf))]
   const needsNew = wanted.some(one => names.includes(one.commonName))
   const addresses = wanted.flatMap(one => (names.includes(one.commonName) ? (one.address ?? []) : []))
-  const prepare = (): void => {
+  const prepare = async (): Promise<void> => {
     certificates.beginWithdrawal(names)
-    folder.issue()
+    await folder.issue()
   }
   const refusing: Round = {
     text: `withdraw the certificates of ${names.join(', ')}, and close their connections`,
@@ -155,9 +155,9 @@ export async function beginNewCa(session: Session, skipped: readonly string[]): 
     throw refused(['the hosts are already moving to a new CA: run `karst cluster replace-ca --finish`'])
   const round: Round = {
     text: "trust a new CA beside the old one, and issue the clients' certificates with it",
-    prepare: () => {
-      certificates.beginNewCa()
-      folder.issue()
+    prepare: async () => {
+      await certificates.beginNewCa()
+      await folder.issue()
     },
     run: async (context, hosts) => {
       await publish(context, folder, hosts)
@@ -184,9 +184,9 @@ export async function finishNewCa(session: Session, skipped: readonly string[]):
     { text: 'confirm that every host trusts the new CA', run },
     {
       text: "replace the hosts' certificates with those of the new CA",
-      prepare: () => {
+      prepare: async () => {
         certificates.update({ caPhase: 'switching' })
-        folder.issue()
+        await folder.issue()
       },
       run,
     },

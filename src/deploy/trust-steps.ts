@@ -69,7 +69,7 @@ export async function publish(context: StepContext, folder: ClusterFolder, hosts
 
 /** Issues what is due, and publishes it. */
 export async function reissue(context: StepContext, folder: ClusterFolder, hosts: readonly Host[]): Promise<void> {
-  folder.issue()
+  await folder.issue()
   folder.writeClientFiles()
   await publish(context, folder, hosts)
 }

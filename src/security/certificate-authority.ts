@@ -1,7 +1,9 @@
-import { execFileSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
-import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { createPrivateKey, KeyObject, randomBytes, subtle, X509Certificate } from 'node:crypto'
+import { mkdirSync, readFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { join, resolve } from 'node:path'
+import type * as X509 from '@peculiar/x509'
+import { writeFileDurably } from '../runtime/files/files.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 
 export interface CertificateFiles {
@@ -13,27 +15,26 @@ export interface CertificateFiles {
 export interface IssueOptions {
   /** The certificate's common name. Default: the file name. */
   readonly commonName?: string
-  /** Subject alternative names. Default: loopback. */
-  readonly hosts?: string
+  /** The subject alternative names: IP addresses and DNS names. Default: loopback. */
+  readonly hosts?: readonly string[]
   /** For how many days the certificate is valid. Default 365. -1 creates an expired one. */
   readonly days?: number
-  readonly usages?: string
+  readonly usages?: readonly ('serverAuth' | 'clientAuth')[]
   /** The CA that signs, as the path of its certificate within the folder, without `.pem`. Default `ca`. */
   readonly signer?: string
 }
 
-const opensslMsMax = 60_000
-
-/** The archive and the Debian package have an `openssl` beside their Node. Any other installation uses the system's. */
-function opensslCommand(): { readonly program: string; readonly env: NodeJS.ProcessEnv } {
-  const shipped = join(dirname(process.execPath), 'bin/openssl')
-  // The system's configuration may have options that only the system's own build knows.
-  return existsSync(shipped)
-    ? { program: shipped, env: { ...process.env, OPENSSL_CONF: '/dev/null' } }
-    : { program: 'openssl', env: process.env }
+/** What distinguishes a CA's certificate from the ones that it issues. Without a `signingKey`, a certificate is self-signed. */
+type Profile = (x509: typeof X509) => {
+  readonly extensions: readonly X509.Extension[]
+  readonly issuer?: X509.Name
+  readonly signingKey?: X509.X509CertificateCreateWithKeyParams['signingKey']
 }
 
-/** A CA in a folder. It runs the `openssl` program. */
+const dayMs = 86_400_000
+const caDays = 3_650
+
+/** A CA in a folder. New keys are ECDSA P-256. An existing CA may also have another NIST curve, RSA or Ed25519. */
 export class CertificateAuthority {
   readonly folder: string
 
@@ -46,15 +47,13 @@ export class CertificateAuthority {
   }
 
   /** Creates the CA, or replaces it. @throws StartupError('config') */
-  create(): this {
-    mkdirSync(this.folder, { recursive: true, mode: 0o700 })
-    const extensions = 'basicConstraints=critical,CA:true\nkeyUsage=critical,keyCertSign\nsubjectKeyIdentifier=hash'
-    this.#sign('ca', `${this.title} ${randomBytes(4).toString('hex')}`, extensions, [
-      '-signkey',
-      'ca-key.pem',
-      '-days',
-      '3650',
-    ])
+  async create(): Promise<this> {
+    await this.#write('ca', `${this.title} ${randomBytes(4).toString('hex')}`, caDays, x509 => ({
+      extensions: [
+        new x509.BasicConstraintsExtension(true, undefined, true),
+        new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
+      ],
+    }))
     return this
   }
 
@@ -68,91 +67,62 @@ export class CertificateAuthority {
   }
 
   /** Writes NAME.pem and NAME-key.pem. @throws StartupError('config') */
-  issue(name: string, options: IssueOptions = {}): CertificateFiles {
+  async issue(name: string, options: IssueOptions = {}): Promise<CertificateFiles> {
     const {
       commonName = name,
-      hosts = 'IP:127.0.0.1,DNS:localhost',
+      hosts = ['127.0.0.1', 'localhost'],
       days = 365,
-      usages = 'serverAuth,clientAuth',
+      usages = ['serverAuth', 'clientAuth'],
       signer = 'ca',
     } = options
-    this.#sign(name, commonName, `subjectAltName=${hosts}\nextendedKeyUsage=${usages}\nauthorityKeyIdentifier=keyid`, [
-      '-CA',
-      `${signer}.pem`,
-      '-CAkey',
-      `${signer}-key.pem`,
-      '-days',
-      String(days),
-    ])
+    await this.#write(name, commonName, days, x509 => {
+      const { certPath, keyPath } = this.filesOf(signer)
+      // While the CA is being replaced the file has two certificates, and Node reads the first.
+      const first = new X509Certificate(readFileSync(certPath))
+      const key = createPrivateKey(readFileSync(keyPath))
+      if (!first.checkPrivateKey(key)) throw new Error(`${keyPath} is not the key of ${certPath}`)
+      const ca = new x509.X509Certificate(first.raw)
+      const caId = ca.getExtension(x509.SubjectKeyIdentifierExtension)
+      const algorithm = { ...ca.publicKey.algorithm, hash: 'SHA-256' }
+      return {
+        issuer: ca.subjectName,
+        signingKey: key.toCryptoKey(algorithm, false, ['sign']),
+        extensions: [
+          new x509.SubjectAlternativeNameExtension(hosts.map(value => ({ type: isIP(value) ? 'ip' : 'dns', value }))),
+          new x509.ExtendedKeyUsageExtension(usages.map(usage => x509.ExtendedKeyUsage[usage])),
+          ...(caId === null ? [] : [new x509.AuthorityKeyIdentifierExtension(caId.keyId)]),
+        ],
+      }
+    })
     return this.filesOf(name)
   }
 
-  /** The certificate and its key in the format that browsers import. @returns the path */
-  exportForBrowser(name: string, password: string): string {
-    this.#run([
-      'pkcs12',
-      '-export',
-      '-in',
-      `${name}.pem`,
-      '-inkey',
-      `${name}-key.pem`,
-      '-out',
-      `${name}.p12`,
-      '-passout',
-      `pass:${password}`,
-    ])
-    return join(this.folder, `${name}.p12`)
-  }
-
-  #sign(name: string, commonName: string, extensions: string, signer: readonly string[]): void {
-    // A configuration of its own makes the result independent of the system's openssl.cnf.
-    writeFileSync(join(this.folder, 'openssl.cnf'), `[req]\ndistinguished_name=dn\n[dn]\n[extensions]\n${extensions}\n`)
-    this.#run(['ecparam', '-name', 'prime256v1', '-genkey', '-noout', '-out', `${name}-key.pem`])
-    chmodSync(join(this.folder, `${name}-key.pem`), 0o600)
-    const request = this.#run([
-      'req',
-      '-new',
-      '-config',
-      'openssl.cnf',
-      '-key',
-      `${name}-key.pem`,
-      '-subj',
-      `/CN=${commonName}`,
-    ])
-    this.#run(
-      [
-        'x509',
-        '-req',
-        '-sha256',
-        ...signer,
-        '-set_serial',
-        `0x${randomBytes(12).toString('hex')}`,
-        '-extfile',
-        'openssl.cnf',
-        '-extensions',
-        'extensions',
-        '-out',
-        `${name}.pem`,
-      ],
-      request,
-    )
-  }
-
-  #run(args: readonly string[], input = ''): string {
-    const { program, env } = opensslCommand()
+  async #write(name: string, commonName: string, days: number, profile: Profile): Promise<void> {
+    // The library is slow to load, and most commands that use this class issue nothing. It needs the polyfill first.
+    await import('reflect-metadata')
+    const x509 = await import('@peculiar/x509')
+    const { publicKey, privateKey } = await subtle.generateKey({ name: 'ECDSA', namedCurve: 'P-256' }, true, ['sign'])
+    const subject = new x509.Name([{ CN: [{ utf8String: commonName }] }])
+    // X.509 allows no fractions of a second.
+    const nowMs = new Date().setUTCMilliseconds(0)
     try {
-      return execFileSync(program, args, {
-        env,
-        cwd: this.folder,
-        input,
-        stdio: 'pipe',
-        encoding: 'utf8',
-        timeout: opensslMsMax,
+      const { extensions, issuer = subject, signingKey = privateKey } = profile(x509)
+      const certificate = await x509.X509CertificateGenerator.create({
+        subject,
+        issuer,
+        publicKey,
+        signingKey,
+        notBefore: new Date(nowMs),
+        notAfter: new Date(nowMs + days * dayMs),
+        extensions: [...extensions, await x509.SubjectKeyIdentifierExtension.create(publicKey)],
       })
-    } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException
-      const reason = code === 'ENOENT' ? 'the openssl program was not found: install it' : message
-      throw new StartupError('config', `cannot create certificates in ${this.folder}: ${reason}`, { cause: error })
+      const { certPath, keyPath } = this.filesOf(name)
+      mkdirSync(this.folder, { recursive: true, mode: 0o700 })
+      writeFileDurably(keyPath, KeyObject.from(privateKey).export({ type: 'sec1', format: 'pem' }).toString(), 0o600)
+      writeFileDurably(certPath, `${certificate.toString('pem')}\n`, 0o644)
+    } catch (cause) {
+      const reason = (cause as Error).message
+      throw new StartupError('config', `cannot create certificates in ${this.folder}: ${reason}`, { cause })
     }
   }
 }

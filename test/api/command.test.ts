@@ -25,10 +25,10 @@ await t.test('it does not start without callers, or beyond loopback without HTTP
 })
 
 await t.test('certificates and tokens, a reload and a stop', async t => {
-  const authority = new TestAuthority(join(home, 'tls')).create()
-  const foreign = new TestAuthority(join(home, 'foreign')).create()
-  const node = authority.issue('node')
-  const own = authority.issue('api')
+  const authority = await new TestAuthority(join(home, 'tls')).create()
+  const foreign = await new TestAuthority(join(home, 'foreign')).create()
+  const node = await authority.issue('node')
+  const own = await authority.issue('api')
   const roles = { 'security.admin-cn': 'node', 'security.read-only-cn': 'api' }
   const cluster = await startCluster({ stores: 1, tls: node, pdConfig: roles, storeConfig: roles })
   t.teardown(() => cluster.close())
@@ -45,10 +45,10 @@ await t.test('certificates and tokens, a reload and a stop', async t => {
     const keys = files && { cert: readFileSync(files.certPath), key: readFileSync(files.keyPath) }
     return (await new Caller(url, bearer, 'DEFAULT', { ca, ...keys }).send('read', { reads: [key('k')] })).status
   }
-  const app = authority.issue('app')
+  const app = await authority.issue('app')
   t.same([await statusOf(token), await statusOf(null, app)], [200, 200])
   t.same([await statusOf(null), await statusOf(null, node), await statusOf('wrong', app)], [401, 401, 401])
-  t.equal(await statusOf(null, foreign.issue('app')), 401, "another CA's certificate of that name")
+  t.equal(await statusOf(null, await foreign.issue('app')), 401, "another CA's certificate of that name")
   const written = await new Caller(url, token, 'DEFAULT', { ca }).write([put('k')])
   t.equal(outcomeOf(written), '403 PermissionDenied', "the server's own certificate is read-only")
 

@@ -13,14 +13,12 @@ import t from 'tap'
 import { proxyFor } from '../../src/runtime/aws/proxies.js'
 import { awsAgent } from '../../src/runtime/aws/agents.js'
 import { storeStorages } from '../../src/backup/external/store-storages.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { testCertificate } from '../../src/security/test-authority.js'
 import { accessKeyOf, bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()
 const folder = t.testdir()
-const { caPath, certPath, keyPath } = new TestAuthority(folder)
-  .create()
-  .issue('s3', { hosts: 'IP:127.0.0.1,DNS:s3.test' })
+const { caPath, certPath, keyPath } = await testCertificate(folder, 's3', { hosts: ['127.0.0.1', 's3.test'] })
 const identity = { cert: readFileSync(certPath), key: readFileSync(keyPath) }
 const s3 = await S3Server.start()
 t.teardown(() => {

@@ -54,8 +54,8 @@ if (given !== undefined) process.disconnect?.()
 
 const root = mkdtempSync(join(tmpdir(), 'karst-tenant-restore-'))
 const location = given?.location ?? join(root, 'location')
-const ca = new TestAuthority(root).create()
-const [node, tls] = [ca.issue('node'), { shop: ca.issue('shop'), bank: ca.issue('bank') }]
+const ca = await new TestAuthority(root).create()
+const [node, tls] = [await ca.issue('node'), { shop: await ca.issue('shop'), bank: await ca.issue('bank') }]
 const startedMs = performance.now()
 /** Prints the time since the start, and the CPU time of this process. */
 function say(text: string): void {

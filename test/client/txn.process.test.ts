@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { folder } from '../cli/kit.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { testCertificate } from '../../src/security/test-authority.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -55,7 +55,7 @@ t.test(
 )
 
 t.test('a cluster with TLS and a disk runs under fake timers, and a simulation does not keep them', async t => {
-  const tls = new TestAuthority(folder(t)).create().issue('node')
+  const tls = await testCertificate(folder(t), 'node')
   const url = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
   const program = `
     import assert from 'node:assert/strict'

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { readPlacement } from '../../src/cli/ctl/placement-input.js'
 import { readToml } from '../../src/config/toml.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { testCertificate } from '../../src/security/test-authority.js'
 import { TlsCredentials } from '../../src/transport/tls/credentials.js'
 import { folder } from '../cli/kit.js'
 
@@ -26,7 +26,7 @@ t.test('a syntax error names characters that come from pasting', async t => {
 })
 
 t.test('PEM files are read in the forms that editors and templates give them', async t => {
-  const files = new TestAuthority(join(home, 'ca')).create().issue('node')
+  const files = await testCertificate(join(home, 'ca'), 'node')
   const [ca, cert, key] = [files.caPath, files.certPath, files.keyPath].map(path => readFileSync(path, 'utf8')) as [
     string,
     string,

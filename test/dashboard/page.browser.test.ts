@@ -406,15 +406,15 @@ t.test('fault buttons need a playground, remote access needs the token, and a mi
 })
 
 t.test('with TLS, a browser needs a client certificate and no token', async t => {
-  const authority = new TestAuthority(folder(t)).create()
-  const tls = authority.issue('node', { hosts: 'IP:127.0.0.1' })
+  const authority = await new TestAuthority(folder(t)).create()
+  const tls = await authority.issue('node', { hosts: ['127.0.0.1'] })
   const secret = join(folder(t), 'secret')
   createClusterSecretFile(secret)
   const keys = { ...roleKeys, 'security.cluster-secret-file': secret }
   const cluster = await startCluster({ stores: 1, tls, pdConfig: keys, storeConfig: keys })
   t.teardown(() => cluster.close())
   const origin = `https://${cluster.pdStatusAddresses[0]}`
-  const { certPath, keyPath } = authority.issue('reader')
+  const { certPath, keyPath } = await authority.issue('reader')
   // Chromium does not know the test's CA.
   const options = { ignoreHTTPSErrors: true }
   const reader = await Viewer.open(browser, origin, { ...options, clientCertificates: [{ origin, certPath, keyPath }] })

@@ -506,10 +506,10 @@ t.test('a command that has lost its locks changes nothing, and a forced restart 
 t.test('render guards a sole founder that gets other members', async t => {
   const model = blank(1)
   const [target, guard] = [join(model.path, 'out'), join(model.path, 'out/10.0.0.1', founderDropInOf('10.0.0.1'))]
-  render(model.session.folder, target)
+  await render(model.session.folder, target)
   t.notOk(existsSync(guard))
   addHost(model)
-  render(model.session.folder, target)
+  await render(model.session.folder, target)
   t.ok(existsSync(guard))
 })
 

@@ -187,7 +187,7 @@ t.test('--cluster supplies what no flag has given', async t => {
   mkdirSync(plain)
   writeFileSync(join(plain, 'topology.toml'), 'tls = false\n[[host]]\naddress = "fd00::1"\nservices = ["pd", "node"]')
   await t.rejects(optionsOf('--cluster', plain), /has no deployed cluster/)
-  render(new ClusterFolder(plain), join(root, 'out'))
+  await render(new ClusterFolder(plain), join(root, 'out'))
   t.match(await optionsOf(), { pd: /^default$/, certificate: /^$/ })
   t.same(await optionsOf('--cluster', plain), {
     cluster: plain,

@@ -11,7 +11,7 @@ import { nodeSchema } from '../../src/config/node-schema.js'
 import { pdSchema } from '../../src/config/pd-schema.js'
 import { readToml } from '../../src/config/toml.js'
 import type { CommandError } from '../../src/runtime/process/command-error.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { testCertificate } from '../../src/security/test-authority.js'
 import { folder } from '../cli/kit.js'
 import { read } from '../docs/markdown.js'
 
@@ -127,7 +127,7 @@ t.test('paths stay text in the configuration and in the unit', async t => {
 })
 
 t.test('TiDB and Prometheus get complete folders, with or without TLS', async t => {
-  const certificate = readFileSync(new TestAuthority(folder(t)).create().issue('admin').certPath, 'utf8')
+  const certificate = readFileSync((await testCertificate(folder(t), 'admin')).certPath, 'utf8')
   const issued = { ...credentials, pem: () => certificate }
   for (const tls of [true, false]) {
     const text = `tls = ${tls}\ntidb.hosts = ["10.0.0.21"]\n${host}`

@@ -163,7 +163,7 @@ const settings = (text: string): string =>
 const legacy = await deployed(model => model.edit(settings))
 legacy.host(2).disk = 'node 99000000 /mnt'
 rmSync(join(legacy.path, 'tls/trust.json'))
-legacy.session.folder.issue()
+await legacy.session.folder.issue()
 for (const { address, files } of legacy.hosts.values()) {
   for (const { path, text } of certificateFiles(address, legacy.session.folder.credentials)) files.set(path, text)
   for (const path of [hostPaths.access, ...Object.values(copyPaths)]) files.delete(path)
@@ -229,7 +229,7 @@ t.test('a cluster of 0.5.0 gets its own names with the upgrade, and the shared o
 t.test('an upgrade withdraws the TiDB of a host that was removed under 0.5.0', async t => {
   const model = legacy.copy()
   const authority = new CertificateAuthority(join(model.path, 'tls'))
-  authority.issue('tidb-10.0.0.9', { commonName: 'tidb@10.0.0.9' })
+  await authority.issue('tidb-10.0.0.9', { commonName: 'tidb@10.0.0.9' })
   const removed = model.pem('tidb-10.0.0.9')
   model.setVersion(old.version)
   t.equal(model.acceptedBy(removed), 0)
@@ -238,7 +238,7 @@ t.test('an upgrade withdraws the TiDB of a host that was removed under 0.5.0', a
   t.equal(model.acceptedBy(removed), 0)
   await model.assertSettled()
   // As after a deployment that has halted before its withdrawal.
-  authority.issue('node-10.0.0.8')
+  await authority.issue('node-10.0.0.8')
   t.match((await status(model.session.folder, model.session.world)).notes, [/node-10\.0\.0\.8 are not withdrawn yet/])
 })
 

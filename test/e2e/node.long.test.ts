@@ -224,8 +224,8 @@ t.test('stores that crash while they first register keep their ids', async t => 
 })
 
 t.test("the status address has the TLS and the roles of a store's", async t => {
-  const authority = new TestAuthority(t.testdir()).create()
-  const [own, reader, unknown] = ['node', 'reader', 'unknown'].map(name => authority.issue(name))
+  const authority = await new TestAuthority(t.testdir()).create()
+  const [own, reader, unknown] = await Promise.all(['node', 'reader', 'unknown'].map(name => authority.issue(name)))
   const tls = [
     '--ca-path',
     own!.caPath,

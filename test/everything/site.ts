@@ -81,8 +81,8 @@ export class Site {
 
   /** Starts nothing yet. */
   static async prepare(folder: string, shape: SiteShape): Promise<Site> {
-    const ca = new TestAuthority(join(folder, 'tls')).create()
-    for (const name of ['node', 'admin']) ca.issue(name)
+    const ca = await new TestAuthority(join(folder, 'tls')).create()
+    for (const name of ['node', 'admin']) await ca.issue(name)
     const processes = await ProcessCluster.prepare({
       folder,
       members: shape.hosts,

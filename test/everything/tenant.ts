@@ -31,7 +31,7 @@ export class Tenant {
     const { name } = ledger
     const { keyspace } = await site.ctl<{ keyspace: { id: number } }>('keyspace', 'create', name)
     await site.ctl('grant', 'add', name, name)
-    site.ca.issue(name)
+    await site.ca.issue(name)
     const client = await site.connect(name, { keyspace: name })
     await client.transact(async txn => {
       for (const [key, value] of ledger.rowsAfter(ledger.acknowledged)) await txn.put(bankRange.prefix + key, value)

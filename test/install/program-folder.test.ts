@@ -26,14 +26,14 @@ t.test('the folder runs after a move, on its own Node', async t => {
   if (!isPinned) return
 
   const program = `require('./build/Release/karst.node')
-    import('./dist/src/security/test-authority.js').then(({ TestAuthority }) => {
-      new TestAuthority('../tls').create().issue('node')
+    import('./dist/src/security/test-authority.js').then(async ({ testCertificate }) => {
+      await testCertificate('../tls', 'node')
       console.log(require('node:fs').readFileSync('/proc/self/maps', 'utf8'))
     })`
   const options = { cwd: folder, encoding: 'utf8', env: { PATH: '/nowhere' } } as const
   const mapped = execFileSync(join(folder, 'node/node'), ['-e', program], options)
   for (const name of ['rocksdb', 'stdc++', 'zstd', 'crypto']) t.match(mapped, `${folder}/node/lib/lib${name}.so`)
-  t.match(readFileSync(join(top, 'tls/node.pem'), 'utf8'), /BEGIN CERTIFICATE/, "it needs no system's openssl")
+  t.match(readFileSync(join(top, 'tls/node.pem'), 'utf8'), /BEGIN CERTIFICATE/, "it has the CA's libraries")
   t.match(readFileSync(join(folder, 'node/licenses/README'), 'utf8'), /^nodejs=[^]*^rocksdb=/m)
   t.match(readFileSync(join(folder, 'node/licenses/nodejs/LICENSE'), 'utf8'), /Node\.js/)
   t.match(readFileSync(join(folder, 'node/licenses/libstdcxx/COPYING3'), 'utf8'), /GENERAL PUBLIC LICENSE\s+Version 3/)

@@ -21,8 +21,8 @@ import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
-const ca = new TestAuthority(folder(t)).create()
-const [node, writer] = [ca.issue('node'), ca.issue('writer')]
+const ca = await new TestAuthority(folder(t)).create()
+const [node, writer] = [await ca.issue('node'), await ca.issue('writer')]
 const cluster = await startCluster({ stores: 1, tls: node, pdConfig: roleKeys, storeConfig: roleKeys })
 t.teardown(() => cluster.close())
 const pd = cluster.pdAddresses[0]!

@@ -369,11 +369,11 @@ t.test('a replica cannot ingest a committed file', t =>
 )
 
 t.test('a certificate is about to expire, and its replacement is incomplete', async t => {
-  const ca = new TestAuthority(folder(t)).create()
+  const ca = await new TestAuthority(folder(t)).create()
   const names = { admin: [], 'read-write': [], 'read-only': [] }
   const hosts = { advertised: [], statusOnly: [] }
-  const open = (days: number): NodeTls =>
-    new NodeTls({ ...ca.issue(`for-${days}`, { days }), allowedNames: [], names, hosts }, () => {})
+  const open = async (days: number): Promise<NodeTls> =>
+    new NodeTls({ ...(await ca.issue(`for-${days}`, { days })), allowedNames: [], names, hosts }, () => {})
   const expect = (tls: NodeTls, ...alarms: readonly string[]): void => {
     for (const alarm of alarms) fired.add(alarm)
     const series = Object.entries(tls.metrics()).map(([name, value]) => ({
@@ -394,8 +394,8 @@ t.test('a certificate is about to expire, and its replacement is incomplete', as
       '',
     )
   }
-  expect(open(15))
-  const expiring = open(13)
+  expect(await open(15))
+  const expiring = await open(13)
   rmSync(ca.filesOf('for-13').keyPath)
   await waitFor('a failed reload', patienceMs, async () => expiring.metrics()['tls_reload_failing'] === 1 || undefined)
   expect(expiring, 'KarstCertificateExpiring', 'KarstCertificateReloadFailing')

@@ -10,7 +10,7 @@ import { peerId, regionId } from '../../src/common/ids.js'
 import { clientMetrics, startCluster } from '../../src/index.js'
 import { folder } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { testCertificate } from '../../src/security/test-authority.js'
 import { http } from '../security/kit.js'
 import { nodeMetricsPage } from '../supervisor/kit.js'
 import { opsFile, promtool, testRules } from './promtool.js'
@@ -57,7 +57,7 @@ const boundedLabels = [
  */
 async function pagesUnderLoad(dataDir: string): Promise<string[]> {
   // A certificate that expires soon gives every process a condition.
-  const tls = new TestAuthority(folder(t)).create().issue('node', { days: 13 })
+  const tls = await testCertificate(folder(t), 'node', { days: 13 })
   const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' }
   const cluster = await startCluster({ dataDir, tls, timeoutMs: 300_000, storeConfig })
   try {

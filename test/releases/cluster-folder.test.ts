@@ -126,7 +126,7 @@ for (const release of releasesSince('30611a33')) {
     // The hosts have been upgraded by other means, so the folder is still as the release has left it.
     model.setVersion(next.version)
     t.match((await look()).problems, [/renew-certificates/])
-    // openssl counts these days from the real time.
+    // The CA counts these days from the real time.
     await renewCertificates(session(), 3_650)
     t.same((await look()).problems, [])
     for (const { address, files } of recorded.hosts) {

@@ -166,7 +166,8 @@ export async function recordReplicas(release: ReleaseName, root: string, home: s
   }
   /** Only a grant needs TLS. Without it, the test can run at the time of the recording, when the log still held GC. */
   const createTenants = async (): Promise<void> => {
-    const files = createAuthority(home).issue('node')
+    const authority = await createAuthority(home)
+    const files = await authority.issue('node')
     const paths = { 'ca-path': files.caPath, 'cert-path': files.certPath, 'key-path': files.keyPath }
     const security = Object.fromEntries(Object.entries(paths).map(([key, path]) => [`security.${key}`, path]))
     await start(...setFlags({ ...roleSettings, ...security }))

@@ -42,9 +42,9 @@ export const productOf = (id: number) => ({
 
 export const roleSettings = { 'security.admin-cn': 'admin' } as const
 
-export function createAuthority(home: string): TestAuthority {
+export async function createAuthority(home: string): Promise<TestAuthority> {
   mkdirSync(join(home, 'certificates'))
-  return new TestAuthority(join(home, 'certificates')).create()
+  return await new TestAuthority(join(home, 'certificates')).create()
 }
 
 export function tlsFlags({ caPath, certPath, keyPath }: CertificateFiles): string[] {
@@ -71,8 +71,8 @@ export async function watchFirstJob(client: karst.KarstClient): Promise<string> 
 }
 
 export async function recordTenants(release: ReleaseName, root: string, home: string): Promise<void> {
-  const authority = createAuthority(home)
-  const node = authority.issue('node')
+  const authority = await createAuthority(home)
+  const node = await authority.issue('node')
   const security = setFlags({
     ...roleSettings,
     'security.ca-path': node.caPath,
@@ -101,7 +101,12 @@ export async function recordTenants(release: ReleaseName, root: string, home: st
     await run('ctl keyspace disable removed')
     await run('ctl keyspace remove removed --confirm removed')
     for (const name of ['shop-app', 'former-app']) await run(`ctl grant add ${name} shop`)
-    client = await library.connect({ pd, tls: authority.issue('shop-app'), keyspace: 'shop', timeoutMs: patienceMs })
+    client = await library.connect({
+      pd,
+      tls: await authority.issue('shop-app'),
+      keyspace: 'shop',
+      timeoutMs: patienceMs,
+    })
     await writeTable(library, client)
     const position = await watchFirstJob(client)
 

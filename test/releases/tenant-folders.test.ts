@@ -23,8 +23,8 @@ async function open(t: Test, release: ReleaseName, source: 'folders' | 'backup')
   const home = folder(t)
   unpack(`${release}-tenants`, home)
   const recorded = JSON.parse(readFileSync(join(home, 'tenants.json'), 'utf8')) as RecordedTenants
-  const authority = createAuthority(home)
-  const node = authority.issue('node')
+  const authority = await createAuthority(home)
+  const node = await authority.issue('node')
   const cluster = await startCluster({
     stores: 1,
     tls: node,
@@ -44,7 +44,7 @@ async function open(t: Test, release: ReleaseName, source: 'folders' | 'backup')
   const common = ['--pd', pd.join(), '--timeout', `${patienceMs}ms`, '--json', ...tlsFlags(node)]
   const run = async (line: string): Promise<RecordedTenants> =>
     JSON.parse(await cli.mustRun([...line.split(' '), ...common])) as RecordedTenants
-  const certificates = { node, 'shop-app': authority.issue('shop-app') }
+  const certificates = { node, 'shop-app': await authority.issue('shop-app') }
   const clientOf = async (name: keyof typeof certificates, keyspace: string | number): Promise<KarstClient> => {
     clients.push(await connect({ pd, tls: certificates[name], keyspace, timeoutMs: patienceMs }))
     return clients.at(-1)!

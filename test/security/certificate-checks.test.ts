@@ -23,10 +23,13 @@ import { http, pemOf, recordedLog } from './kit.js'
 useSteadyClock()
 
 const home = folder(t)
-const [ca, otherCa] = [new TestAuthority(join(home, 'ca')).create(), new TestAuthority(join(home, 'other')).create()]
-const node = ca.issue('node', { hosts: 'IP:127.0.0.1' })
-const foreign = otherCa.issue('node')
-const elsewhere = ca.issue('elsewhere', { hosts: 'DNS:elsewhere.invalid' })
+const [ca, otherCa] = [
+  await new TestAuthority(join(home, 'ca')).create(),
+  await new TestAuthority(join(home, 'other')).create(),
+]
+const node = await ca.issue('node', { hosts: ['127.0.0.1'] })
+const foreign = await otherCa.issue('node')
+const elsewhere = await ca.issue('elsewhere', { hosts: ['elsewhere.invalid'] })
 
 const at = (name: string): string => join(ca.folder, `${name}.pem`)
 
@@ -40,11 +43,7 @@ function sign(
 ): string {
   writeFileSync(join(ca.folder, 'extensions'), extensions)
   const options = { cwd: ca.folder, stdio: 'pipe' } as const
-  const input = execFileSync(
-    'openssl',
-    ['req', '-new', '-config', 'openssl.cnf', '-key', at(`${keyOf}-key`), '-subj', `/CN=${keyOf}`],
-    options,
-  )
+  const input = execFileSync('openssl', ['req', '-new', '-key', at(`${keyOf}-key`), '-subj', `/CN=${keyOf}`], options)
   execFileSync(
     'openssl',
     [
@@ -100,9 +99,9 @@ const check = (schema: typeof pdSchema, files: CertificateFiles, keys = {}) =>
 
 t.test('files that would fail a handshake are rejected by the check and at startup', async t => {
   const cases: readonly [CertificateFiles, RegExp][] = [
-    [ca.issue('old', { days: -1 }), /old.pem expired on/],
+    [await ca.issue('old', { days: -1 }), /old.pem expired on/],
     [{ ...foreign, caPath: node.caPath }, /wrong CA/],
-    [ca.issue('half', { usages: 'serverAuth' }), /serverAuth and clientAuth/],
+    [await ca.issue('half', { usages: ['serverAuth'] }), /serverAuth and clientAuth/],
     [{ ...node, keyPath: foreign.keyPath }, /does not belong/],
     [{ ...node, certPath: at('absent') }, /absent.pem cannot be read/],
     [elsewhere, /not valid for 127.0.0.1 \(wrong host name\)/],

@@ -4,7 +4,7 @@ import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { startCluster } from '../../src/index.js'
 import type { Cluster } from '../../src/index.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { testCertificate } from '../../src/security/test-authority.js'
 import { securityConditions } from '../../src/security/security-conditions.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { HealthProblem } from '../../src/wire/messages.js'
@@ -72,7 +72,7 @@ t.test('a cluster turns encryption on, and then its key file is overwritten', as
 })
 
 t.test('a certificate that expires soon is a problem of each process that uses it', async t => {
-  const tls = new TestAuthority(folder(t)).create().issue('node', { days: 13 })
+  const tls = await testCertificate(folder(t), 'node', { days: 13 })
   const cluster = await startCluster({ stores: 1, tls, pdConfig: single })
   t.teardown(() => cluster.close())
   t.match(await problems(cluster, 'certificate-expiring', 'certificate-expiring'), [

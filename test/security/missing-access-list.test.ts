@@ -21,10 +21,12 @@ const refusal = /karst-access\.json is missing.*Put it back.*write \{\} into it/
 const until = (what: string, test: () => boolean | Promise<boolean>): Promise<unknown> =>
   waitFor(what, patienceMs, async () => (await test()) || undefined)
 
-function site(t: Test): { home: string; path: string; node: CertificateFiles; app: CertificateFiles; flags: string[] } {
+async function site(
+  t: Test,
+): Promise<{ home: string; path: string; node: CertificateFiles; app: CertificateFiles; flags: string[] }> {
   const home = folder(t)
-  const ca = new TestAuthority(join(home, 'tls')).create()
-  const [node, app] = [ca.issue('node'), ca.issue('app')]
+  const ca = await new TestAuthority(join(home, 'tls')).create()
+  const [node, app] = [await ca.issue('node'), await ca.issue('app')]
   const flags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
   flags.push('--set', 'security.admin-cn=app')
   return { home, path: join(ca.folder, accessFileName), node, app, flags }
@@ -32,7 +34,7 @@ function site(t: Test): { home: string; path: string; node: CertificateFiles; ap
 
 for (const when of ['at its start', 'while it ran'])
   t.test(`a store or PD member that has read the list ${when} needs it`, async t => {
-    const { home, path, node, app, flags } = site(t)
+    const { home, path, node, app, flags } = await site(t)
     const [dataDir, { log, of }] = [join(home, 'data'), recordedLog()]
     if (when === 'at its start') writeFileDurably(path, withdrawal)
     const cluster = await startCluster({ tls: node, stores: 1, dataDir, log })
@@ -59,7 +61,7 @@ for (const when of ['at its start', 'while it ran'])
   })
 
 t.test('a folder that cannot record the list is reported, and tried again', async t => {
-  const { home, path, node, app } = site(t)
+  const { home, path, node, app } = await site(t)
   const [dataDir, { log, of }] = [join(home, 'data'), recordedLog()]
   const cluster = await startCluster({ tls: node, stores: 0, dataDir, log })
   t.teardown(() => cluster.close())
@@ -74,7 +76,7 @@ t.test('a folder that cannot record the list is reported, and tried again', asyn
 })
 
 t.test('karst node needs the list for a new store, and for its own start', async t => {
-  const { path, node, flags } = site(t)
+  const { path, node, flags } = await site(t)
   writeFileDurably(path, withdrawal)
   const cluster = await NodeCluster.start(t, flags)
   const config = cluster.path('node.toml')

@@ -32,16 +32,19 @@ import type { As } from './kit.js'
 useSteadyClock()
 
 const home = folder(t)
-const [ca, otherCa] = [new TestAuthority(join(home, 'ca')).create(), new TestAuthority(join(home, 'other')).create()]
-const node = ca.issue('node', { hosts: 'IP:127.0.0.1' })
-const [admin, writer, reader, unlisted] = [
-  ca.issue('admin'),
-  ca.issue('writer'),
-  ca.issue('reader'),
-  ca.issue('unlisted'),
+const [ca, otherCa] = [
+  await new TestAuthority(join(home, 'ca')).create(),
+  await new TestAuthority(join(home, 'other')).create(),
 ]
-const expired = ca.issue('expired', { commonName: 'admin', days: -1 })
-const foreign = { ...otherCa.issue('admin'), caPath: node.caPath }
+const node = await ca.issue('node', { hosts: ['127.0.0.1'] })
+const [admin, writer, reader, unlisted] = [
+  await ca.issue('admin'),
+  await ca.issue('writer'),
+  await ca.issue('reader'),
+  await ca.issue('unlisted'),
+]
+const expired = await ca.issue('expired', { commonName: 'admin', days: -1 })
+const foreign = { ...(await otherCa.issue('admin')), caPath: node.caPath }
 const secretFile = join(home, 'secret')
 createClusterSecretFile(secretFile)
 const keys = { ...roleKeys, 'security.cluster-secret-file': secretFile }

@@ -9,8 +9,8 @@ import { folder, karst } from '../cli/kit.js'
 import { http } from './kit.js'
 
 const home = folder(t)
-const ca = new TestAuthority(home).create()
-const [node, app] = [ca.issue('node'), ca.issue('app')]
+const ca = await new TestAuthority(home).create()
+const [node, app] = [await ca.issue('node'), await ca.issue('app')]
 const files = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
 const refusal = /every certificate of the CA would be an admin.*security\.admin-cn.*KARST_ALLOW_ANY_CN=1/
 

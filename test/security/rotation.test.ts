@@ -14,8 +14,11 @@ import { http, recordedLog } from './kit.js'
 useSteadyClock()
 
 const home = folder(t)
-const [oldCa, newCa] = [new TestAuthority(join(home, 'old')).create(), new TestAuthority(join(home, 'new')).create()]
-const [before, after] = [oldCa.issue('node'), newCa.issue('node', { days: 30 })]
+const [oldCa, newCa] = [
+  await new TestAuthority(join(home, 'old')).create(),
+  await new TestAuthority(join(home, 'new')).create(),
+]
+const [before, after] = [await oldCa.issue('node'), await newCa.issue('node', { days: 30 })]
 const live = { caPath: join(home, 'ca.pem'), certPath: join(home, 'cert.pem'), keyPath: join(home, 'key.pem') }
 const install = (from: CertificateFiles, ...parts: (keyof CertificateFiles)[]): void => {
   for (const part of parts) copyFileSync(from[part], live[part])

@@ -9,7 +9,7 @@ import { storeSchema } from '../../src/config/store-schema.js'
 import { DataKeys } from '../../src/security/encryption/data-keys.js'
 import { readKeyFile } from '../../src/security/encryption/master-key.js'
 import { checkTlsFiles } from '../../src/security/node-certificate.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { testCertificate } from '../../src/security/test-authority.js'
 import { folder, karst } from '../cli/kit.js'
 import { newKeyFile } from './encryption/kit.js'
 
@@ -41,7 +41,7 @@ t.test('a master key, which also serves as the key of a backup', async t => {
 t.test(
   "a server's TLS key only gets a warning, so that neither an upgrade nor a renewal depends on its mode",
   async t => {
-    const { caPath, certPath, keyPath } = new TestAuthority(folder(t)).create().issue('node')
+    const { caPath, certPath, keyPath } = await testCertificate(folder(t), 'node')
     const keys = { 'security.ca-path': caPath, 'security.cert-path': certPath, 'security.key-path': keyPath }
     const settings = tlsSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))!
     for (const mode of [0o600, 0o640, 0o440]) {

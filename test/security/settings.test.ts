@@ -7,13 +7,13 @@ import { pdSchema } from '../../src/config/pd-schema.js'
 import { tlsSettings } from '../../src/config/security-fields.js'
 import { storeSchema } from '../../src/config/store-schema.js'
 import { warnIfExposed } from '../../src/security/node-tls.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
+import { TestAuthority, testCertificate } from '../../src/security/test-authority.js'
 import { folder } from '../cli/kit.js'
 import { http, recordedLog } from './kit.js'
 
 const home = folder(t)
-const ca = new TestAuthority(join(home, 'ca')).create()
-const [node, app] = [ca.issue('node'), ca.issue('app')]
+const ca = await new TestAuthority(join(home, 'ca')).create()
+const [node, app] = [await ca.issue('node'), await ca.issue('app')]
 
 t.test("both programs take TiKV's and PD's keys, and reject incomplete ones", async t => {
   const pair = { 'security.cert-path': 'c', 'security.key-path': 'k' }
@@ -38,10 +38,10 @@ t.test("both programs take TiKV's and PD's keys, and reject incomplete ones", as
 
 t.test('a node does not start with a certificate that other nodes would refuse', async t => {
   const start = (tls: typeof node, pdConfig = {}) => startCluster({ stores: 0, tls, pdConfig })
-  const foreign = new TestAuthority(join(home, 'other')).create().issue('node')
-  await t.rejects(start(ca.issue('old', { days: -1 })), { code: 'config', message: /old.pem expired on/ })
+  const foreign = await testCertificate(join(home, 'other'), 'node')
+  await t.rejects(start(await ca.issue('old', { days: -1 })), { code: 'config', message: /old.pem expired on/ })
   await t.rejects(start({ ...foreign, caPath: node.caPath }), { code: 'config', message: /wrong CA/ })
-  await t.rejects(start(ca.issue('half', { usages: 'serverAuth' })), {
+  await t.rejects(start(await ca.issue('half', { usages: ['serverAuth'] })), {
     code: 'config',
     message: /serverAuth and clientAuth/,
   })
@@ -61,7 +61,10 @@ t.test('with only cert-allowed-cn, as in TiKV, a listed name may do everything',
     { status: 404 },
     'only admin gets past the role table',
   )
-  t.match(await http(ca.issue('other'), pd, '/status'), { status: 401, body: /add it to security.cert-allowed-cn/ })
+  t.match(await http(await ca.issue('other'), pd, '/status'), {
+    status: 401,
+    body: /add it to security.cert-allowed-cn/,
+  })
   t.same(of('security.no-tls'), [])
 })
 

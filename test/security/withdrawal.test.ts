@@ -23,8 +23,13 @@ import { grpc, http, pemOf, recordedLog, roleKeys } from './kit.js'
 
 useSteadyClock()
 
-const ca = new TestAuthority(folder(t)).create()
-const [node, admin, writer, host] = [ca.issue('node'), ca.issue('admin'), ca.issue('writer'), ca.issue('node-9')]
+const ca = await new TestAuthority(folder(t)).create()
+const [node, admin, writer, host] = [
+  await ca.issue('node'),
+  await ca.issue('admin'),
+  await ca.issue('writer'),
+  await ca.issue('node-9'),
+]
 const path = join(ca.folder, accessFileName)
 const publish = (list: object): void => writeFileDurably(path, JSON.stringify(list))
 const [past, future] = ['2001-01-01T00:00:00Z', '2999-01-01T00:00:00Z']
@@ -54,7 +59,7 @@ async function assertRefused(t: Test, client: KarstClient, message: RegExp): Pro
 t.test('every call names the expiry of a certificate', async t => {
   const cluster = await startCluster({ tls: node, stores: 1 })
   t.teardown(() => cluster.close())
-  const tls = ca.issue('old', { days: -1 })
+  const tls = await ca.issue('old', { days: -1 })
   // The client has loaded its certificate before the expiry.
   const clock = t.capture(realTime, 'wallMs', () => 0)
   const client = cluster.client({ tls, timeoutMs: 1_000 })
@@ -67,7 +72,7 @@ t.test('a client that gets a grant and then loses its role keeps its keyspace', 
   const { log, of } = recordedLog()
   const cluster = await startCluster({ tls: node, log, stores: 1, pdConfig: roleKeys, storeConfig: roleKeys })
   t.teardown(() => cluster.close())
-  const tls = ca.issue('moving')
+  const tls = await ca.issue('moving')
   const client = cluster.client({ tls, keyspace: 7, timeoutMs: patienceMs })
   const { pd } = cluster.client({ tls: admin, timeoutMs: patienceMs })
   const changes = [{ name: 'moving', keyspace: 7, access: 'read-write' }] as const

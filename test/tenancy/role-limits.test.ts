@@ -17,8 +17,8 @@ import { grpc, roleKeys } from '../security/kit.js'
 
 useSteadyClock()
 
-const ca = new TestAuthority(folder(t)).create()
-const [node, writer] = [ca.issue('node'), ca.issue('writer')]
+const ca = await new TestAuthority(folder(t)).create()
+const [node, writer] = [await ca.issue('node'), await ca.issue('writer')]
 const cluster = await startCluster({
   stores: 1,
   tls: node,
@@ -86,7 +86,7 @@ t.test('other keys of that keyspace stay open, and admins write all', async t =>
 })
 
 t.test('a certificate cannot take all connections', async t => {
-  const reader = ca.issue('reader')
+  const reader = await ca.issue('reader')
   const ping = async (tls: typeof node): Promise<string> => {
     const answer = await cluster
       .connection({ tls })

@@ -61,8 +61,8 @@ export const prewriteOf = (
 })
 
 export async function startTenantCluster(t: Test, options: ClusterOptions = {}) {
-  const ca = new TestAuthority(folder(t)).create()
-  const [node, tls] = [ca.issue('node'), ca.issue('tenant')]
+  const ca = await new TestAuthority(folder(t)).create()
+  const [node, tls] = [await ca.issue('node'), await ca.issue('tenant')]
   const cluster = await startCluster({
     stores: 1,
     tls: node,

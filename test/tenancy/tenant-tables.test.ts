@@ -57,7 +57,7 @@ for (const key of [foreignPrimary, spanning])
   await send(admin, key, 'KvPrewrite', prewriteOf(key, foreignPrimary, lockedAt))
 await admin.pd.setGcBarrier({ owner: marker, ts: lockedAt, ttlMs: 600_000, reason: marker })
 await grpc(node, pdGrpc, 'etcdserverpb.KV/Put', { key: utf8(`/${marker}`), value: utf8(marker) })
-const readerTls = ca.issue('tenant-reader')
+const readerTls = await ca.issue('tenant-reader')
 await admin.pd.setGrants([
   { name: 'tenant', keyspace: own, access: 'read-write' },
   { name: 'tenant-reader', keyspace: own, access: 'read-only' },

@@ -41,7 +41,7 @@ const run = (args: readonly string[]) => karst([...args, '--pd', cluster.pdAddre
 /** Each test has a certificate and a keyspace of its own. */
 async function tenantOf(keyspace: number) {
   const name = `app-${keyspace}`
-  const tls = ca.issue(name)
+  const tls = await ca.issue(name)
   await admin.pd.setGrants([{ name, keyspace, access: 'read-write' }])
   const connection = cluster.connection({ tls, keyspace, timeoutMs: patienceMs })
   return { name, tls, connection, client: connection.client }
@@ -58,7 +58,7 @@ t.test('100 keyspaces share the sockets of one client, within the grants of its 
   const count = (): void => void sockets++
   subscribe('net.client.socket', count)
   t.teardown(() => unsubscribe('net.client.socket', count))
-  const own = cluster.client({ tls: ca.issue(name), keyspace: ids[0]!, timeoutMs: patienceMs })
+  const own = cluster.client({ tls: await ca.issue(name), keyspace: ids[0]!, timeoutMs: patienceMs })
   for (const id of ids.slice(0, -1)) await (await own.keyspace(id)).raw.put('k', String(id))
   t.ok(sockets > 0 && sockets <= 4, `${sockets} sockets for PD and two stores`)
   t.equal(fromUtf8((await (await client.keyspace(1_050)).raw.get('k'))!), '1050')
@@ -342,7 +342,7 @@ t.test('a starting node gives no final refusal to a tenant whose grant it has ye
 
 t.test('a call that is forwarded to a store before it has its grants can be retried', async t => {
   const own = await startTenantCluster(t, { stores: 2 })
-  const tls = own.ca.issue('relayed')
+  const tls = await own.ca.issue('relayed')
   await own.admin.pd.setGrants([{ name: 'relayed', keyspace: 7, access: 'read-write' }])
   const [proxy, target] = [own.cluster.stores[0]!, own.cluster.stores[1]!]
   const { env, close } = openClientEnv({ name: 'tunnel', log: () => {}, tls: clientTls(tls) })

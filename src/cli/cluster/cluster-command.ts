@@ -70,9 +70,7 @@ export function register(program: Command): void {
     .argument('<dir>', 'gets one folder for each host')
     .action(async (target: string, options: Options) => {
       const folder = new ClusterFolder(options.cluster)
-      const folders = (await folder.locked(() => Promise.resolve(render(folder, target)))).map(name =>
-        join(target, name),
-      )
+      const folders = (await folder.locked(() => render(folder, target))).map(name => join(target, name))
       if (options.json) printJson({ ok: true, folders })
       else printLine(folders.join('\n'))
     })

@@ -91,7 +91,7 @@ async function recover(seeds: readonly string[], options: RecoverOptions): Promi
     write()
     if (needsNewCa(path)) return await begin({ ...options, yes: true })
     const folder = new ClusterFolder(path)
-    folder.issue()
+    await folder.issue()
     folder.writeClientFiles()
   }
   const ok = isApplied || options.dryRun === true

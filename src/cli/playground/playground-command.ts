@@ -73,7 +73,7 @@ export function register(program: Command): void {
         'set a key on every store, or on PD (schedule.*, replication.*, gc.life-time); may be ' + 'repeated',
       ).argParser((text: string, before: readonly string[] = []) => [...before, text]),
     )
-    .option('--tls', 'require mutual TLS; creates a test CA and certificates with the openssl program')
+    .option('--tls', 'require mutual TLS; creates a test CA and certificates')
     .addOption(
       new Option(
         '--expose [address]',
@@ -101,7 +101,7 @@ export function register(program: Command): void {
       const hosts = exposedHosts(options)
       const tidb = await PlaygroundTidb.prepare(options)
       createFilesPrivately()
-      const tls = options.tls && openPlaygroundTls(options)
+      const tls = options.tls && (await openPlaygroundTls(options))
       process.exitCode = await (options.inMemory ? runInMemory : runProcesses)(options, tidb, tls, hosts)
     })
 }

@@ -169,9 +169,10 @@ const zoneLines = (zones: readonly { readonly name: string; readonly pd: string 
   '',
 ]
 
-const certificateLines = ({ folder, browserPassword }: PlaygroundTls): readonly string[] => [
+const certificateLines = ({ folder }: PlaygroundTls): readonly string[] => [
   `  TLS        ${folder}: ca.pem, and NAME.pem with NAME-key.pem for admin, writer (read-write) and reader (read-only)`,
-  `             for the dashboard, import ca.pem and admin.p12 (password "${browserPassword}") into your browser`,
+  '             for the dashboard, run this there, and import ca.pem and admin.p12 (password "karst") into your browser:',
+  '             openssl pkcs12 -export -in admin.pem -inkey admin-key.pem -out admin.p12 -passout pass:karst',
   '',
 ]
 

@@ -7,7 +7,6 @@ import type { CertificateFiles } from '../../security/test-authority.js'
 import { expiryMsOf } from '../../transport/tls/credentials.js'
 
 const names = ['node', 'tidb', 'admin', 'writer', 'reader'] as const
-const password = 'karst'
 /** A certificate with less time left is issued again at startup. */
 const renewMs = 30 * 24 * 3_600_000
 
@@ -15,17 +14,16 @@ export interface PlaygroundTls extends Readonly<Record<(typeof names)[number], C
   readonly folder: string
   /** Configuration keys for every node. */
   readonly nodeKeys: Readonly<Record<string, string>>
-  readonly browserPassword: string
 }
 
 /** The certificates are kept with the data, so a browser imports them only once. @throws StartupError('config') */
-export function openPlaygroundTls({
+export async function openPlaygroundTls({
   dataDir,
   inMemory,
 }: {
   readonly dataDir: string
   readonly inMemory?: true
-}): PlaygroundTls {
+}): Promise<PlaygroundTls> {
   const authority = new TestAuthority(inMemory ? temporaryFolder() : join(dataDir, 'tls'))
   const [node, tidb, admin, writer, reader] = [
     authority.filesOf('node'),
@@ -35,12 +33,8 @@ export function openPlaygroundTls({
     authority.filesOf('reader'),
   ]
   const isNew = !isUsable(authority.filesOf('ca'))
-  if (isNew) authority.create()
-  for (const name of names) {
-    if (!isNew && isUsable(authority.filesOf(name))) continue
-    authority.issue(name)
-    if (name === 'admin') authority.exportForBrowser(name, password)
-  }
+  if (isNew) await authority.create()
+  for (const name of names) if (isNew || !isUsable(authority.filesOf(name))) await authority.issue(name)
   const nodeKeys = {
     'security.ca-path': node.caPath,
     'security.cert-path': node.certPath,
@@ -49,7 +43,7 @@ export function openPlaygroundTls({
     'security.read-write-cn': 'writer',
     'security.read-only-cn': 'reader',
   }
-  return { folder: authority.folder, node, tidb, admin, writer, reader, nodeKeys, browserPassword: password }
+  return { folder: authority.folder, node, tidb, admin, writer, reader, nodeKeys }
 }
 
 function isUsable({ certPath, keyPath }: CertificateFiles): boolean {

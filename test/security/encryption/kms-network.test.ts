@@ -7,11 +7,11 @@ import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import type { Test } from 'tap'
 import { decryptKey } from '../../../src/security/encryption/kms.js'
-import { TestAuthority } from '../../../src/security/test-authority.js'
+import { testCertificate } from '../../../src/security/test-authority.js'
 import { isolateProcess } from '../../backup/s3-server.js'
 
 isolateProcess()
-const { caPath, certPath, keyPath } = new TestAuthority(t.testdir()).create().issue('kms', { hosts: 'IP:127.0.0.1' })
+const { caPath, certPath, keyPath } = await testCertificate(t.testdir(), 'kms', { hosts: ['127.0.0.1'] })
 const key = Buffer.alloc(32, 7)
 const credentials = { accessKeyId: 'test', secretAccessKey: 'test' }
 

@@ -7,7 +7,7 @@ import { createServer as createTlsServer } from 'node:https'
 import { connect } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
-import { TestAuthority } from '../../../../src/security/test-authority.js'
+import { testCertificate } from '../../../../src/security/test-authority.js'
 import { documentedPermissions } from '../../../backup/s3-permissions.js'
 import { accessKeyOf, atRate, bucket, errorReply, S3Server } from '../../../backup/s3-server.js'
 import { connectSql, Testbed } from '../kit.js'
@@ -121,7 +121,7 @@ export const checkPermissions = withS3(async (testbed, s3) => {
  * BR and the stores have the same environment, with a proxy and a private CA. Only that proxy knows the name s3.test.
  */
 export const checkProxy = withS3(async (testbed, s3) => {
-  const files = new TestAuthority(join(testbed.folder, 'ca')).create().issue('s3', { hosts: 'DNS:s3.test' })
+  const files = await testCertificate(join(testbed.folder, 'ca'), 's3', { hosts: ['s3.test'] })
   const tls = createTlsServer({ cert: readFileSync(files.certPath), key: readFileSync(files.keyPath) }, s3.handle)
   const proxy = createServer(s3.handle)
   const portOf = (server: typeof proxy | typeof tls): number => (server.address() as AddressInfo).port

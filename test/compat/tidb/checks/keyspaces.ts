@@ -147,8 +147,8 @@ async function run(testbed: Testbed, applications: Application[]): Promise<void>
   const { folder } = testbed
   const program = join(folder, 'tenant')
   await runProgram('go', ['build', '-o', program, './tenant'], { cwd: join(packageRoot, 'test/compat/client-go') })
-  const ca = new TestAuthority(join(folder, 'tls')).create()
-  for (const name of ['node', 'tidb', 'shop-app', 'mail-app', 'sql-app']) ca.issue(name)
+  const ca = await new TestAuthority(join(folder, 'tls')).create()
+  for (const name of ['node', 'tidb', 'shop-app', 'mail-app', 'sql-app']) await ca.issue(name)
   const node = ca.filesOf('node')
   const flags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
   flags.push(...settings('security.admin-cn=tidb'))

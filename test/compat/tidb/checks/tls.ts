@@ -48,7 +48,7 @@ async function checkRotation(tidb: TidbProcess, cluster: ProcessCluster, ca: Tes
       await sql.end()
     }),
   )
-  const [next, live] = [ca.issue('next', { commonName: 'node', days: 30 }), ca.filesOf('node')]
+  const [next, live] = [await ca.issue('next', { commonName: 'node', days: 30 }), ca.filesOf('node')]
   for (const part of ['certPath', 'keyPath'] as const) copyFileSync(next[part], live[part])
   const rotated = Promise.all(
     cluster.nodes.map(node =>
@@ -99,8 +99,8 @@ export const check: Check = {
   run: ([only]) =>
     Testbed.run(async testbed => {
       const { folder } = testbed
-      const ca = new TestAuthority(join(folder, 'tls')).create()
-      for (const name of ['node', 'tidb', 'writer', 'reader']) ca.issue(name)
+      const ca = await new TestAuthority(join(folder, 'tls')).create()
+      for (const name of ['node', 'tidb', 'writer', 'reader']) await ca.issue(name)
       const extra = `127.0.0.1:${(await freePorts(1))[0]}`
       const cluster = await startTlsCluster(testbed, {
         stores: 3,

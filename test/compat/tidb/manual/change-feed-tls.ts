@@ -14,8 +14,8 @@ import { contentsOf, namesOf, shellFor } from './stage.js'
 const page = 'tidb/change-feed.md'
 
 export async function checkChangeFeedWithTls(source: Testbed, cdc: string): Promise<void> {
-  const ca = new TestAuthority(join(source.folder, 'tls')).create()
-  const [node, tidb] = [ca.issue('node-1'), ca.issue('tidb')]
+  const ca = await new TestAuthority(join(source.folder, 'tls')).create()
+  const [node, tidb] = [await ca.issue('node-1'), await ca.issue('tidb')]
   await startTlsCluster(source, {
     stores: 1,
     node,
@@ -29,7 +29,7 @@ export async function checkChangeFeedWithTls(source: Testbed, cdc: string): Prom
   const addresses = { '127.0.0.1:8300': address, '10.0.0.30:8300': address, 'node-10.0.0.': 'node-' }
   const shell = await shellFor(source, { ...namesOf(1, target), ...addresses }, cdc)
   try {
-    const { caPath, certPath, keyPath } = ca.issue('ticdc')
+    const { caPath, certPath, keyPath } = await ca.issue('ticdc')
     for (const [name, path] of Object.entries({ 'ca.pem': caPath, 'ticdc.pem': certPath, 'ticdc-key.pem': keyPath }))
       copyFileSync(path, join(source.folder, 'shell', name))
     await shell.block(page, 'A changefeed from start to finish')
@@ -42,7 +42,7 @@ export async function checkChangeFeedWithTls(source: Testbed, cdc: string): Prom
     await waitFor('an equal standby', patienceMs, async () => (await isEqual()) || undefined, 1_000)
     console.log('# the standby is equal under TLS')
 
-    const reader = ca.issue('reader')
+    const reader = await ca.issue('reader')
     const list = 'curl -sS --fail --cacert ca.pem "https://$CDC/api/v2/changefeeds"'
     assert.match(await shell.run(`${list} --cert ticdc.pem --key ticdc-key.pem`), /standby/)
     await assert.rejects(shell.run(`${list} --cert ${reader.certPath} --key ${reader.keyPath}`), /curl: \((35|55|56)\)/)
