@@ -5,13 +5,12 @@ import https from 'node:https'
 import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import type { ConnectionOptions, TLSSocket } from 'node:tls'
-import { authorizationOf, connectByHttp } from './http-tunnel.js'
+import type { TLSSocket } from 'node:tls'
 import { isSocks, proxyFor } from './proxies.js'
 import type { Destination } from './proxies.js'
-import { connectBySocks } from './socks.js'
 import { drainMsOf } from './transfer-limit.js'
 import { expireRoots, trustedRoots } from './trusted-roots.js'
+import { authorizationOf, tunnelByHttp, tunnelBySocks } from './tunnels.js'
 
 export interface AgentLimits {
   /** A connection that is silent for this long is closed, and its request is sent again. */
@@ -57,10 +56,7 @@ export function awsAgent(isTls: boolean, limits: AgentLimits): object {
     addRequest(request, target)
   }
   agent.createConnection = (target, done) => {
-    dial(destinationOf(target), { silenceMs: limits.silenceMs, closed: closed.signal }).then(
-      socket => done(null, socket),
-      done,
-    )
+    dial(destinationOf(target), limits.silenceMs, closed.signal).then(socket => done(null, socket), done)
   }
   agent.destroy = () => {
     closed.abort()
@@ -69,38 +65,22 @@ export function awsAgent(isTls: boolean, limits: AgentLimits): object {
   return agent
 }
 
-interface Patience {
-  readonly silenceMs: number
-  /** Aborts when the client is closed. */
-  readonly closed: AbortSignal
-}
-
-/** Waits for a step in setting up a connection, and destroys the connection if the step fails. */
-async function step(subject: Socket, event: string, patience: Patience): Promise<void> {
-  const timer = setTimeout(() => subject.destroy(timedOut('connecting has timed out')), patience.silenceMs)
-  try {
-    await once(subject, event, { signal: patience.closed })
-  } catch (error) {
-    subject.destroy()
-    throw error
-  } finally {
-    clearTimeout(timer)
-  }
-}
-
-async function open({ isTls, host, port }: Destination, more: ConnectionOptions, patience: Patience): Promise<Socket> {
-  const options = { ...dialing, ...more, host, port }
+/** @param tunnel  the connection on which TLS starts. Default: a new one */
+async function open({ isTls, host, port }: Destination, signal: AbortSignal, tunnel?: Socket): Promise<Socket> {
+  const options = { ...dialing, host, port }
   const socket = isTls
     ? connectTls({
         ...options,
+        socket: tunnel,
         secureContext: await trustedRoots(process.env),
         ...(isIP(host) === 0 && { servername: host }),
       })
     : connect(options)
   // An error between two steps must not be uncaught. The next step finds the socket closed.
   socket.on('error', () => {})
-  await step(socket, isTls ? 'secureConnect' : 'connect', patience).catch((error: unknown) => {
+  await once(socket, isTls ? 'secureConnect' : 'connect', { signal }).catch((error: unknown) => {
     if ((socket as Partial<TLSSocket>).authorizationError) expireRoots()
+    socket.destroy()
     throw error
   })
   return socket
@@ -109,21 +89,27 @@ async function open({ isTls, host, port }: Destination, more: ConnectionOptions,
 /**
  * Connects to the destination. For plain HTTP through an HTTP proxy it connects to the proxy, which takes requests with
  * absolute URLs.
+ * @param silenceMs  the limit of each step @param closed  aborts when the client is closed
  */
-async function dial(destination: Destination, patience: Patience): Promise<Socket> {
+async function dial(destination: Destination, silenceMs: number, closed: AbortSignal): Promise<Socket> {
   const proxy = proxyFor(destination, process.env)
-  if (proxy === undefined) return await open(destination, {}, patience)
-  const socket =
-    destination.isTls && !isSocks(proxy)
-      ? await connectByHttp(proxy, destination, dialing, patience)
-      : await open(addressOf(proxy), {}, patience)
+  const silence = new AbortController()
+  const signal = AbortSignal.any([closed, silence.signal])
+  using timer = setTimeout(() => silence.abort(timedOut('connecting has timed out')), silenceMs)
+  let socket: Socket | undefined
   try {
-    if (isSocks(proxy)) await connectBySocks(socket, proxy, destination, patience)
+    if (proxy === undefined) return await open(destination, signal)
+    socket = await open(addressOf(proxy), signal)
+    timer.refresh()
+    if (isSocks(proxy)) await tunnelBySocks(socket, proxy, destination, signal)
+    else if (destination.isTls) await tunnelByHttp(socket, proxy, destination, signal)
+    timer.refresh()
+    return destination.isTls ? await open(destination, signal, socket) : socket
   } catch (error) {
-    socket.destroy()
+    socket?.destroy()
+    signal.throwIfAborted()
     throw error
   }
-  return destination.isTls ? await open(destination, { socket }, patience) : socket
 }
 
 function addressOf(proxy: URL): Destination {
