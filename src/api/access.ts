@@ -4,8 +4,7 @@ import type { IncomingMessage } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import { getStaticTOMLValue, parseTOML } from 'toml-eslint-parser'
 import * as v from 'valibot'
-import { readToml } from '../config/toml.js'
-import { readText } from '../runtime/files/text-file.js'
+import { readToml, readTomlText } from '../config/toml.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import { commonNameOf } from '../transport/tls/credentials.js'
 import { validated } from './body.js'
@@ -69,7 +68,7 @@ export class Access {
   /** @throws StartupError */
   static read(path: string): Access {
     try {
-      const text = readText(path)
+      const text = readTomlText(path)
       const [mistake] = readToml(text).mistakes
       if (mistake !== undefined) throw new Error(`line ${mistake.place.line}: ${mistake.text}`)
       return new Access(getStaticTOMLValue(parseTOML(text)))

@@ -1,6 +1,6 @@
 import { getStaticTOMLValue, parseTOML } from 'toml-eslint-parser'
 import type { AST } from 'toml-eslint-parser'
-import { pastedTextHint } from '../runtime/files/text-file.js'
+import { pastedTextHint, readLines, TextFileError } from '../runtime/files/text-file.js'
 import type { TextLine } from '../runtime/files/text-file.js'
 
 export interface Place {
@@ -25,36 +25,49 @@ export interface TomlFile {
 const syntaxMistakesMax = 100
 
 /** Parses TOML and records each entry's position. An invalid line is reported and blanked, so that all syntax errors appear together. */
-export function readToml(text: string): TomlFile {
+export function readToml(text: string, invalidLines: readonly TextLine[] = []): TomlFile {
   const lines = text.split('\n')
   const mistakes: { place: Place; text: string }[] = []
   for (;;) {
     try {
-      return { entries: entriesOf(parseTOML(lines.join('\n'))), mistakes }
+      const program = parseTOML(lines.join('\n'))
+      return { entries: entriesOf(program), mistakes, garbled: garbledIn(program.tokens, invalidLines) }
     } catch (error) {
       const { lineNumber, column, message } = error as { lineNumber?: number; column?: number; message: string }
       if (lineNumber === undefined) throw error
       const at = Math.min(lineNumber, lines.length)
       mistakes.push({ place: { line: at, column: (column ?? 0) + 1 }, text: message + pastedTextHint(lines[at - 1]!) })
-      if (mistakes.length >= syntaxMistakesMax || lines[at - 1] === '') return { entries: [], mistakes }
+      if (mistakes.length >= syntaxMistakesMax || lines[at - 1] === '')
+        return { entries: [], mistakes, garbled: garbledIn([], invalidLines) }
       lines[at - 1] = ''
     }
   }
 }
 
-export function readTomlLines(lines: readonly TextLine[]): TomlFile {
-  const toml = readToml(lines.map(line => line.text).join('\n'))
-  const garbledAt = toml.entries
-    .filter(({ path, value }) => JSON.stringify([path, value]).includes('\ufffd'))
-    .map(one => one.place.line)
-  const garbled = lines.flatMap(({ number, text, mistake }) => {
-    if (mistake === undefined) return []
-    // A value may span lines, so the line belongs to the last entry that starts at or before it.
-    const owner = toml.entries.findLast(entry => entry.place.line <= number)?.place.line ?? 0
-    const isInValue = garbledAt.includes(owner) && !text.trimStart().startsWith('#')
-    return [{ place: { line: number, column: text.indexOf('\ufffd') + 1 }, text: mistake, isInValue }]
-  })
-  return { ...toml, garbled }
+/** @param tokens  the parser leaves comments out of them */
+function garbledIn(tokens: readonly AST.Token[], invalidLines: readonly TextLine[]): NonNullable<TomlFile['garbled']> {
+  const places = tokens.filter(({ value }) => value.includes('\ufffd')).map(({ loc }) => loc)
+  return invalidLines.map(({ number, text, mistake }) => ({
+    place: { line: number, column: text.indexOf('\ufffd') + 1 },
+    text: mistake!,
+    isInValue: places.some(({ start, end }) => start.line <= number && number <= end.line),
+  }))
+}
+
+/** @throws TextFileError */
+export function readTomlFile(path: string): TomlFile & { readonly text: string } {
+  const lines = readLines(path)
+  const text = lines.map(line => line.text).join('\n')
+  const invalidLines = lines.filter(line => line.mistake !== undefined)
+  return { ...readToml(text, invalidLines), text }
+}
+
+/** The text of a TOML file, which may have invalid bytes only in comments. @throws TextFileError */
+export function readTomlText(path: string): string {
+  const { text, garbled = [] } = readTomlFile(path)
+  const bad = garbled.find(({ isInValue }) => isInValue)
+  if (bad !== undefined) throw new TextFileError(`${path}:${bad.place.line}: ${bad.text}`)
+  return text
 }
 
 function entriesOf(program: AST.TOMLProgram): TomlEntry[] {

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path'
 import { packageRoot } from '#package'
 import { isCode, readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
-import { readText } from '../runtime/files/text-file.js'
+import { readTomlText } from '../config/toml.js'
 import { CommandError, usageError } from '../runtime/process/command-error.js'
 import { createClusterSecretFile, readSecretFile } from '../security/cluster-secret.js'
 import { Certificates, need, writing } from './certificates.js'
@@ -54,7 +54,7 @@ export class ClusterFolder {
     const file = topologyPath(path)
     if (!existsSync(file))
       throw usageError(`there is no ${file}: run \`karst cluster init ADDRESS...\`, or name the folder with --cluster`)
-    this.topology = parseTopology(file, readText(file))
+    this.topology = parseTopology(file, readTomlText(file))
     this.certificates = new Certificates(tlsFolder(path), this.topology)
   }
 

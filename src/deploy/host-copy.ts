@@ -1,7 +1,7 @@
 /** The copy of the topology that `deploy` and `reload` leave on the PD hosts, for `recover`. It has no key of the CA or of a client. */
 import * as v from 'valibot'
 import type { JsonOf } from '../common/encoding/json-shape.js'
-import { readText } from '../runtime/files/text-file.js'
+import { readTomlText } from '../config/toml.js'
 import { sha256Of } from './checks.js'
 import { forAll } from './executor.js'
 import type { Extension } from './extension.js'
@@ -31,7 +31,7 @@ export const copyExtension: Extension = {
     const records = hosts.map(host => ({ ...host, joins: host.joins && host.services.includes('pd') }))
     // `reload` does not change grants, so a name that has left the topology still has them.
     const tenants = command === 'deploy' ? tenantsOf(folder.topology.grants) : earlier
-    const topology = readText(topologyPath(folder.path))
+    const topology = readTomlText(topologyPath(folder.path))
     const copy: HostCopy = { topology, founders, hosts: records, ...(tenants.length > 0 && { tenants }) }
     const text = `${JSON.stringify(copy)}\n`
     const outdated = survey.hosts.filter(

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { readPlacement } from '../../src/cli/ctl/placement-input.js'
-import { readToml } from '../../src/config/toml.js'
+import { readToml, readTomlText } from '../../src/config/toml.js'
 import { testCertificate } from '../../src/security/test-authority.js'
 import { TlsCredentials } from '../../src/transport/tls/credentials.js'
 import { folder } from '../cli/kit.js'
@@ -23,6 +23,17 @@ t.test('a syntax error names characters that come from pasting', async t => {
   }
   t.match(readToml('```toml\na = 1').mistakes, [{ text: /Markdown fence/ }])
   t.same(readToml('a = "“x”\u00a0"').mistakes, [])
+})
+
+t.test('an invalid byte is an error in a key or value of TOML, and harmless in a comment', async t => {
+  const path = join(home, 'latin1.toml')
+  const read = (text: string): string => {
+    writeFileSync(path, text, 'latin1')
+    return readTomlText(path)
+  }
+  t.equal(read('# Zürich\na = "#" # Zürich'), '# Z\ufffdrich\na = "#" # Z\ufffdrich')
+  for (const text of ['# ü\na = "ü"', 'a = """\n# ü\n"""', 'a = 1\n["ü"]'])
+    t.throws(() => read(text), /latin1\.toml:2: .*not valid UTF-8/, text)
 })
 
 t.test('PEM files are read in the forms that editors and templates give them', async t => {

@@ -11,19 +11,19 @@ import { parseChanges } from '../../src/config/online.js'
 import { pdSchema, pdSettings } from '../../src/config/pd-schema.js'
 import { raftConfig } from '../../src/config/raft-settings.js'
 import { storeSchema, storeSettings } from '../../src/config/store-schema.js'
-import { readTomlLines } from '../../src/config/toml.js'
-import { LineDecoder } from '../../src/runtime/files/text-file.js'
+import { readTomlFile } from '../../src/config/toml.js'
 import { cgroupMemoryLimit } from '../../src/runtime/process/memory-limit.js'
 import { cacheBytesOf } from '../../src/config/cache-size.js'
 import { withinCapacity } from '../../src/datadir/capacity.js'
 import { folder } from '../cli/kit.js'
 
 const [mib, gib] = [2 ** 20, 2 ** 30]
+const scratchFile = join(t.testdir(), 'a.toml')
 const hasData = { exists: () => true }
 
 function load(schema: Schema, text: string | Buffer, more: Partial<ConfigInput> = {}): ReturnType<typeof loadConfig> {
-  const decoder = new LineDecoder('a.toml')
-  const toml = readTomlLines([...decoder.push(Buffer.from(text)), ...decoder.push(undefined)])
+  writeFileSync(scratchFile, text)
+  const toml = readTomlFile(scratchFile)
   const machine = { memoryBytes: 16 * gib, memoryLimitBytes: Infinity }
   return loadConfig(schema, { files: [{ path: 'a.toml', toml }], flags: {}, exists: () => false, machine, ...more })
 }

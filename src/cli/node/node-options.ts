@@ -11,7 +11,7 @@ import { plaintextMistakes } from '../../config/plaintext.js'
 import { tlsSettings } from '../../config/security-fields.js'
 import { createFilesPrivately } from '../../runtime/files/private-files.js'
 import { keyExposureAt } from '../../runtime/files/secret-mode.js'
-import { readLines, TextFileError } from '../../runtime/files/text-file.js'
+import { TextFileError } from '../../runtime/files/text-file.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { printJson, printLine, printNote } from '../output.js'
 
@@ -202,10 +202,10 @@ async function readConfigFiles(
   mistakes: ConfigMistake[],
 ): Promise<NonNullable<ConfigInput['files']>> {
   if (paths.length === 0) return []
-  const { readTomlLines } = await import('../../config/toml.js')
+  const { readTomlFile } = await import('../../config/toml.js')
   return paths.flatMap(path => {
     try {
-      return [{ path, toml: readTomlLines(readLines(path)) }]
+      return [{ path, toml: readTomlFile(path) }]
     } catch (error) {
       const { message } = error as Error
       mistakes.push({

@@ -44,6 +44,12 @@ const decoder = new TextDecoder()
 export const utf8 = (text: string): Uint8Array => encoder.encode(text)
 export const fromUtf8 = (bytes: Uint8Array): string => decoder.decode(bytes)
 
+/** The encoding that the byte order mark at the start of a text names, or else UTF-8. A pipe may have delivered only half of the mark. */
+export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+  if (first === 0xff && (second ?? 0xfe) === 0xfe) return 'utf-16le'
+  return first === 0xfe && (second ?? 0xff) === 0xff ? 'utf-16be' : 'utf-8'
+}
+
 /** Scratch arrays, indexed by length. V8 passes a plain array as arguments directly, but converts a typed one in its runtime. */
 const charCodes = Array.from({ length: 65 }, (_, length) => Array.from({ length }, () => 0))
 

@@ -4,6 +4,7 @@ import { isIP } from 'node:net'
 import { checkServerIdentity, createSecureContext } from 'node:tls'
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls'
 import { OpenConnections } from './open-connections.js'
+import { encodingOf } from '../../common/encoding/bytes.js'
 import { realTime } from '../../common/real-time.js'
 
 /** Mutual TLS. Give each of the three parts as a file path or as PEM text. Files are read again when they change. */
@@ -64,9 +65,8 @@ export function commonNameOf(certificate: X509Certificate): string {
 
 /** PEM as OpenSSL reads it, from text that was saved on Windows, concatenated with byte order marks, or indented in YAML. */
 function plainPem(bytes: Buffer): string {
-  const start = bytes.toString('hex', 0, 2)
-  const text = new TextDecoder(start === 'fffe' ? 'utf-16le' : start === 'feff' ? 'utf-16be' : 'utf-8').decode(bytes)
-  if (/^308[12]/.test(start) && !text.includes('-----BEGIN')) {
+  const text = new TextDecoder(encodingOf(bytes)).decode(bytes)
+  if (/^308[12]/.test(bytes.toString('hex', 0, 2)) && !text.includes('-----BEGIN')) {
     throw new Error('it is DER or PKCS #12, not PEM. Convert it with openssl x509, openssl pkey or openssl pkcs12')
   }
   return text
