@@ -1,9 +1,9 @@
 /** Pessimistic locks: they protect for as long as their owner lives and wants them, and not a moment longer. */
+import tap from 'tap'
 import { CommitUndeterminedError, DeadlockError, LockTimeoutError, TxnEndedError } from '../../src/client/txn/errors.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
-import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { TxnWorld } from './txn-kit.js'
-import type { Fate } from './txn-kit.js'
+import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
+import { TxnWorld, type Fate } from './txn-kit.js'
 
 const world = await TxnWorld.start()
 const { cluster } = world
@@ -303,3 +303,36 @@ test('a wait for a lock may be longer than the time-out that operations have by 
   await t.rejects(waiter.lock(['long wait'], { waitMs: Number.NaN }), /waitMs/)
   await waiter.rollback()
 })
+
+await tap.test(
+  'a deadlock over five regions is detected, although the detecting store is killed while it forms',
+  async t => {
+    const own = await TxnWorld.start()
+    const keys = ['a', 'b', 'c', 'd', 'e']
+    await own.cluster.run(async () => {
+      for (const key of keys) await own.split(key)
+      const { client, pd } = own.cluster.connection()
+      const txns = keys.map(() => client.begin({ pessimistic: true, timeoutMs: 60_000 }))
+      for (const [at, txn] of txns.entries()) await txn.lock([keys[at]!])
+      const cycles: string[] = []
+      const lockNext = async (at: number): Promise<void> => {
+        try {
+          await txns[at]!.lock([keys[(at + 1) % keys.length]!])
+          await txns[at]!.commit()
+        } catch (error) {
+          if (!(error instanceof DeadlockError)) throw error
+          const inCycle = error.circle.map(({ key }) => fromUtf8(key))
+          cycles.push(inCycle.sort().join(''))
+          await txns[at]!.rollback()
+        }
+      }
+      const waiting = [0, 1, 2].map(lockNext)
+      // Younger locks are only in their leader's memory, and the cycle would be lost with them.
+      await own.cluster.pause(3_000)
+      const detector = (await pd.getRegion(emptyBytes))!.leader!.storeId
+      own.cluster.killStore(own.cluster.stores.findIndex(({ storeId }) => storeId === detector))
+      await Promise.all([...waiting, lockNext(3), lockNext(4)])
+      t.strictSame(cycles, ['abcde'])
+    })
+  },
+)

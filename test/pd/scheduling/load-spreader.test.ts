@@ -285,3 +285,22 @@ t.test('the parts are merged only after the load has ended', async t => {
   load.clients = []
   t.ok(model.until('the regions are merged', () => model.regions.length === 1, 5 * minute))
 })
+
+t.test('a light load keeps small regions from merging only on slow stores, and PD says so', async t => {
+  const mergedWith = (capacity: number): Model => {
+    const model = new Model(3, { splitMergeIntervalMs: 30_000 })
+    model.fill(12, evenly(model.first), mib)
+    const load = new ModelLoad(model)
+    load.capacityOf = () => capacity
+    load.clients = [{ ...reads, rateMax: 120 }]
+    model.run(2 * minute)
+    return model
+  }
+  t.equal(mergedWith(100_000).regions.length, 1)
+  const slow = mergedWith(300)
+  t.equal(slow.regions.length, 12)
+  t.match(
+    JSON.stringify(slow.explain('region', slow.regions[0]!.regionId)),
+    /merge: its requests take \d+% of its leader's time/,
+  )
+})
