@@ -1,12 +1,11 @@
 import { setMaxListeners } from 'node:events'
 import { Option, type Command } from 'commander'
-import { choose, partsOf, refusalOf, takes } from './choice.js'
+import { choose, partsOf, refusalOf } from './choice.js'
 import { runBench, withDefaults, type Invocation } from './harness/bench.js'
 import { BenchError } from './harness/figures.js'
 import { JsonOutput } from './harness/json-output.js'
 import { parse, type BenchOptions } from './harness/options.js'
 import { keepTalking } from './harness/progress.js'
-import { missingForEtcd } from './harness/tools.js'
 import { addHelp } from './help.js'
 
 /** 128 + SIGINT, as shells have it. */
@@ -38,9 +37,8 @@ const allOptions = (): Option[] => [
   option('--value-bytes <n>', 'value size', parse.valueBytes, 256),
   option('--batch-keys <n>', 'keys in a batch', parse.batchKeys, 100),
   option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100),
-  option('--theta <n>', 'skew of the zipf workloads', parse.theta, 0.99),
   option('--seed <n>', 'random seed for keys and values', parse.seed, 1),
-  option('--client <list>', 'typescript, native, 1 or n (connections), go, light', parse.client, []),
+  option('--client <list>', 'typescript, go, light', parse.client, []),
   option('--regions <n>', 'number of regions', parse.regions, 1),
   option('--keep', 'keep the loaded store in --dir, or reuse the one that is there'),
   option('--open-loop', 'send at a fixed rate above the capacity'),
@@ -53,7 +51,6 @@ const allOptions = (): Option[] => [
     'signals',
     'none',
   ]),
-  option('--simulate', 'simulate, also on a large machine'),
   option('--stores <list>', 'the sizes to simulate; default: 3,6,12,24,48,96', parse.stores),
   option('--nodes <n>', 'the nodes that hold the simulated stores; default: 3', parse.nodes),
   option('--charges <file>', 'simulate with the charges in the --json file of an earlier run'),
@@ -68,8 +65,7 @@ const allOptions = (): Option[] => [
   option('--scale-out <file>', 'also draw the curve in this --json file of scale-out'),
   option('--vs <system>', 'compare with another system, setting or checkout', parse.vs),
   option('--profile', "also profile the event loops of karst's stores, and keep the profiles in --dir"),
-  option('--with-tls', 'also run the client-go rows with mutual TLS'),
-  option('--with-node <path>', 'also run the client-go rows with the servers on this Node.js binary', parse.node),
+  option('--with-tls', 'also run the rows with mutual TLS'),
   option('--set <key=value>', 'a setting of the stores; repeatable', (text, before: string[] = []) => [
     ...before,
     text,
@@ -130,8 +126,6 @@ async function main(
   process.on('SIGINT', onSignal).on('SIGTERM', onSignal)
   let failure: string | undefined
   try {
-    const missing = options.vs === 'etcd' && takes(scenario, 'vs') ? missingForEtcd() : []
-    if (missing.length > 0) throw new BenchError(`--vs etcd needs ${missing.join(' and ')}`)
     const run = await scenario.load()
     await runBench(invocation, bench => {
       keepTalking(bench)

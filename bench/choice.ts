@@ -35,10 +35,8 @@ export function partsOf({ scenario: { parts = [], isOrderKept }, names }: Choice
 export const takes = (scenario: Scenario, flag: string): boolean => scenario.takes.split(' ').includes(flag)
 
 /** A scenario that does not take one of these refuses it. It ignores the other options that it does not take. */
-const special = [
-  ...'keep short open-loop deadlines parallel profile cache-mib with-tls with-node warm-up-ops svg'.split(' '),
-  ...'simulate stores nodes charges'.split(' '),
-]
+const special =
+  'keep short open-loop deadlines parallel profile cache-mib with-tls warm-up-ops svg stores nodes charges'.split(' ')
 
 /** @returns why the command line is wrong */
 export function refusalOf(
@@ -46,7 +44,7 @@ export function refusalOf(
   given: BenchOptions,
   isGiven: Bench['isGiven'],
 ): string | undefined {
-  const { name, parts = [], refuses = ['pd'] } = scenario
+  const { name, parts = [], refuses = ['pd', 'vs'] } = scenario
   const options = optionsWith(given, scenario.defaults ?? {}, isGiven)
   const has = (flag: string): boolean => {
     const key = new Option(`--${flag}`).attributeName() as keyof BenchOptions
@@ -69,7 +67,6 @@ export function refusalOf(
   const { vs } = options
   if (vs !== undefined && scenario.vs?.includes(isAbsolute(vs) ? 'a checkout' : vs) === false)
     return `${name} takes only ${scenario.vs.join(' or ')} as --vs`
-  if (vs === 'postgres' && scenario.name !== 'coprocessor') return '--vs postgres needs coprocessor'
   if (options.client.includes('light') && !has('open-loop')) return '--client light needs overload --open-loop'
   if (has('scale-out') && !has('svg')) return '--scale-out needs --svg'
   return scenario.check?.(options, names).find(problem => problem !== false)

@@ -28,10 +28,10 @@ ${listOf(Object.entries(groups).map(([name, list]) => ({ name, about: [...new Se
 karst bench NAME --help describes a workload or scenario, with all its options.
 
 Examples:
-  karst bench ycsb-a --in-flight 64      YCSB workload A
-  karst bench put get --vs ../before     compare with another checkout
+  karst bench txn-2 --in-flight 64       transactions on two keys
+  karst bench client-go --vs ../before   compare with another checkout
   karst bench --vs tikv --tikv-dir DIR   compare with TiKV
-  karst bench failover --vs etcd         kill the leader of each system`
+  karst bench failover                   kill a region's leader`
 
 function details(scenario: Scenario): string {
   const { parts = [], noun = 'row' } = scenario

@@ -1,6 +1,4 @@
 /** The table of `karst bench`. The help, the checks of a command line and the defaults all follow from it. */
-import { usableCores } from '../src/runtime/process/cpu-limit.js'
-import { bulkParts } from './bulk/parts.js'
 import { feedParts } from './feed/parts.js'
 import { geoClients, geoRows } from './geo/rows.js'
 import type { Bench } from './harness/bench.js'
@@ -8,11 +6,9 @@ import type { BenchOptions } from './harness/options.js'
 import { missingForTikv } from './harness/tools.js'
 import { besideTikvRows, deadlineRows, overloadRows } from './overload/rows.js'
 import { fewRegions, spreadParts } from './regions/parts.js'
-import { methodOf } from './scale-out/method.js'
-import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/rows.js'
+import { scaleOutParts } from './scale-out/rows.js'
 import { fullParts, shapeMibMin, shapeRows, sizesMin, usualRegions } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
-import { targets } from './targets/rows.js'
 import {
   allTikvRows,
   clientGoRows,
@@ -41,7 +37,7 @@ export interface Scenario extends Part {
   readonly noun?: 'workload' | 'part'
   /** A file follows the name instead. */
   readonly takesFile?: true
-  /** The flags that it reads, and those that are errors. Default: it refuses `--pd`. */
+  /** The flags that it reads, and those that are errors. Default: it refuses `--pd` and `--vs`. */
   readonly takes: string
   readonly refuses?: readonly string[]
   /** It refuses any other `--vs`. */
@@ -56,7 +52,6 @@ const ownClients = ['pd', 'vs', 'rate', 'client']
 const checkout = ['a checkout']
 const loop = 'in-flight seconds rounds warm-up records value-bytes seed'
 const existing = 'pd api keyspace ca-path cert-path key-path'
-const moving = { takes: 'in-flight seconds records value-bytes theta seed', defaults: { inFlight: [16] } }
 const judged = 'It exits with 1 if a measure is invalid or misses its required value.'
 const goDefaults = { mib: largeDefaults.mib, warmUp: 4, rounds: 5, records: 50_000, regions: 16 }
 const trial = `${loop} short warm-up-ops regions mib cache-mib profile`
@@ -77,8 +72,7 @@ export const plainWorkloads: Scenario = {
   name: 'a workload',
   about: 'throughput, latency and CPU time of each workload, with each client',
   help:
-    "Without --pd, it starts PD and three stores. --vs takes a checkout's folder, etcd, or karst with a change: ws (the ws package), " +
-    'tls (mutual TLS), keep (no MVCC garbage collection), one (one region), untimed (no latency histograms) ' +
+    'Without --pd, it starts PD and three stores. --vs takes tls (mutual TLS), ' +
     'or snapshot (against which karst runs serializable transactions). ' +
     'Without --warm-up, each workload first runs on 120,000 keys, for at most three times as long as it is measured.',
   noun: 'workload',
@@ -87,10 +81,11 @@ export const plainWorkloads: Scenario = {
     ...families.map(name => ({ name, about: `all ${name}-* workloads`, isOptional: true })),
   ],
   isOrderKept: true,
-  takes: `${loop} ${existing} rate warm-up-ops batch-keys scan-rows theta client regions pd-members vs`,
+  takes: `${loop} ${existing} rate warm-up-ops scan-rows client regions pd-members vs`,
   refuses: [],
+  vs: ['tls', 'snapshot'],
   check: ({ vs, pd, client }) => [
-    (vs === 'tls' || vs === 'untimed') && pd !== undefined && `--vs ${vs} starts its own clusters; remove --pd`,
+    vs === 'tls' && pd !== undefined && '--vs tls starts its own clusters; remove --pd',
     vs === 'tls' && client.includes('Go') && '--vs tls uses the TypeScript client; remove --client go',
     pd !== undefined &&
       client.includes('Go') &&
@@ -149,16 +144,15 @@ const clients: readonly Scenario[] = [
   },
   {
     name: 'targets',
-    about: "each row's ratio to a checkout, etcd or unistore, beside its required figure",
-    help:
-      'Pass a checkout of the previous release as --vs. A row may miss its figure against that if CHANGELOG.md has its command. ' +
-      'With --pd, client-go also runs on that cluster.',
-    parts: targets.map(row => ({ ...row, isOptional: row.cpuRatioMax !== undefined })),
-    takes: `${loop} ${existing} vs with-tls with-node`,
-    refuses: [],
-    vs: checkout,
-    defaults: { seconds: 2, warmUp: 5, rounds: 5, records: 50_000 },
-    load: async () => (await import('./targets/run.js')).runTargets,
+    about: "client-go's raw puts and gets on 16 regions, and their cost with mutual TLS",
+    parts: [
+      { name: 'go-put', about: 'raw puts' },
+      { name: 'go-get', about: 'raw gets' },
+    ],
+    takes: `${loop} with-tls`,
+    refuses: ownClients,
+    defaults: { client: ['Go'], inFlight: [64], seconds: 2, warmUp: 5, rounds: 5, records: 50_000, regions: 16 },
+    load: async () => (await import('./harness/run.js')).runTargets,
   },
   {
     name: 'chart',
@@ -177,100 +171,49 @@ const clients: readonly Scenario[] = [
 
 const requests: readonly Scenario[] = [
   {
-    name: 'tso',
-    about: 'timestamp rate for 1,000 callers of one client, 64 clients, and a single caller',
-    takes: 'seconds rounds warm-up',
-    load: async () => (await import('./scenarios/tso.js')).runTso,
-  },
-  {
-    name: 'locks',
-    about: 'scan latency after 100,000 locks were released, compared with an untouched range',
-    takes: 'seconds',
-    load: async () => (await import('./scenarios/locks.js')).runLocks,
-  },
-  {
-    name: 'deadlock',
-    about: 'time to detect a five-transaction deadlock, also when the detecting store is killed',
-    takes: 'rounds',
-    defaults: { rounds: 10 },
-    load: async () => (await import('./scenarios/deadlock.js')).runDeadlock,
-  },
-  {
-    name: 'large',
-    about: 'client and store memory during one transaction of 2 GiB, or of --records values',
-    takes: 'records value-bytes',
-    defaults: { valueBytes: 4 << 10 },
-    load: async () => (await import('./scenarios/large.js')).runLarge,
-  },
-  {
-    name: 'watch',
-    about: 'event delay and event rate for 1, 100 and 1,000 watchers of a prefix; also --vs etcd',
-    takes: 'rate seconds rounds vs',
-    defaults: { rate: 100 },
-    load: async () => (await import('./scenarios/watchers.js')).runWatch,
-  },
-  {
-    name: 'readers',
-    about: 'leader, replica and stale reads; writes with 1,000 watchers',
-    takes: 'seconds rounds',
-    load: async () => (await import('./scenarios/readers.js')).runReaders,
-  },
-  {
     name: 'coprocessor',
-    about: 'six push-down queries, uncached and cached; also --vs postgres or a checkout',
+    about: 'six push-down queries, uncached and cached; also --vs postgres',
     takes: 'rows rounds warm-up vs',
-    vs: ['postgres', ...checkout],
+    refuses: ['pd'],
+    vs: ['postgres'],
     load: async () => (await import('./coprocessor/queries.js')).runQueries,
   },
   {
     name: 'coprocessor-gets',
     about: 'point-get latency on an idle store, and with eight push-down scans queued',
     takes: 'rows seconds rounds warm-up',
-    refuses: ['pd', 'vs'],
     load: async () => (await import('./coprocessor/gets.js')).runGets,
   },
   {
-    name: 'coprocessor-scale',
-    about: 'time and store memory for a push-down scan of a tenth of the rows, and of all of them',
-    takes: 'rows rounds',
-    refuses: ['pd', 'vs'],
-    load: async () => (await import('./coprocessor/scale.js')).runScale,
+    name: 'micro',
+    about: 'the time of single calls, in this process',
+    help: 'Each case runs for about --seconds.',
+    noun: 'part',
+    parts: [
+      { name: 'wire', about: 'encode and decode frames' },
+      { name: 'raft', about: 'commit entries and confirm reads in a group of three, without I/O' },
+      { name: 'engine', about: "RocksDB's gets, scans and writes, on 200,000 rows of 256 bytes" },
+      { name: 'records', about: 'MVCC reads, on 100,000 keys with two versions each' },
+    ],
+    takes: 'seconds',
+    refuses: [...ownClients, 'set'],
+    defaults: { seconds: 0.4 },
+    load: async () => (await import('./micro/run.js')).runMicro,
   },
 ]
 
 const reboot = {
-  takes: 'regions mib value-bytes seconds vs',
-  vs: checkout,
+  takes: 'regions mib value-bytes seconds',
   defaults: { regions: 2_000, mib: 1_024, valueBytes: 4_096 },
 }
 
 const failures: readonly Scenario[] = [
   {
     name: 'failover',
-    about: 'time to the next write after the leader is killed; also --vs etcd',
-    takes: 'rounds regions vs',
+    about: 'time to the next write after the leader is killed',
+    takes: 'rounds regions',
     defaults: { rounds: 5 },
-    load: async () => (await import('./scenarios/failover.js')).runOutages('SIGKILL'),
-  },
-  {
-    name: 'freeze',
-    about: 'time to the next write after the leader hangs (SIGSTOP); also --vs etcd',
-    takes: 'rounds regions vs',
-    defaults: { rounds: 5 },
-    load: async () => (await import('./scenarios/failover.js')).runOutages('SIGSTOP'),
-  },
-  {
-    name: 'startup',
-    about: 'time from starting PD and 3 stores to the first write; idle memory and CPU; also --vs etcd',
-    takes: 'rounds regions vs',
-    load: async () => (await import('./scenarios/startup.js')).runStartup,
-  },
-  {
-    name: 'mass-start',
-    about: 'time to elect leaders for all regions after all stores restart, one of them 20 s late',
-    takes: 'regions',
-    defaults: { regions: 5_000 },
-    load: async () => (await import('./scenarios/mass-start.js')).runMassStart,
+    load: async () => (await import('./scenarios/failover.js')).runFailover,
   },
   {
     ...reboot,
@@ -298,25 +241,11 @@ const failures: readonly Scenario[] = [
     load: async () => (await import('./scenarios/reboot.js')).runReboot({ hotShare: 0.9, isCold: true }),
   },
   {
-    ...moving,
-    name: 'rolling',
-    about: 'rolling restart of the stores and three PD members under load',
-    takes: `${moving.takes} rounds`,
-    load: async () => (await import('./scenarios/scheduling.js')).runRolling,
-  },
-  {
-    ...moving,
-    name: 'slow-store',
-    about: "add 50 ms to one store's syncs: time to evict its leaders, then latency for --seconds",
-    load: async () => (await import('./scenarios/scheduling.js')).runSlowStore,
-  },
-  {
     name: 'geo',
-    about: 'three zones with delays and limited rates between them',
+    about: 'three zones with delays between them',
     help: judged,
     parts: [...geoRows.map(({ name, situation }) => ({ name, about: situation })), ...geoClients],
     takes: '',
-    refuses: ['pd', 'vs'],
     load: async () => (await import('./geo/run.js')).runGeo,
   },
 ]
@@ -328,6 +257,7 @@ function checkOpenLoop(options: BenchOptions, names: readonly string[]): (string
   const { client, storeCpu, capWith, parallel, records, scanRows } = options
   const isLight = client.join() === 'light'
   return [
+    options.openLoop !== true && 'overload needs --open-loop',
     !isLight &&
       client.some(name => name !== 'TypeScript' && name !== 'Go') &&
       'overload takes only typescript and go as --client, or light alone',
@@ -360,14 +290,7 @@ export const overloadBesideTikv: Scenario = {
 
 const stress: readonly Scenario[] = [
   {
-    name: 'overload',
-    about: 'throughput and errors of transactions in closed loops, with up to 10,240 in flight',
-    takes: 'seconds warm-up records value-bytes',
-    load: async () => (await import('./scenarios/overload.js')).runOverload,
-  },
-  {
     name: 'overload --open-loop',
-    when: (_names, { openLoop }) => openLoop === true,
     about: "four times the capacity of capped stores, and then 0.7 of it, with karst's client and client-go",
     help: `--vs measures that checkout's servers. --client light sends puts and gets as client-go does, to stores without a cap, for 10 s. ${judged}`,
     parts: overloadRows,
@@ -393,27 +316,6 @@ const stress: readonly Scenario[] = [
   },
   overloadBesideTikv,
   {
-    name: 'unauthenticated',
-    about: 'latency and memory under flooding clients and 10,000 unauthenticated connections',
-    takes: 'seconds',
-    defaults: { seconds: 10 },
-    load: async () => (await import('./scenarios/unauthenticated.js')).runUnauthenticated,
-  },
-  {
-    name: 'loop',
-    about: 'event-loop delay of the stores under 50 MB/s of writes',
-    takes: 'rate seconds records value-bytes',
-    defaults: { valueBytes: 16 << 10, seconds: 20 },
-    load: async () => (await import('./scenarios/loop.js')).runLoop,
-  },
-  {
-    ...moving,
-    name: 'hot-spot',
-    about: 'Zipf load on adjacent keys of one store, before and after PD spreads it',
-    takes: `${moving.takes} store-cpu`,
-    load: async () => (await import('./scenarios/scheduling.js')).runHotSpot,
-  },
-  {
     name: 'soak',
     about: 'TPC-C through TiDB on three nodes with TLS; fails unless memory, open files and p99 stay level',
     takes: 'minutes warehouses in-flight',
@@ -424,15 +326,8 @@ const stress: readonly Scenario[] = [
 
 const regions: readonly Scenario[] = [
   {
-    name: 'idle',
-    about: 'CPU use of idle regions, with and without safe timestamps',
-    takes: 'regions seconds rounds',
-    defaults: { regions: 1_000 },
-    load: async () => (await import('./scenarios/idle.js')).runIdle,
-  },
-  {
     name: 'regions',
-    about: 'cost of --regions idle regions: memory, CPU, first write, store failure, full restart',
+    about: 'cost of --regions idle regions: memory, CPU, store failure, full restart',
     takes: 'regions',
     load: async () => (await import('./scenarios/region-cost.js')).runRegionCost,
   },
@@ -459,40 +354,17 @@ const regions: readonly Scenario[] = [
     load: async () => (await import('./scenarios/pd-scale.js')).runPdScale,
   },
   {
-    ...moving,
-    name: 'rebalance',
-    about: 'add and remove a store under YCSB-B; the data size is --records times --value-bytes',
-    load: async () => (await import('./scenarios/scheduling.js')).runRebalance,
-  },
-  {
-    ...moving,
-    name: 'shrink',
-    about: 'delete and rewrite 90% of the data under a checked load, so that regions merge and split',
-    load: async () => (await import('./scenarios/shrink.js')).runShrink,
-  },
-  {
     name: 'scale-out',
     about: 'throughput from 3 to 96 simulated stores, whose charges are fitted to real processes',
-    help:
-      `With ${uncappedCoresMin} cores or more, --store-cpu or --cap-with, it compares 3 real stores with 12 instead. ` +
-      `--records and --in-flight are for each store, and each method has its own defaults. ${judged}`,
+    help: `--seconds and --warm-up are those of the real processes. --records and --in-flight are for each store. ${judged}`,
     noun: 'part',
-    parts: [...scaleOutParts, ...simulatedParts].map(part => ({ ...part, isOptional: true })),
-    takes: `${loop} store-cpu cap-with simulate stores nodes charges`,
-    refuses: ['pd', 'vs'],
-    check: (options, names) => {
-      const method = methodOf(names, options, usableCores())
-      return [method.kind === 'refused' && method.reason]
-    },
-    load: async () => (await import('./scale-out/simulated/run.js')).runEitherMethod,
-  },
-  {
-    name: 'scale-out frames',
-    about: 'Raft frames and CPU time for a put on 24 real stores; --records and --in-flight are for each store',
-    takes: `${loop} vs`,
-    vs: checkout,
-    defaults: { seconds: 5, rounds: 9, records: 4_000, warmUp: 56, inFlight: [32] },
-    load: async () => (await import('./scale-out/frames.js')).runFrames,
+    parts: scaleOutParts,
+    takes: `${loop} stores nodes charges`,
+    defaults: { seconds: 3, warmUp: 12, rounds: 4, records: 4_000 },
+    check: ({ charges }, names) => [
+      charges !== undefined && names.includes('fit') && '--charges replaces the part fit; remove one of them',
+    ],
+    load: async () => (await import('./scale-out/simulated/run.js')).runSimulated,
   },
 ]
 
@@ -500,26 +372,17 @@ const shape = { help: judged, refuses: ['pd', 'vs', 'set'] }
 
 const largeData: readonly Scenario[] = [
   {
-    name: 'cold',
-    about:
-      'how long engine calls block the event loop, with 5 GiB of data or --records values, and an empty page cache',
-    takes: 'seconds records value-bytes',
-    defaults: { valueBytes: 16 << 10, seconds: 20 },
-    load: async () => (await import('./scenarios/cold.js')).runCold,
-  },
-  {
     name: 'scale',
     about:
       'load 10 GiB or --records values with a small cache and few open files, add and remove a store under load, and restart',
     takes: 'in-flight seconds records value-bytes random-order seed',
-    defaults: { ...moving.defaults, valueBytes: 4 << 10, seconds: 20 },
+    defaults: { inFlight: [16], valueBytes: 4 << 10, seconds: 20 },
     load: async () => (await import('./scenarios/scale.js')).runScale,
   },
   {
     name: 'sustained',
     about: 'load one store in random order, and overwrite it for --minutes; fails unless compaction keeps up',
     takes: 'mib minutes seconds in-flight records value-bytes batch-keys seed',
-    refuses: ['pd', 'vs'],
     // A batch is spread over all regions, so a small one would measure the requests and not the storage.
     defaults: { mib: 25 << 10, valueBytes: 1 << 10, minutes: 20, seconds: 60, batchKeys: 1_000, inFlight: [4] },
     load: async () => (await import('./scenarios/sustained.js')).runSustained,
@@ -567,33 +430,10 @@ const largeData: readonly Scenario[] = [
 const copies: readonly Scenario[] = [
   {
     name: 'bulk',
-    about: 'backup, restore and import',
-    help: `The part command runs only with --vs. ${judged}`,
-    noun: 'part',
-    parts: bulkParts,
-    takes: 'mib rows value-bytes rounds store-cpu cap-with vs seed',
-    vs: checkout,
-    defaults: { rows: 5_000_000, valueBytes: 1_000, rounds: 1 },
-    check: ({ vs }, names) => [
-      vs === undefined && names.includes('command') && 'the part command needs a checkout as --vs',
-    ],
+    about: 'the rates of a backup and a restore, beside that of writing the rows in transactions',
+    takes: 'mib value-bytes seed',
+    defaults: { valueBytes: 1_000 },
     load: async () => (await import('./bulk/run.js')).runBulk,
-  },
-  {
-    name: 'pitr',
-    about: 'a continuous backup under txn-2',
-    help: judged,
-    noun: 'part',
-    parts: [
-      { name: 'cpu', about: "the servers' CPU time with a log, divided by that without" },
-      { name: 'age', about: 'the age of the restorable point' },
-      { name: 'replay', about: 'the rate of replay, divided by that of the transactions' },
-    ],
-    takes: `${loop} regions`,
-    refuses: ownClients,
-    // A round is a multiple of the flush interval. The CPU time of a transaction halves while V8 compiles, in the first 30 s of load.
-    defaults: { rounds: 9, seconds: 4, warmUp: 30, regions: 16, records: 50_000, inFlight: [64] },
-    load: async () => (await import('./pitr/run.js')).runPitr,
   },
   {
     name: 'feed',

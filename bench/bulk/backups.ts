@@ -5,12 +5,12 @@ import { piecesOf, totalOf } from '../../src/backup/pieces.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { toTxnKey } from '../../src/client/txn/keys.js'
 import { BenchError } from '../harness/figures.js'
-import type { NodeCluster } from '../scale-out/node-cluster.js'
+import type { KarstCluster } from '../systems/karst-cluster.js'
 import type { Rows } from './rows.js'
 
 /** @throws BenchError, also if the command warns that it took its slow path */
-export async function backupCommand({ admin }: NodeCluster, args: readonly string[], checkout?: string): Promise<void> {
-  const output = await admin.command(['backup', ...args, '--json'], checkout)
+export async function backupCommand(cluster: KarstCluster, args: readonly string[]): Promise<void> {
+  const output = await cluster.command(['backup', ...args, '--json'])
   const [warning] = (JSON.parse(output) as { readonly warnings?: readonly string[] }).warnings ?? []
   if (warning !== undefined) throw new BenchError(`karst backup ${args[0]}: ${warning}`)
 }

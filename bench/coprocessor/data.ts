@@ -48,7 +48,7 @@ export interface Work {
 }
 
 /** The filter keeps about half of the rows. */
-export const quantityOf = (run: number): number => 40 + (run % 20)
+const quantityOf = (run: number): number => 40 + (run % 20)
 const firstDayOf = (run: number): number => (run * 37) % (days - 100)
 
 export const filterSum: Work = {

@@ -1,4 +1,4 @@
-/** `karst bench coprocessor`: push-down queries, one at a time, beside PostgreSQL or another checkout. */
+/** `karst bench coprocessor`: push-down queries, one at a time, beside PostgreSQL. */
 import type { Bench } from '../harness/bench.js'
 import { withOwner } from '../harness/cli-service.js'
 import { BenchError, median } from '../harness/figures.js'
@@ -6,25 +6,20 @@ import { residentBytes } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
 import { summarize, type Measurement, type Summary } from '../harness/report.js'
 import { printSection } from '../harness/section.js'
-import { sectionOf, type Measure } from '../harness/verdicts.js'
 import { processCpuMs } from '../scale-out/cpu-caps.js'
-import { filterSum, loadSql, quantityOf, works, type Work } from './data.js'
+import { loadSql, works, type Work } from './data.js'
 import { LoadedStore, patient } from './loaded-store.js'
 import { findPostgres, Postgres } from './postgres.js'
 
 const runsPerRound = 3
-const [peer, cached, inClient, bare] = [
-  'postgres',
-  'karst, cached',
-  'karst, scan in the client',
-  'RocksDB, bare iteration',
-]
+const peer = 'postgres'
+const cached = 'karst, cached'
 
 /** A way to run a query. */
 interface Contender {
   readonly system: string
-  /** The server, if it is another process. */
-  readonly pid: number | undefined
+  /** Of the server. */
+  readonly pid: number
   /** @returns a function that gives the result as lines, and the duration if the contender has timed itself */
   readonly run: (run: number) => Promise<{ readonly lines: () => string[]; readonly ms?: number }>
 }
@@ -45,13 +40,6 @@ function contendersOf(work: Work, store: LoadedStore, postgres: Postgres | undef
       system: peer,
       pid: postgres.pid,
       run: run => postgres.query(work.sql(run)).then(({ rows, ms }) => ({ lines: () => rows, ms })),
-    })
-  }
-  if (work === filterSum) {
-    contenders.push({
-      system: inClient,
-      pid: store.pid,
-      run: run => store.sumInClient(quantityOf(run)).then(total => ({ lines: () => [String(total)] })),
     })
   }
   return contenders
@@ -77,18 +65,13 @@ async function measure(
     const expected = new Map<number, string>()
     for (const { system, pid, run } of contenders) {
       const [times, serverMs, clientMs] = [[] as number[], [] as number[], [] as number[]]
-      // One scan through the client takes as long as many of the others.
-      for (const at of system === inClient ? runs.slice(0, 1) : runs) {
+      for (const at of runs) {
         signal.throwIfAborted()
-        const [serverBefore, before, startMs] = [
-          pid === undefined ? 0 : processCpuMs(pid),
-          process.cpuUsage(),
-          performance.now(),
-        ]
+        const [serverBefore, before, startMs] = [processCpuMs(pid), process.cpuUsage(), performance.now()]
         const { lines, ms = performance.now() - startMs } = await run(at)
         const { user, system: kernel } = process.cpuUsage(before)
         times.push(ms)
-        serverMs.push(pid === undefined ? 0 : processCpuMs(pid) - serverBefore)
+        serverMs.push(processCpuMs(pid) - serverBefore)
         clientMs.push(system === peer ? 0 : (user + kernel) / 1_000)
         const result = lines().sort().join()
         if (result !== (expected.get(at) ?? result))
@@ -123,7 +106,7 @@ async function measure(
 const heads = ['query', 'system', 'ms', 'server CPU ms', 'client CPU ms', 'speed ×', 'by CPU ×']
 const cpuUs = ({ serverCpuUs, clientCpuUs }: Summary): number => serverCpuUs + clientCpuUs
 
-function report(bench: Bench, measurements: readonly Measurement[], notes: string[]): void {
+function report(bench: Bench, measurements: readonly Measurement[], notes: readonly string[]): void {
   const summaries = summarize(measurements, peer)
   const find = (work: string, system: string): Summary | undefined =>
     summaries.find(one => one.work === work && one.system === system)
@@ -133,11 +116,6 @@ function report(bench: Bench, measurements: readonly Measurement[], notes: strin
       const other = one.system === peer ? undefined : find(one.work, peer)
       return { ...one, cpuRatio: other && cpuUs(other) / cpuUs(one) }
     })
-  const [pushed, scanned] = [find(filterSum.name, 'karst')!, find(filterSum.name, inClient)!]
-  notes.push(
-    `uncached push-down is ${(pushed.perSecond / scanned.perSecond).toFixed(1)}× as fast as scanning through the client, ` +
-      `and ${(cpuUs(scanned) / cpuUs(pushed)).toFixed(1)}× by CPU time`,
-  )
   const rows = summary.map(one => [
     one.work,
     one.system,
@@ -147,36 +125,9 @@ function report(bench: Bench, measurements: readonly Measurement[], notes: strin
   printSection(bench, { heads, rows, notes, figures: { summary, pairs: [], measurements } })
 }
 
-/** The stores' CPU time for queries that find their rows in no cache, and so decompress every block. */
-async function compareCheckouts(bench: Bench): Promise<void> {
-  const set = ['storage.block-cache.capacity=1MiB', ...(bench.options.set ?? [])]
-  const [own, other] = [
-    await LoadedStore.start(bench, { set }),
-    await LoadedStore.start(bench, { set, checkout: bench.options.vs }),
-  ]
-  const results: Measure[] = []
-  for (const work of works.slice(0, 2)) {
-    const contenders = [pushedDown('karst', work, own, false), pushedDown('before', work, other, false)]
-    const runs = await measure(work.name, contenders, bench)
-    const [now, before] = contenders.map(({ system }) =>
-      runs.filter(run => run.system === system).map(run => run.serverCpuUs / 1_000),
-    ) as [number[], number[]]
-    results.push({
-      name: `${work.name}: the store's CPU time ÷ before`,
-      unit: '×',
-      rounds: now.map((ms, round) => ms / before[round]!),
-      required: 1.5,
-      note: `${median(now).toFixed(0)} and ${median(before).toFixed(0)} ms, with ${set.join(' ')} and no column cache`,
-    })
-  }
-  // A miss does not change the exit code.
-  printSection(bench, { ...sectionOf(results), isMet: true })
-}
-
 export async function runQueries(bench: Bench): Promise<void> {
   const { rows, vs } = bench.options
   if (vs === peer) findPostgres()
-  else if (vs !== undefined) return await compareCheckouts(bench)
   const store = await LoadedStore.start(bench, { withIndex: true })
   const [measurements, loadedBytes] = [[] as Measurement[], residentBytes(store.pid)]
   const postgres = await withOwner(async owner => {
@@ -196,13 +147,5 @@ export async function runQueries(bench: Bench): Promise<void> {
       : [`ratios are against PostgreSQL ${postgres.version}, warm and without parallel workers`]),
     `the store had ${mib(loadedBytes)} MiB resident after loading, and ${mib(residentBytes(store.pid))} MiB after the queries`,
   ]
-  await store.iterateBare(async iterate => {
-    const run: Contender['run'] = () => {
-      const found = iterate()
-      if (found < rows) throw new BenchError(`the bare iteration found ${found} of ${rows} rows`)
-      return Promise.resolve({ lines: () => [] })
-    }
-    measurements.push(...(await measure(filterSum.name, [{ system: bare, pid: undefined, run }], bench)))
-  })
   report(bench, measurements, notes)
 }

@@ -2,8 +2,7 @@
 import { median } from '../harness/figures.js'
 import { fixed, type Table } from '../harness/section.js'
 import type { Outage } from '../scenarios/failover.js'
-import type { RegionCost } from '../scenarios/region-cost.js'
-import type { Idle } from '../scenarios/startup.js'
+import type { Idle, RegionCost } from '../scenarios/region-cost.js'
 import { tikvRows } from '../tikv/rows.js'
 import { aloneTableOf, besideTableOf, type AloneOutcome, type Outcome } from '../tikv/table.js'
 

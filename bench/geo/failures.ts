@@ -1,11 +1,11 @@
 /** Restarts and partitions. */
 import type { KarstClient } from '../../src/client/client.js'
+import { KarstError } from '../../src/client/errors.js'
 import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import type { Zone } from '../../src/verify/zones/three-zones.js'
 import { median } from '../harness/figures.js'
 import { msOf } from '../harness/processes.js'
 import type { Outcome } from './outcomes.js'
-import { isServed } from './reads.js'
 import {
   counted,
   Counter,
@@ -20,6 +20,16 @@ import {
 
 const lookMs = 250
 const returnMsMax = 120_000
+
+/** False if the cluster did not serve the request. Wrong data is still an error. */
+export const isServed = (request: Promise<unknown>): Promise<boolean> =>
+  request.then(
+    () => true,
+    (error: unknown) => {
+      if (error instanceof KarstError || (error as Error).name === 'PdUnavailableError') return false
+      throw error
+    },
+  )
 
 /** @returns how long it took until a led all the groups; undefined if it did not happen in time */
 async function untilLedByA(

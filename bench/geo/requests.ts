@@ -1,14 +1,24 @@
-import { threeZones } from '../../src/verify/zones/three-zones.js'
-import type { Zone } from '../../src/verify/zones/three-zones.js'
-import { staleReader } from './reads.js'
+import type { KarstClient } from '../../src/client/client.js'
+import { threeZones, type Zone } from '../../src/verify/zones/three-zones.js'
 import type { ClientReport, Latencies } from './outcomes.js'
-import { Counter, expectValue, sample } from './trial.js'
-import type { Trial } from './trial.js'
+import { Counter, expectValue, oldKey, sample, type Trial } from './trial.js'
 
 export async function ownClient(trial: Trial): Promise<ClientReport> {
   const byZone: Record<string, Latencies> = {}
   for (const zone of threeZones) byZone[zone] = await requestsFrom(trial, zone)
   return { byZone, notes: [] }
+}
+
+/** Waits until `oldKey` is older than `agoMs`, and returns a function that reads it at that age. */
+async function staleReader(trial: Trial, agoMs: number): Promise<(client: KarstClient) => Promise<void>> {
+  await trial.pause(trial.oldKeyAtMs + agoMs + 1_000 - performance.now())
+  return async client => {
+    expectValue(
+      oldKey.key,
+      await client.snapshot(undefined, { agoMs, readFrom: 'nearest' }).get(oldKey.key),
+      oldKey.value,
+    )
+  }
 }
 
 async function requestsFrom(trial: Trial, zone: Zone): Promise<Latencies> {

@@ -18,51 +18,9 @@ export interface GeoClient {
   readonly run: (trial: Trial) => Promise<ClientReport | string>
 }
 
-const [bulk, reads, failures] = [() => import('./bulk.js'), () => import('./reads.js'), () => import('./failures.js')]
+const failures = () => import('./failures.js')
 
 export const geoRows: readonly GeoRow[] = [
-  {
-    name: 'fresh-read',
-    situation: 'a fresh snapshot read of one key from c',
-    required: '1 long round trip',
-    run: async trial => await (await reads()).freshRead(trial),
-  },
-  {
-    name: 'transaction',
-    situation: 'a transaction that reads and writes one key, from c',
-    required: 'at most 3 long round trips',
-    run: async trial => await (await reads()).transaction(trial),
-  },
-  {
-    name: 'large-value',
-    situation: 'one value of 6 MB, written in a; 8 Mbit/s to c',
-    required: 'arrives once, within 7.5 s',
-    run: async trial => await (await bulk()).largeValue(trial),
-  },
-  {
-    name: 'large-client',
-    situation: 'a client in c writes and reads 6 MB at 8 Mbit/s',
-    required: 'each is sent once',
-    run: async trial => await (await bulk()).largeClient(trial),
-  },
-  {
-    name: 'bulk',
-    situation: 'one put of 6 MB; 60 ms and 20 Mbit/s between all zones',
-    required: "no election; other regions' writes take at most 60 ms longer",
-    run: async trial => await (await bulk()).besideBulk(trial),
-  },
-  {
-    name: 'stale-read',
-    situation: 'agoMs: 20000, readFrom: nearest in c, which is then cut off',
-    required: 'local, also for a new client, until the data is too old (17 to 20 s)',
-    run: async trial => await (await reads()).staleRead(trial),
-  },
-  {
-    name: 'rebuild',
-    situation: "the replica in the client's zone is rebuilt",
-    required: 'local again within 10 s',
-    run: async trial => await (await reads()).rebuild(trial),
-  },
   {
     name: 'pd-restart',
     situation: "PD's leader in a restarts",
@@ -86,12 +44,6 @@ export const geoRows: readonly GeoRow[] = [
     situation: 'each zone in turn is cut off',
     required: 'transactions commit again within 10 s',
     run: async trial => await (await failures()).zoneLoss(trial),
-  },
-  {
-    name: 'compression',
-    situation: 'bytes between zones for JSON rows',
-    required: 'at most half of those without compression',
-    run: async trial => await (await import('./compression.js')).compression(trial),
   },
 ]
 

@@ -98,7 +98,7 @@ function sectionOf(results: GeoResults, loadBefore: number): Section {
     rows: roundTripRows(results.clients),
   }
   const notes = [
-    `Zones a and b are ${nearRttMs} ms apart, and c is ${farRttMs} ms from both, unless a row says otherwise. All leaders are in a.`,
+    `Zones a and b are ${nearRttMs} ms apart, and c is ${farRttMs} ms from both. All leaders are in a.`,
     `Long round trips are the median latency divided by ${farRttMs} ms, rounded down. A busy machine can only raise them.`,
     ...results.clients.flatMap(client => client.notes),
     ...results.skipped,

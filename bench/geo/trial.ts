@@ -20,14 +20,13 @@ export const warmUps = 3
 
 /** Keys below this one are in another region than the keys from it on, both raw and transactional ones. */
 const secondRegion = 'z'
-export const engineKeyOfTxn = (key: string): Uint8Array => engineKeyOf(toTxnKey(0, key))
+const engineKeyOfTxn = (key: string): Uint8Array => engineKeyOf(toTxnKey(0, key))
 /** Written before the first row, so that stale reads can find it. */
 export const oldKey = { key: 'old', value: 'written first' } as const
 
 /** An upper bound on the round trips to or from zone c that most of these requests made. */
 export const longRoundTrips = (latenciesMs: readonly number[]): number => Math.floor(median(latenciesMs) / farRttMs)
 export const secondsText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
-export const megabytesText = (bytes: number): string => `${(bytes / 1e6).toFixed(2)} MB`
 export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
 export const tripsText = (latenciesMs: readonly number[]): string =>
   `${counted(longRoundTrips(latenciesMs), 'long round trip')} (${median(latenciesMs).toFixed(0)} ms)`
@@ -109,11 +108,11 @@ export class Trial {
     shapeTwoCities(network)
     for (const node of processes.dead) processes.launch(node)
     await cluster.settle()
-    await this.caughtUp()
+    await this.#caughtUp()
   }
 
-  caughtUp(timeoutMs = patienceMs): Promise<void> {
-    return waitCaughtUp(this.cluster.processes, this.cluster.admin, timeoutMs)
+  #caughtUp(): Promise<void> {
+    return waitCaughtUp(this.cluster.processes, this.cluster.admin, patienceMs)
   }
 
   /** Rejects after Ctrl-C. */
@@ -126,14 +125,6 @@ export class Trial {
     const client = this.cluster.client(...of)
     await client.warmUp()
     return client
-  }
-
-  bytesInto(zone: Zone): number {
-    return threeZones.reduce((sum, from) => (from === zone ? sum : sum + this.cluster.network.bytes(from, zone)), 0)
-  }
-
-  bytesOutOf(zone: Zone): number {
-    return threeZones.reduce((sum, to) => (to === zone ? sum : sum + this.cluster.network.bytes(zone, to)), 0)
   }
 
   regionOf(engineKey: Uint8Array): Promise<RegionId> {

@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { stampOf } from '../workloads/templates.js'
+import { stampOf } from '../workloads/workloads.js'
 import { withOwner, type Owner } from './cli-service.js'
 import { machineFacts, type Machine } from './machine.js'
 import type { BenchOptions } from './options.js'

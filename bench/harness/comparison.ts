@@ -1,5 +1,4 @@
-import { stampOf } from '../workloads/templates.js'
-import type { Workload } from '../workloads/workloads.js'
+import { stampOf, type Workload } from '../workloads/workloads.js'
 import { inOrderOf, settingsOf, warmUpFactor, type Bench } from './bench.js'
 import { BenchError, sumOf } from './figures.js'
 import { cpuSeconds, mainThreadCpuSeconds } from './processes.js'
@@ -202,7 +201,7 @@ export async function compare(
   return comparison
 }
 
-export async function preload(system: System, settings: RunSettings): Promise<void> {
+async function preload(system: System, settings: RunSettings): Promise<void> {
   if (system.preload === undefined) return
   const bar = new Progress(settings.records)
   let before = 0
@@ -215,7 +214,7 @@ export async function preload(system: System, settings: RunSettings): Promise<vo
   await system.preload(settings, onProgress).finally(() => bar.close())
 }
 
-/** karst, etcd, karst, …: clients of one system do not follow each other while the other has some left. */
+/** Clients of one system do not follow each other while the other has some left. */
 function turnsOf(plan: Plan, cell: Cell, note?: (text: string) => void): Turn[] {
   const wanted = (driver: Driver): boolean =>
     plan.clients.length === 0 ? driver.sharing !== 'go' : plan.clients.some(name => driver.client.includes(name))

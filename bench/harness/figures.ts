@@ -10,8 +10,6 @@ export interface LoadFigures {
   /** Processor time of the client, microseconds an operation. */
   readonly clientCpuUs: number
   readonly firstError: string | undefined
-  /** How many failed with what, by the names of errors; a native client does not tell. */
-  readonly errors?: Readonly<Record<string, number>>
 }
 
 /** @param microseconds sorted */

@@ -1,6 +1,5 @@
 import { BenchError } from './figures.js'
 import { residentBytes } from './processes.js'
-import type { Cells } from './section.js'
 
 export function residentMib(pid: number): number {
   try {
@@ -22,7 +21,3 @@ export async function peakMibDuring(
   await work().finally(() => clearInterval(timer))
   return sample()
 }
-
-/** Columns of MiB, by the names of the processes. */
-export const memoryCells = (names: readonly string[], mib: readonly number[]): Cells =>
-  Object.fromEntries(names.map((name, at) => [`${name} MiB`, mib[at]!]))

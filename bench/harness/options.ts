@@ -1,10 +1,9 @@
-import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { InvalidArgumentError } from 'commander'
 import { limits } from '../../src/common/flow/limits.js'
 import { keyspaceMax } from '../../src/rawkv/codec.js'
-import { stampBytes } from '../workloads/templates.js'
+import { stampBytes } from '../workloads/workloads.js'
 
 export interface BenchOptions {
   readonly inFlight: readonly number[]
@@ -15,7 +14,7 @@ export interface BenchOptions {
   readonly warmUpOps?: number
   readonly rounds: number
   readonly records: number
-  /** Of the coprocessor's table, or of the table that `bulk` imports. */
+  /** Of the coprocessor's table. */
   readonly rows: number
   /** The size of the rows that `bulk` backs up and restores, of the larger store of `shape`, or of the data of the `-large` rows. */
   readonly mib: number
@@ -24,7 +23,6 @@ export interface BenchOptions {
   readonly valueBytes: number
   readonly batchKeys: number
   readonly scanRows: number
-  readonly theta: number
   readonly seed: number
   readonly regions: number
   /** `shape full` and `shape miniature` keep their load in `dir`, and reuse it. */
@@ -46,7 +44,7 @@ export interface BenchOptions {
   readonly keyspace: number
   /** `key=value` for the stores of the own cluster. */
   readonly set?: readonly string[]
-  /** The size of PD in the own cluster, and in another karst's. Default 1. */
+  /** The size of PD in the own cluster. Default 1. */
   readonly pdMembers?: number
   readonly dir: string
   /** The folder of `pd-server` and `tikv-server`. */
@@ -57,19 +55,16 @@ export interface BenchOptions {
   readonly minutes: number
   /** The file for the charts. */
   readonly svg?: string
-  /** For `scale-out`: simulate also on a large machine, these sizes, on this many nodes, with the charges in this `--json` file. */
-  readonly simulate?: true
+  /** For `scale-out`: simulate these sizes, on this many nodes, with the charges in this `--json` file. */
   readonly stores?: readonly number[]
   readonly nodes?: number
   readonly charges?: string
   /** The `--json` file of a scale-out run, for the charts. */
   readonly scaleOut?: string
-  /** `etcd`, `ws`, or the folder of another checkout. */
+  /** `tikv`, `postgres`, `tls`, `snapshot`, or the folder of another checkout. */
   readonly vs?: string
-  /** For the client-go rows of `targets`: also run a cluster with mutual TLS. */
+  /** For `targets`: also run a cluster with mutual TLS. */
   readonly withTls?: true
-  /** Likewise with the servers on this Node.js binary. */
-  readonly withNode?: string
   /** Also profile the stores' event loops. */
   readonly profile?: true
   readonly json?: string
@@ -86,10 +81,6 @@ export const optionLimits = {
 
 /** What is started of another checkout. */
 export const programOf = (folder: string): string => join(folder, 'bin/karst.mjs')
-
-/** Empty if the program cannot be run. */
-export const nodeVersionOf = (path: string): string =>
-  (spawnSync(path, ['--version'], { encoding: 'utf8', timeout: 60_000 }).stdout as string | null)?.trim() ?? ''
 
 function whole(min: number, max: number): (text: string) => number {
   return text => {
@@ -153,40 +144,22 @@ export const parse = {
   storeCpu: positive(1),
   api: whole(1, 2),
   keyspace: whole(0, keyspaceMax),
-  theta: (text: string): number => {
-    const value = Number(text)
-    if (!(value > 0 && value < 1))
-      throw new InvalidArgumentError('Expected a number above 0 and below 1; YCSB uses 0.99')
-    return value
-  },
   vs: (text: string): string => {
-    if (['etcd', 'tikv', 'postgres', 'ws', 'tls', 'keep', 'one', 'snapshot', 'untimed'].includes(text)) return text
+    if (['tikv', 'postgres', 'tls', 'snapshot'].includes(text)) return text
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
     throw new InvalidArgumentError(
-      'Expected tikv, etcd, postgres, ws, tls, keep, one, snapshot, untimed, or the folder of another checkout, ' +
-        'built with npm run bootstrap',
+      'Expected tikv, postgres, tls, snapshot, or the folder of another checkout, built with npm run bootstrap',
     )
-  },
-  node: (text: string): string => {
-    const path = resolve(text)
-    if (/^v\d+\./.test(nodeVersionOf(path))) return path
-    throw new InvalidArgumentError('Expected the path of a Node.js binary')
   },
   client: listOf(text => {
     const known: Readonly<Record<string, string>> = {
       typescript: 'TypeScript',
-      native: 'native',
       go: 'Go',
       light: 'light',
-      '1': '1 connection',
-      n: 'N connections',
     }
     const name = known[text.toLowerCase()]
-    if (name === undefined)
-      throw new InvalidArgumentError(
-        'Expected typescript, native, go, light, 1 (one connection) or n (one connection per request in flight)',
-      )
+    if (name === undefined) throw new InvalidArgumentError('Expected typescript, go or light')
     return name
   }),
   address: listOf(text => {

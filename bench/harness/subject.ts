@@ -46,7 +46,7 @@ export interface Usage {
 
 /** A running store, ours or the peer. */
 export interface System {
-  /** `karst`, `etcd`, or `before`: another version of karst. */
+  /** Such as `karst`, `tikv`, or `before`: another version of karst. */
   readonly name: string
   readonly drivers: readonly Driver[]
   /** Empty: they run elsewhere. */

@@ -18,8 +18,9 @@ import { getRead } from '../../src/mvcc/read.js'
 import type { GetRead, ReadAt, ScanRead } from '../../src/mvcc/read.js'
 import type { RecordSource } from '../../src/mvcc/source.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
+import { newFolder } from '../harness/bench.js'
 import { keyOf } from '../workloads/workloads.js'
-import { sink, type MicroCase, type MicroSuite } from './micro-case.js'
+import type { MicroCase, MicroSuite } from './suite.js'
 
 const rows = 100_000
 const value = Buffer.alloc(100, 7)
@@ -70,16 +71,10 @@ function cases(engine: RocksEngine): MicroCase[] {
       operations,
       run: () => {
         const asked = read()
-        sink.value = asked.decode(cached(engine.records.tryRead(asked.request())))
+        return asked.decode(cached(engine.records.tryRead(asked.request())))
       },
     },
-    {
-      name: `${name}, reference`,
-      operations,
-      run: () => {
-        sink.value = read().reference(source)
-      },
-    },
+    { name: `${name}, reference`, operations, run: () => read().reference(source) },
   ]
   const get = (count: number): GetRead => getRead(reader, Array.from({ length: count }, random), 1 << 20)
   const scan = (isReverse: boolean): ScanRead => {
@@ -110,16 +105,10 @@ function cases(engine: RocksEngine): MicroCase[] {
   ]
 }
 
-export const records: MicroSuite = {
-  name: 'records',
-  about: 'reads of transactions on RocksDB, 100,000 keys with two versions each',
-  cases: async folder => {
-    const engine = openRocksEngine({
-      path: join(folder, 'records'),
-      memtableBytes: 256 << 20,
-      blockCacheBytes: 256 << 20,
-    })
-    await fill(engine)
-    return { cases: cases(engine), close: () => engine.close() }
-  },
+export const records: MicroSuite = async bench => {
+  const path = join(newFolder(bench, 'records'), 'db')
+  const engine = openRocksEngine({ path, memtableBytes: 256 << 20, blockCacheBytes: 256 << 20 })
+  bench.teardown(() => engine.close())
+  await fill(engine)
+  return cases(engine)
 }

@@ -1,4 +1,4 @@
-/** The messages that the micro-benchmarks encode and send. */
+/** The messages that the micro-benchmarks encode. */
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../src/common/ids.js'
 import { MessageType } from '../../src/raft/types.js'

@@ -7,7 +7,7 @@ import { crc32c } from '../../src/wire/crc32c.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { appendEnvelope, context } from './samples.js'
-import { sink, type MicroCase, type MicroSuite } from './micro-case.js'
+import type { MicroCase, MicroSuite } from './suite.js'
 
 const framesPerMessage = 16
 
@@ -32,13 +32,15 @@ function bothCases(
       operations: framesPerMessage,
       run: () => {
         reader.reset(message)
-        while (reader.next() === 'frame') sink.value = decode(reader)
+        let decoded: unknown
+        while (reader.next() === 'frame') decoded = decode(reader)
+        return decoded
       },
     },
   ]
 }
 
-function wireCases(): MicroCase[] {
+export const wire: MicroSuite = () => {
   const key = new Uint8Array(20).fill(7)
   const value = new Uint8Array(256).fill(9)
   const get = { context, key }
@@ -99,25 +101,7 @@ function wireCases(): MicroCase[] {
       () => encodeResponse('RawScan', 77, ok({ rows, more: false }), w),
       reader => decoder.decodeResponse('RawScan', reader),
     ),
-    {
-      name: 'crc32c 20 B',
-      operations: 1,
-      run: () => {
-        sink.value = crc32c(page, 0, 20)
-      },
-    },
-    {
-      name: 'crc32c 4 KiB',
-      operations: 1,
-      run: () => {
-        sink.value = crc32c(page)
-      },
-    },
+    { name: 'crc32c 20 B', operations: 1, run: () => crc32c(page, 0, 20) },
+    { name: 'crc32c 4 KiB', operations: 1, run: () => crc32c(page) },
   ]
-}
-
-export const wire: MicroSuite = {
-  name: 'wire',
-  about: 'frames: encode, and decode with the verifier',
-  cases: () => Promise.resolve({ cases: wireCases(), close: () => Promise.resolve() }),
 }

@@ -1,5 +1,4 @@
 /** A client process of `karst bench scale-out`. Its load runs until it is stopped, and can be read meanwhile. */
-import { build } from 'hdr-histogram-js'
 import { defaultTimeoutMs, type KarstClient } from '../../src/client/client.js'
 import { openClientEnv } from '../../src/client/connect/client-env.js'
 import { commandTls } from '../../src/security/command-tls.js'
@@ -16,7 +15,6 @@ const [pd = '', seed = '1', valueBytes = '256'] = process.argv.slice(2)
 const fill = { batchKeys: 200, lanes: 4 }
 const makeValue = valueMaker(Number(valueBytes), 'scale-out', Number(seed))
 const clients = new Map<number, KarstClient>()
-const latenciesUs = build({ numberOfSignificantValueDigits: 2 })
 const counts: { done: number; failed: number; storeMessages: number; firstError: string | undefined } = {
   done: 0,
   failed: 0,
@@ -47,15 +45,12 @@ async function writeRecords({ row, keyspace, records }: LoadJob): Promise<void> 
   })
 }
 
-/** While a load runs, this raises its number of requests in flight. */
 function start({ row, keyspace, records, inFlight }: LoadJob): void {
   const client = clientOf(keyspace)
   const target = clientTarget(client, makeValue)
   const next = workloadOf(row).make({
     records,
     seed: 1_000 * Number(seed) + jobs++,
-    theta: 0,
-    batchKeys: 1,
     scanRows: 1,
   })
   // The client of gets takes as much CPU time as the stores, so it draws its keys beforehand and calls the library directly.
@@ -64,14 +59,12 @@ function start({ row, keyspace, records, inFlight }: LoadJob): void {
   let drawn = 0
   load.isRunning = true
   load.lanes.push(
-    ...Array.from({ length: inFlight - load.lanes.length }, async () => {
+    ...Array.from({ length: inFlight }, async () => {
       while (load.isRunning) {
-        const startedMs = performance.now()
         try {
           if (row !== 'get') await target.run(next())
           else if ((await client.raw.get(keys[drawn++ % records]!)) === undefined) throw new Error('a key is missing')
           counts.done++
-          latenciesUs.recordValue(Math.ceil(1_000 * (performance.now() - startedMs)))
         } catch (error) {
           counts.failed++
           counts.firstError ??= `${String(error)} (${process.uptime().toFixed(0)} s after the cluster's start)`
@@ -88,9 +81,7 @@ async function obey(command: LoadCommand): Promise<LoadCounts> {
     load.isRunning = false
     await Promise.all(load.lanes.splice(0))
   }
-  const p99Ms = latenciesUs.getValueAtPercentile(99) / 1_000
-  latenciesUs.reset()
-  return { ...counts, p99Ms }
+  return counts
 }
 
 process.on('SIGINT', () => {}) // The benchmark stops this process; Ctrl-C reaches the whole group.

@@ -7,7 +7,6 @@ import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 import { owned, stopProcess, until } from '../harness/processes.js'
 import { anyDiskUsage, asFlags, KarstCluster, tlsFlags, type ClusterPlan } from '../systems/karst-cluster.js'
-import { Clients } from './clients.js'
 
 export interface StoreProcess {
   readonly storeId: number
@@ -15,36 +14,31 @@ export interface StoreProcess {
   readonly statusAddress: string
 }
 
-export interface NodePlan extends Pick<ClusterPlan, 'settings' | 'pdSettings' | 'checkout' | 'hasTls'> {
+export interface NodePlan extends Pick<ClusterPlan, 'settings' | 'pdSettings' | 'hasTls'> {
   /** Default: as many as a node chooses. */
   readonly storesPerNode?: number
-  /** The client processes. Default: none. */
-  readonly clients?: number
   /** Otherwise the placement does not depend on how full the disk is, and the stores do not reserve 256 MiB each. */
   readonly keepsDiskLimits?: true
 }
 
 const firstNodes = 3
 
-/** PD, three `karst node` processes with their stores, and client processes, all on loopback. */
+/** PD and three `karst node` processes with their stores, all on loopback. */
 export class NodeCluster {
   readonly nodes: ChildProcess[] = []
   readonly stores: StoreProcess[] = []
-  readonly clients: Clients
 
   /** @param admin  has PD's process, and no stores of its own */
   private constructor(
     readonly admin: KarstCluster,
     readonly plan: NodePlan,
-  ) {
-    this.clients = new Clients(admin.bench, this.pd.address, plan.clients ?? 0)
-  }
+  ) {}
 
   static async start(bench: Bench, plan: NodePlan): Promise<NodeCluster> {
     const pdSettings = [...(plan.keepsDiskLimits ? [] : anyDiskUsage), ...(plan.pdSettings ?? [])]
     const cluster = new NodeCluster(await KarstCluster.prepare(bench, { ...plan, stores: 0, pdSettings }), plan)
     cluster.admin.launch()
-    await Promise.all(Array.from({ length: firstNodes }, () => cluster.addNode()))
+    await Promise.all(Array.from({ length: firstNodes }, () => cluster.#addNode()))
     await cluster.admin.ready()
     await until(
       'the first region has three replicas',
@@ -63,7 +57,7 @@ export class NodeCluster {
     return this.stores.map(store => store.pid)
   }
 
-  /** A node restarts a store that has exited, and the new process would be neither measured nor capped. @throws BenchError */
+  /** A node restarts a store that has exited, and the new process would not be measured. @throws BenchError */
   checkStores(): void {
     const exited = this.stores.find(({ pid }) => !existsSync(`/proc/${pid}`))
     if (exited === undefined) return
@@ -75,8 +69,8 @@ export class NodeCluster {
     throw new BenchError([`store ${exited.storeId} exited during the benchmark`, ...reasons].join('\n'))
   }
 
-  /** @returns its stores, once they serve */
-  async addNode(): Promise<readonly StoreProcess[]> {
+  /** Resolves once its stores serve. */
+  async #addNode(): Promise<void> {
     const [{ bench, processes, own }, { storesPerNode, keepsDiskLimits, settings = [] }] = [this.admin, this.plan]
     const dataDir = join(processes.folder, `node-${this.nodes.length}`)
     const log = openSync(`${dataDir}.log`, 'a')
@@ -108,6 +102,5 @@ export class NodeCluster {
     })
     const { stores } = JSON.parse(line) as { readonly stores: readonly StoreProcess[] }
     this.stores.push(...stores)
-    return stores
   }
 }

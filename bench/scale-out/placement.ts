@@ -19,13 +19,9 @@ export const quickMoves = {
 const progress = { reportSeconds: 10, stuckSeconds: 120 }
 /** These schedulers pause during the scatter. They would move the same regions away from the first stores, so that many moved twice. */
 const rivals = ['balance-region', 'balance-leader', 'balance-hot-region', 'evict-slow-store']
-/** The share of the mean number of replicas from which a store counts as filled. The balancers tolerate a difference of 5%. */
-const filledShare = 0.9
-/** Longer than the interval of the stores' heartbeats, for which a balancer may wait. */
-const rest = { seconds: 6, secondsMax: 120 }
 const scanLimit = 4_096
 
-export async function regionsOf({ admin }: NodeCluster): Promise<readonly Region[]> {
+async function regionsOf({ admin }: NodeCluster): Promise<readonly Region[]> {
   return (await admin.connection.pd.scanRegions(emptyBytes, emptyBytes, scanLimit)).map(({ region }) => region)
 }
 
@@ -73,34 +69,6 @@ export async function splitAndScatter(
   await admin.schedule('resume', ...rivals)
 }
 
-/**
- * Splits the job's raw keys into equal regions, and waits until PD's balancers have spread them, as in a cluster that has grown. A scatter
- * would hide the effect of copysets: on new and equal nodes it takes the stores of each node in the same order, and so forms groups too.
- */
-export async function splitAndBalance(
-  cluster: NodeCluster,
-  job: LoadJob,
-  report: ReportStep,
-  signal: AbortSignal,
-): Promise<void> {
-  const keys = startKeys(cluster, job)
-  // A split fails if its region moves meanwhile.
-  await cluster.admin.schedule('pause', ...rivals)
-  report(`splitting into ${keys.length} regions`)
-  await cluster.admin.split(keys)
-  await cluster.admin.schedule('resume', 'balance-region', 'balance-leader')
-  const missing = async (): Promise<number> => {
-    const placed = (await regionsOf(cluster)).flatMap(({ peers }) => peers.filter(peer => peer.role === 'voter'))
-    const wanted = Math.floor((filledShare * placed.length) / cluster.stores.length)
-    const missingOn = (id: number): number => Math.max(0, wanted - placed.filter(peer => peer.storeId === id).length)
-    return cluster.stores.reduce((sum, { storeId }) => sum + missingOn(storeId), 0)
-  }
-  await countDown(cluster, 'replicas to move', missing, report, signal)
-  report('PD settles')
-  await awaitRest(cluster, rest.seconds, rest.secondsMax, signal)
-  await checkPlacement(cluster, report)
-}
-
 /** Waits until a count is 0. @throws BenchError if it stops falling */
 async function countDown(
   cluster: NodeCluster,
@@ -130,19 +98,6 @@ async function checkPlacement(cluster: NodeCluster, report: ReportStep): Promise
   report(`a store leads ${range}, and shares regions with ${(await peersPerStore(cluster)).toFixed(1)} others`)
 }
 
-/** Waits until PD has had no operator for `restSeconds`, or for `secondsMax` in all. */
-export async function awaitRest(
-  cluster: NodeCluster,
-  restSeconds: number,
-  secondsMax: number,
-  signal: AbortSignal,
-): Promise<void> {
-  for (let [seconds, rested] = [0, 0]; rested < restSeconds && seconds < secondsMax; seconds++) {
-    await sleep(1_000, undefined, { signal })
-    rested = (await cluster.admin.runningOperators()) > 0 ? 0 : rested + 1
-  }
-}
-
 /** The mean number of other stores with which a store shares a region. */
 export function meanPeers(regions: readonly Region[], stores: number): number {
   const pairs = regions.flatMap(({ peers }) =>
@@ -151,5 +106,5 @@ export function meanPeers(regions: readonly Region[], stores: number): number {
   return new Set(pairs).size / stores
 }
 
-export const peersPerStore = async (cluster: NodeCluster): Promise<number> =>
+const peersPerStore = async (cluster: NodeCluster): Promise<number> =>
   meanPeers(await regionsOf(cluster), cluster.stores.length)

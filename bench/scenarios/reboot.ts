@@ -4,7 +4,7 @@ import type { StoreId } from '../../src/common/ids.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
-import { scoped, type Bench } from '../harness/bench.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { dropPageCache } from '../harness/page-cache.js'
 import { inParallel, loadWhile, pause } from '../harness/processes.js'
@@ -18,9 +18,6 @@ const mebibyte = 1 << 20
 /** Each write is a Raft entry of this many rows. */
 const entryRows = 4
 const [lanes, loadInFlight, loadValueBytes] = [32, 16, 100]
-/** The logs are measured after the flush that follows a pause in the writes, and at the latest after five minutes. */
-const settleMs = { least: 35_000, most: 300_000 }
-const logsRatioMax = 1.2
 const healthySecondsMin = 30
 /** The store also misses this many bytes of overwrites of one row. A snapshot of that region is much cheaper than its log. */
 const overwritten = { bytes: 48 * mebibyte, valueBytes: 64 << 10 }
@@ -122,23 +119,6 @@ async function catchUp(cluster: KarstCluster, node: NodeProcess, before: readonl
   throw new BenchError(`the store has not caught up within ${catchUpMsMax / 1_000} s`)
 }
 
-/** The size of all stores' log files, without writes. It stops waiting once that is `enoughBytes` or less. */
-async function settledLogs(cluster: KarstCluster, enoughBytes = Infinity): Promise<{ bytes: number; ms: number }> {
-  for (const startMs = performance.now(); ;) {
-    await pause(5_000)
-    const [bytes, ms] = [await cluster.sumOf('raft_log_disk_bytes'), performance.now() - startMs]
-    if (ms >= settleMs.most || (ms >= settleMs.least && bytes <= enoughBytes)) return { bytes, ms }
-  }
-}
-
-/** The logs of another checkout after the same writes, with no store away. */
-async function healthyLogBytes(bench: Bench, data: Data): Promise<number> {
-  const cluster = await KarstCluster.start(bench, { checkout: bench.options.vs, set: [] })
-  await prepare(cluster, data)
-  await write(cluster, data, data.regions, data.writes)
-  return (await settledLogs(cluster)).bytes
-}
-
 /** @throws BenchError unless each written row is read back */
 async function audit({ connection }: KarstCluster, data: Data): Promise<void> {
   let count = 0
@@ -158,11 +138,9 @@ export const runReboot =
   ({ hotShare, isCold }: { readonly hotShare: number; readonly isCold: boolean }) =>
   async (bench: Bench): Promise<void> => {
     const { options } = bench
-    const { regions, valueBytes, vs } = options
+    const { regions, valueBytes } = options
     const missedWrites = Math.ceil((options.mib * mebibyte) / (entryRows * valueBytes))
     const data = { regions, valueBytes, hotShare, writes: regions + missedWrites }
-    const healthyBytes = vs === undefined ? undefined : await scoped(bench, inner => healthyLogBytes(inner, data))
-    if (healthyBytes !== undefined) say(`the healthy logs of ${vs} have ${mibText(healthyBytes)}`)
     const cluster = await KarstCluster.start(bench)
     const { processes } = cluster
     const away = processes.stores[2]!
@@ -214,9 +192,6 @@ export const runReboot =
     say(`caught up in ${during.seconds.toFixed(0)} s, with ${snapshots} snapshots and ${mibText(receivedBytes)}`)
     say(`${during.perSecond.toFixed(0)} calls a second meanwhile, and ${after.perSecond.toFixed(0)} afterwards`)
 
-    const logs = await settledLogs(cluster, logsRatioMax * (healthyBytes ?? Infinity))
-    const logsNote = `${mibText(logs.bytes)} on three stores after ${Math.round(logs.ms / 1_000)} s`
-    say(`the logs have ${logsNote}`)
     await cluster.schedule('pause', 'all')
     await moveLeaders(cluster, () => awayId)
     await audit(cluster, data)
@@ -247,14 +222,8 @@ export const runReboot =
       { name: 'longest event-loop delay', unit: 'ms', rounds: [delayMs], required: 100, note: turnsNote },
       { ...ratio('calls while it catches up ÷ healthy', during.perSecond / healthyRate, 0.5, rates), isRate: true },
       ratio('failed calls', during.failed, 0, during.firstError ?? 'none'),
-      ...(healthyBytes === undefined
-        ? []
-        : [ratio('logs ÷ healthy', logs.bytes / healthyBytes, logsRatioMax, logsNote)]),
     ]
     const section = sectionOf(measures)
     const verified = `all ${data.writes * entryRows} rows were read back from the store that was away`
-    printSection(bench, {
-      ...section,
-      notes: [...section.notes, ...(vs === undefined ? [`logs: ${logsNote}`] : []), verified],
-    })
+    printSection(bench, { ...section, notes: [...section.notes, verified] })
   }

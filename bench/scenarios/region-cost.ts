@@ -1,17 +1,24 @@
 /** What many regions cost on three stores, each of which has all of them: one row of a table a run. */
-import type { Bench } from '../harness/bench.js'
-import { median } from '../harness/figures.js'
-import { msOf } from '../harness/processes.js'
+import { wait, type Bench } from '../harness/bench.js'
+import { residentMib } from '../harness/memory-watch.js'
+import { cpuSeconds, msOf } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
 import { printSection, tableOf } from '../harness/section.js'
 import { KarstCluster } from '../systems/karst-cluster.js'
-import { karstOutage, type Outage } from './failover.js'
-import { idleOf, type Idle } from './startup.js'
+import { killLeader, type Outage } from './failover.js'
 
 /** Longer than a region stays awake. */
 const asleepMs = 10_000
-const wakeSamples = 200
-const unmeetableRule = { group_id: 'pd', id: 'fourth', start_key: '', end_key: '', role: 'voter', count: 1 }
+/** After the last split. By then PD has placed all regions, and they are idle. */
+const settleMs = 30_000
+const idleMs = 20_000
+
+export interface Idle {
+  readonly process: string
+  readonly residentMib: number
+  /** Of one core. */
+  readonly cpuPercent: number
+}
 
 /** For `--json`. In each list of processes, PD comes first. */
 export interface RegionCost {
@@ -32,8 +39,7 @@ export async function runRegionCost(bench: Bench): Promise<void> {
   const idle = await idleOf(bench, cluster)
   note('RSS MiB: PD, stores', memoryOf(idle))
   note('idle CPU %: PD + stores', cpuOf(idle))
-  note('put ms: idle, active', await firstWrites(cluster, keys))
-  const outage = await karstOutage('SIGKILL', cluster, keys, asleepMs)
+  const outage = await killLeader(cluster, keys, asleepMs)
   note('store killed: leaders, s until writable', `${outage.regions}, ${(outage.allMs / 1_000).toFixed(1)}`)
   const restartMs = await msOf(() => cluster.restart().then(() => cluster.writeEach(keys)))
   note('full restart: s until writable', (restartMs / 1_000).toFixed(1))
@@ -41,8 +47,6 @@ export async function runRegionCost(bench: Bench): Promise<void> {
   const again = await idleOf(bench, cluster)
   note('RSS after restart', memoryOf(again))
   note('idle CPU after restart', cpuOf(again))
-  await cluster.connection.pd.setPlacement(JSON.stringify(unmeetableRule))
-  note('idle CPU with an unsatisfiable rule', cpuOf(await idleOf(bench, cluster, 5_000)))
   const cost: RegionCost = { regions, idle, outage, restartMs, idleAfterRestart: again }
   printSection(bench, { ...tableOf([cells]), notes: [], figures: { ...cost } })
 }
@@ -51,10 +55,14 @@ const memoryOf = (idle: readonly Idle[]): string => idle.map(one => one.resident
 const cpuOf = ([pd, ...stores]: readonly Idle[]): string =>
   `${pd?.cpuPercent.toFixed(1)} + ${stores.reduce((sum, one) => sum + one.cpuPercent, 0).toFixed(1)}`
 
-/** Medians of the first and the second put into idle regions. The first includes asking PD for the way. */
-async function firstWrites(cluster: KarstCluster, keys: readonly string[]): Promise<string> {
-  const times: number[][] = [[], []]
-  for (const key of keys.slice(0, wakeSamples))
-    for (const list of times) list.push(await msOf(() => cluster.writeEach([key])))
-  return times.map(list => median(list).toFixed(2)).join(', ')
+async function idleOf(bench: Bench, { names, pids }: KarstCluster): Promise<Idle[]> {
+  say('measuring the idle processes')
+  await wait(bench, settleMs)
+  const before = pids.map(cpuSeconds)
+  const ms = await msOf(() => wait(bench, idleMs))
+  return pids.map((pid, at) => ({
+    process: names[at]!,
+    residentMib: residentMib(pid),
+    cpuPercent: ((cpuSeconds(pid) - before[at]!) * 1e5) / ms,
+  }))
 }

@@ -2,6 +2,9 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, statfsSync } from 'node:fs'
 import { KarstError } from '../../src/client/errors.js'
+import { defaultScheduleConfig } from '../../src/pd/core/schedule/config.js'
+import { spreadOf } from '../../src/sim/pd-model/model.js'
+import type { StoreStatus } from '../../src/wire/schedule-messages.js'
 import { withDefaults, type Bench } from '../harness/bench.js'
 import { BenchError, sumOf } from '../harness/figures.js'
 import { inParallel, msOf, pause } from '../harness/processes.js'
@@ -12,7 +15,6 @@ import { watchUsage } from '../systems/store-watch.js'
 import { shuffled } from '../workloads/random-writes.js'
 import { keyOf } from '../workloads/workloads.js'
 import { Rng } from '../workloads/zipf.js'
-import { untilBalanced } from './scheduling.js'
 
 const totalBytesDefault = 10 * 2 ** 30
 const openFilesMax = 1_024
@@ -46,7 +48,6 @@ export async function runScale(given: Bench): Promise<void> {
     pdSettings: set.filter(one => one.startsWith('schedule.')),
     nextRecord: () => rng.below(records),
     writeShare: 0.05,
-    startsEmpty: true,
     onError: (phase, error) => failures.push({ phase, error }),
   })
   await story(cluster)
@@ -82,6 +83,35 @@ function limitOpenFiles(): void {
   })
   if (status !== 0)
     throw new BenchError(`prlimit (util-linux) did not set the open-file limit: ${error?.message ?? stderr}`)
+}
+
+/** Within 10 %, or within PD's tolerance, which is more for few regions. The table shows what it came to. */
+function isBalanced(stores: readonly StoreStatus[]): boolean {
+  const isClose = (counts: readonly number[]): boolean =>
+    Math.max(...counts) - Math.min(...counts) <= defaultScheduleConfig.tolerantRegions
+  const leaders = stores.map(store => store.leaders)
+  return (
+    stores.every(store => store.state === 'serving' && store.leaders > 0) &&
+    (spreadOf(leaders) <= 0.1 || isClose(leaders)) &&
+    (spreadOf(stores.map(store => store.regionBytes)) <= 0.1 || isClose(stores.map(store => store.regions)))
+  )
+}
+
+/** Until so many stores are balanced. @returns the time left that PD told half way, beside what it took */
+async function untilBalanced(cluster: MovingCluster, count: number): Promise<string> {
+  const seen = { reported: '', atMs: 0, lastMs: 0 }
+  await cluster.until('the stores are balanced', stores => {
+    const progress = stores.find(store => store.progress !== undefined)?.progress
+    if (progress !== undefined) seen.lastMs = performance.now()
+    if (progress !== undefined && progress.percent >= 50 && seen.reported === '') {
+      seen.reported = `at ${progress.percent} % PD estimated ${progress.secondsLeft} s left`
+      seen.atMs = seen.lastMs
+    }
+    return stores.length === count && isBalanced(stores)
+  })
+  return seen.reported === ''
+    ? 'no progress was seen'
+    : `${seen.reported}; it took ${((seen.lastMs - seen.atMs) / 1_000).toFixed(1)} s`
 }
 
 async function story(cluster: MovingCluster): Promise<void> {
@@ -131,7 +161,7 @@ async function load(cluster: MovingCluster): Promise<string> {
   const [{ records, valueBytes, randomOrder }, stores] = [cluster.options, cluster.karst.storePids]
   const diskWrites = (): number => sumOf(stores.map(bytesWrittenBy))
   const [startMs, writtenBefore, bytes] = [performance.now(), diskWrites(), records * valueBytes]
-  const { slowestMs, tenthsMs } = await cluster.fill(0, batchesInFlight, randomOrder ? shuffled(records) : undefined)
+  const { slowestMs, tenthsMs } = await cluster.fill(batchesInFlight, randomOrder ? shuffled(records) : undefined)
   const perSecond = (records * 1_000) / (performance.now() - startMs)
   const tenths = tenthsMs.map((ms, at) =>
     (((bytes / 10 / 2 ** 20) * 1_000) / Math.max(1, ms - (tenthsMs[at - 1] ?? 0))).toFixed(1),

@@ -1,44 +1,23 @@
-/** A process of its own for a TypeScript client, ours or etcd's: what it costs is counted apart from the servers and from the benchmark. */
+/** A process of its own for a TypeScript client: what it costs is counted apart from the servers and from the benchmark. */
 import { commandTls } from '../../src/security/command-tls.js'
 import { noLog } from '../../src/runtime/process/logging.js'
 import { clientTarget, valueMaker } from './client-target.js'
 import type { ClientAnswer, ClientJob } from './client-process.js'
 import { openConnection } from '../../src/client/connect/connection.js'
-import { EtcdTarget } from './etcd-target.js'
 import { runLoad } from '../workloads/load.js'
-import type { LoadTarget } from '../workloads/load.js'
 import { findWorkload } from '../workloads/workloads.js'
 
-const [system, address = '', keyspace = '0', isolation] = process.argv.slice(2)
-const { target, close } = system === 'etcd' ? etcd() : karst()
+const [address = '', keyspace = '0', isolation] = process.argv.slice(2)
+const { client, close } = openConnection({
+  name: 'bench',
+  log: noLog,
+  pdAddresses: address.split(','),
+  keyspace: Number(keyspace),
+  tls: commandTls(),
+  // TiKV has only snapshot isolation, so a comparison uses that level unless it asks for the other.
+  isolation: isolation === 'serializable' ? isolation : 'snapshot',
+})
 let stop = new AbortController()
-
-function karst(): { target: (makeValue: () => Uint8Array) => LoadTarget; close: () => void } {
-  const { client, close } = openConnection({
-    name: 'bench',
-    log: noLog,
-    pdAddresses: address.split(','),
-    keyspace: Number(keyspace),
-    tls: commandTls(),
-    // TiKV has only snapshot isolation, so a comparison uses that level unless it asks for the other.
-    isolation: isolation === 'serializable' ? isolation : 'snapshot',
-  })
-  return { target: makeValue => clientTarget(client, makeValue), close }
-}
-
-function etcd(): ReturnType<typeof karst> {
-  let open: EtcdTarget | undefined
-  const close = (): void => {
-    open?.close()
-  }
-  return {
-    target: makeValue => {
-      close()
-      return (open = new EtcdTarget(address, makeValue))
-    },
-    close,
-  }
-}
 
 const say = (answer: ClientAnswer): void => {
   process.send?.(answer)
@@ -50,7 +29,7 @@ async function work(job: ClientJob): Promise<void> {
   stop = new AbortController()
   const figures = await runLoad({
     next: workload.make(job),
-    target: target(valueMaker(job.valueBytes, job.stamp, job.seed)),
+    target: clientTarget(client, valueMaker(job.valueBytes, job.stamp, job.seed)),
     seconds: job.seconds,
     inFlight: job.inFlight,
     rate: job.rate,

@@ -17,8 +17,8 @@ export interface ClientJob extends WorkloadSettings {
 }
 
 export function jobOf({ work, inFlight, rate }: Cell, settings: RunSettings): ClientJob {
-  const { records, theta, seed, batchKeys, scanRows, seconds, valueBytes, stamp } = settings
-  return { work: work.name, inFlight, rate, seconds, valueBytes, stamp, records, theta, seed, batchKeys, scanRows }
+  const { records, seed, scanRows, seconds, valueBytes, stamp } = settings
+  return { work: work.name, inFlight, rate, seconds, valueBytes, stamp, records, seed, scanRows }
 }
 
 export type ClientAnswer =
@@ -39,16 +39,15 @@ export class ClientProcess {
     this.#child = child
   }
 
-  /** @param address  of PD, or the URL of etcd's leader */
+  /** @param address  of PD */
   static async start(
-    system: 'karst' | 'etcd',
     address: string,
     keyspace = 0,
     tls?: CertificateFiles,
     isolation: Isolation = 'snapshot',
   ): Promise<ClientProcess> {
     const env = { ...process.env, ...(tls && tlsEnvironment(tls)) }
-    const child = fork(program, [system, address, String(keyspace), isolation], {
+    const child = fork(program, [address, String(keyspace), isolation], {
       env,
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })

@@ -1,13 +1,12 @@
 import type { KarstClient } from '../../src/client/client.js'
 import { unreachable } from '../../src/common/assert.js'
 import type { LoadTarget } from '../workloads/load.js'
-import { stampBytes } from '../workloads/templates.js'
-import type { Operation, TxnOperation } from '../workloads/workloads.js'
+import { stampBytes, type Operation, type TxnOperation } from '../workloads/workloads.js'
 import { Rng } from '../workloads/zipf.js'
 
 const poolBytes = 1 << 20
 
-/** Values that begin with a stamp and do not compress, as the native clients make them. */
+/** Values that begin with a stamp and do not compress. */
 export function valueMaker(valueBytes: number, stamp: string, seed: number): () => Uint8Array {
   const rng = new Rng(seed)
   const pool = Buffer.alloc(poolBytes)
@@ -32,50 +31,33 @@ export function clientTarget(client: KarstClient, makeValue: () => Uint8Array): 
     const found = await raw.scan({ start: key }, { limit: rows, pageRows: Math.min(rows, 1024) }).toArray()
     if (found.length === 0) throw new Error(`a scan from ${key} found nothing`)
   }
-  const batchGet = async (keys: readonly string[]): Promise<void> => {
-    const values = await raw.batchGet(keys)
-    const missing = values.indexOf(undefined)
-    if (missing >= 0) throw new Error(`key ${keys[missing]} is missing`)
-  }
   const transaction = async ({ does, keys, commit }: TxnOperation): Promise<void> => {
     const check = (values: readonly (Uint8Array | undefined)[]): void => {
       const missing = values.indexOf(undefined)
       if (missing >= 0) throw new Error(`key ${keys[missing]} is missing`)
     }
     if (does === 'read') return check(await client.snapshot().batchGet(keys))
-    await client.transact(
-      async txn => {
-        if (does === 'derive') {
-          check(await txn.batchGet(keys.slice(0, -1)))
-          return txn.put(keys.at(-1)!, makeValue())
-        }
-        if (does === 'lock') await txn.lock(keys)
-        if (does !== 'write') check(await txn.batchGet(keys))
-        for (const key of keys) txn.put(key, makeValue())
-      },
-      { pessimistic: does === 'lock', ...commit },
-    )
+    await client.transact(async txn => {
+      if (does === 'derive') {
+        check(await txn.batchGet(keys.slice(0, -1)))
+        return txn.put(keys.at(-1)!, makeValue())
+      }
+      if (does !== 'write') check(await txn.batchGet(keys))
+      for (const key of keys) txn.put(key, makeValue())
+    }, commit)
   }
-  return {
-    run: operation => runOperation(operation),
-  }
+  return { run }
 
-  async function runOperation(operation: Operation): Promise<void> {
+  async function run(operation: Operation): Promise<void> {
     switch (operation.kind) {
       case 'get':
         return await get(operation.key)
       case 'put':
-      case 'insert':
-        return await raw.put(operation.key, makeValue())
-      case 'readModifyWrite':
-        await get(operation.key)
         return await raw.put(operation.key, makeValue())
       case 'scan':
         return await scan(operation.key, operation.rows)
       case 'batchPut':
         return await raw.batchPut(operation.keys.map(key => [key, makeValue()] as const))
-      case 'batchGet':
-        return await batchGet(operation.keys)
       case 'txn':
         return await transaction(operation)
       default:

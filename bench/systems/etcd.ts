@@ -1,18 +1,18 @@
 import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import { freePorts } from '../../src/verify/free-ports.js'
-import { newFolder, type Bench } from '../harness/bench.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 import { pause, startProcess, stopProcess } from '../harness/processes.js'
 
 export interface EtcdNode {
   readonly name: string
   readonly url: string
-  child: ChildProcess
+  readonly child: ChildProcess
 }
 
 interface EtcdStatus {
-  readonly header: { readonly member_id: string; readonly revision: string }
+  readonly header: { readonly member_id: string }
   readonly leader?: string
 }
 
@@ -26,12 +26,7 @@ export class EtcdCluster {
   private constructor(
     readonly folder: string,
     readonly nodes: readonly EtcdNode[],
-    readonly launch: (at: number) => ChildProcess,
   ) {}
-
-  static start(bench: Bench): Promise<EtcdCluster> {
-    return EtcdCluster.startIn(bench, newFolder(bench, 'etcd'))
-  }
 
   static async startIn(bench: Pick<Bench, 'teardown'>, folder: string): Promise<EtcdCluster> {
     const urls = (await freePorts(6)).map(port => `http://127.0.0.1:${port}`)
@@ -55,7 +50,7 @@ export class EtcdCluster {
     }
     const nodes = [0, 1, 2].map(at => ({ name: `n${at}`, url: urls[at]!, child: launch(at) }))
     bench.teardown(() => Promise.all(nodes.map(node => stopProcess(node.child, 'SIGKILL'))))
-    const cluster = new EtcdCluster(folder, nodes, launch)
+    const cluster = new EtcdCluster(folder, nodes)
     await cluster.leader()
     return cluster
   }
@@ -78,36 +73,9 @@ export class EtcdCluster {
     }
     throw new BenchError(`etcd elected no leader within ${electionWaitMs / 1_000} s; its logs are in ${this.folder}`)
   }
-
-  /** Grows by one a put or transaction that writes: it proves that a load really wrote. */
-  async revision(): Promise<number> {
-    return Number((await statusOf(await this.leader())).header.revision)
-  }
-
-  async kill(node: EtcdNode): Promise<void> {
-    await stopProcess(node.child, 'SIGKILL')
-  }
-
-  relaunch(node: EtcdNode): void {
-    node.child = this.launch(this.nodes.indexOf(node))
-  }
-}
-
-export async function putInEtcd({ url }: EtcdNode, key: string, timeoutMs: number): Promise<void> {
-  await gateway(url, 'kv/put', { key: btoa(key), value: btoa('value') }, timeoutMs)
-}
-
-/** etcd's JSON gateway; bytes are base64. */
-export async function gateway(url: string, path: string, body: unknown, timeoutMs: number): Promise<unknown> {
-  const answer = await fetch(`${url}/v3/${path}`, {
-    method: 'POST',
-    body: JSON.stringify(body),
-    signal: AbortSignal.timeout(timeoutMs),
-  })
-  if (!answer.ok) throw new BenchError(`etcd ${path}: ${answer.status} ${await answer.text()}`)
-  return await answer.json()
 }
 
 async function statusOf(node: EtcdNode): Promise<EtcdStatus> {
-  return (await gateway(node.url, 'maintenance/status', {}, 2_000)) as EtcdStatus
+  const request = { method: 'POST', body: '{}', signal: AbortSignal.timeout(2_000) }
+  return (await (await fetch(`${node.url}/v3/maintenance/status`, request)).json()) as EtcdStatus
 }

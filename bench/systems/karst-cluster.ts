@@ -18,7 +18,7 @@ import { newFolder, wait, type Bench } from '../harness/bench.js'
 import { fetchPage } from '../harness/fetch-page.js'
 import { BenchError, metric, sumOf } from '../harness/figures.js'
 import { programOf } from '../harness/options.js'
-import { inParallel, msOf, pause } from '../harness/processes.js'
+import { inParallel, pause } from '../harness/processes.js'
 import { keyOf } from '../workloads/workloads.js'
 import { run } from './native-load.js'
 
@@ -53,8 +53,6 @@ export interface ClusterPlan {
   readonly pdSettings?: readonly string[]
   /** The stores get these last. Default: those of `--set`. */
   readonly set?: readonly string[]
-  /** Other flags of the stores. */
-  readonly flags?: readonly string[]
   readonly environment?: (folder: string) => Readonly<Record<string, string>>
   /** The folder of another checkout, whose servers run. */
   readonly checkout?: string | undefined
@@ -71,8 +69,6 @@ export interface ClusterPlan {
   readonly timeoutMs?: number
 }
 
-/** For figures about memory and disks, which a machine with more memory would change. */
-export const smallCache = 'storage.block-cache.capacity=64MiB'
 /** Otherwise ten seconds of load split a region. */
 export const unsplit = 'split.qps-threshold=100000000'
 /** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
@@ -148,7 +144,7 @@ export class KarstCluster {
       stores: replicas,
       ...plan,
       folder,
-      flags: [...ports(), ...asFlags([...settings, ...set]), ...(plan.flags ?? [])],
+      flags: [...ports(), ...asFlags([...settings, ...set])],
       pdFlags: [...ports(grpcAddress), ...asFlags(pdSettings)],
       environment: plan.environment?.(folder) ?? {},
       program: checkout && programOf(checkout),
@@ -212,7 +208,7 @@ export class KarstCluster {
     throw new BenchError(`karst accepted no write within ${readyMsMax / 1_000} s: ${reason}`)
   }
 
-  /** Waits until the first region has all its replicas. Before that a put is on fewer disks than etcd's. */
+  /** Waits until the first region has all its replicas. */
   async replicated(wanted = Math.min(replicas, this.processes.stores.length)): Promise<void> {
     for (const untilMs = performance.now() + replicatedMsMax; ; await pause(100)) {
       const { voters } = await this.route('', '')
@@ -362,19 +358,21 @@ export class KarstCluster {
     )
   }
 
-  /** Runs a command of the servers' `karst`, or of another checkout's, on this cluster. @returns its output */
-  command(args: readonly string[], checkout?: string): Promise<string> {
-    const program = checkout === undefined ? this.processes.program : programOf(checkout)
-    return run(process.execPath, [program, ...args, '--pd', this.pd.join()], commandSecondsMax, this.bench.signal)
+  /** Runs a command of the servers' `karst` on this cluster. @returns its output */
+  command(args: readonly string[]): Promise<string> {
+    return run(
+      process.execPath,
+      [this.processes.program, ...args, '--pd', this.pd.join()],
+      commandSecondsMax,
+      this.bench.signal,
+    )
   }
 
-  /** SIGKILL of all, start of all. @returns ms from the first start to the first write */
-  async restart(): Promise<number> {
+  /** Kills all processes, starts them, and waits for the first write. */
+  async restart(): Promise<void> {
     await this.processes.stopAll()
-    return await msOf(() => {
-      this.launch()
-      return this.ready()
-    })
+    this.launch()
+    await this.ready()
   }
 
   /** Kills the process if it runs, and starts it. */

@@ -1,20 +1,14 @@
 import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
-import { commandTls } from '../../src/security/command-tls.js'
 import type { Bench } from '../harness/bench.js'
-import { BenchError, type LoadFigures } from '../harness/figures.js'
+import type { LoadFigures } from '../harness/figures.js'
 import { inParallel } from '../harness/processes.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
-import { helloFrame, karstTemplates, stampBytes } from '../workloads/templates.js'
-import { isTxn, keyOf } from '../workloads/workloads.js'
+import { isTxn, keyOf, stampBytes } from '../workloads/workloads.js'
 import { Rng } from '../workloads/zipf.js'
 import { ClientProcess, jobOf } from './client-process.js'
 import { valueMaker } from './client-target.js'
 import { goDriver } from './go-load.js'
 import { KarstCluster, type ClusterPlan } from './karst-cluster.js'
-import { nativeLoadOf, runNative } from './native-load.js'
-
-/** Why the native clients skip a workload. */
-export const onlyTypeScript = 'only the TypeScript client runs it'
 
 const preloadBatchKeys = 1_000
 const preloadBytesMax = 256 << 10
@@ -47,22 +41,9 @@ export class KarstSystem implements System {
     readonly client: ClientProcess,
     readonly regions: number,
   ) {
-    const [hasTls, grpcAddress] = [commandTls(cluster.own?.tls) !== undefined, cluster.own?.grpcAddress]
-    const native = (name: string, sharing: Driver['sharing'], isWide: boolean): Driver => ({
-      client: name,
-      sharing,
-      skips: cell =>
-        cell.work.mix === undefined || regions > 1 || hasTls
-          ? onlyTypeScript
-          : isWide && cell.inFlight === 1
-            ? ''
-            : undefined,
-      run: (cell, settings) => this.#native(cell, settings, isWide ? cell.inFlight : 1),
-    })
+    const grpcAddress = cluster.own?.grpcAddress
     this.drivers = [
       typeScriptDriver(client),
-      native('1 connection, native', 'shared', false),
-      native('N connections, native', 'separate', true),
       ...(grpcAddress === undefined ? [] : [goDriver('karst', () => Promise.resolve(grpcAddress))]),
     ]
   }
@@ -109,16 +90,14 @@ export class KarstSystem implements System {
 
   /** Reads keys back: as many carry the stamp of the run as puts at random must have hit. */
   async audit(cell: Cell, settings: RunSettings, figures: LoadFigures): Promise<string | undefined> {
-    const kind = cell.work.mix?.parts.length === 1 ? cell.work.mix.parts[0]?.kind : undefined
-    if (kind !== 'put' && kind !== 'batchPut') return undefined
+    if (cell.work.name !== 'put') return undefined
     const { records } = settings
     const rng = new Rng(settings.seed + 1)
     const keys = Array.from({ length: Math.min(auditKeys, records) }, () => keyOf(rng.below(records)))
     const values = await this.cluster.client.raw.batchGet(keys, { timeoutMs: 20_000 })
     const stamp = utf8(settings.stamp)
     const hits = values.filter(value => value !== undefined && equalBytes(value.subarray(0, stampBytes), stamp)).length
-    const written = figures.operations * (kind === 'batchPut' ? settings.batchKeys : 1)
-    return hitsAreEnough(hits, keys.length, written, records)
+    return hitsAreEnough(hits, keys.length, figures.operations, records)
       ? undefined
       : `${figures.operations} puts were acknowledged, but of ${keys.length} keys read back only ${hits} carry their value`
   }
@@ -150,30 +129,6 @@ export class KarstSystem implements System {
   async prepare(cell: Cell, settings: RunSettings): Promise<void> {
     if (isTxn(cell.work) && !this.#hasTxnRecords) await this.#writeTxnRecords(settings)
   }
-
-  async #native(cell: Cell, settings: RunSettings, connections: number): Promise<LoadFigures> {
-    const { work } = cell
-    if (!work.mix) throw new BenchError(`${work.name} has no prepared requests`)
-    const { cluster } = this
-    const route = await cluster.route(keyOf(0), keyOf(settings.records))
-    const voters = route.voters.length
-    if (cluster.own && voters < 3)
-      throw new BenchError(`the region has ${voters} replicas, so durability would differ between the systems`)
-    if (!route.coversAll)
-      throw new BenchError(
-        'the keys span several regions, but the native client supports only one; use --client typescript',
-      )
-    return await runNative(
-      {
-        program: 'karst',
-        address: route.address,
-        ...nativeLoadOf(cell, settings, connections),
-        hello: helloFrame(cluster.connection.pd.clusterId),
-        templates: karstTemplates(work.mix, settings, { context: route.context, keyspace: cluster.keyspace }),
-      },
-      settings.signal,
-    )
-  }
 }
 
 /** Of `written` puts on random keys a share of 1 - (1 - 1/records)^written is hit; five deviations are allowed for. */
@@ -183,11 +138,11 @@ export function hitsAreEnough(hits: number, asked: number, written: number, reco
 }
 
 /** The TypeScript client in its own process. */
-export async function startClient(
+async function startClient(
   { bench, pd, keyspace, own }: KarstCluster,
   isolation?: 'serializable',
 ): Promise<ClientProcess> {
-  const client = await ClientProcess.start('karst', pd.join(), keyspace, own?.tls, isolation)
+  const client = await ClientProcess.start(pd.join(), keyspace, own?.tls, isolation)
   bench.teardown(() => client.close())
   return client
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Connection } from '../../src/client/connect/connection.js'
 import { spreadOf } from '../../src/sim/pd-model/model.js'
-import type { LaunchOptions, ProcessCluster } from '../../src/verify/process-cluster.js'
+import type { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { StoreStatus } from '../../src/wire/schedule-messages.js'
 import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
@@ -16,17 +16,14 @@ const waitMsMax = 3_600_000
 const fillBatchBytes = 256 << 10
 
 export interface MovingPlan extends ClusterPlan {
-  readonly firstStore?: (folder: string) => LaunchOptions
   /** The load: which record is next, and how many of the requests write. */
   readonly nextRecord: () => number
   readonly writeShare: number
-  /** The scenario calls `fill` itself. */
-  readonly startsEmpty?: boolean
   /** Gets the error of each request of the load that fails. */
   readonly onError?: (phase: string, error: unknown) => void
 }
 
-/** Three stores with data, a fourth that may be started, and a load that is measured phase by phase while PD moves regions. */
+/** Three stores, a fourth that may be started, and a load that is measured phase by phase while PD moves regions. */
 export class MovingCluster {
   readonly #rows: Cells[] = []
   readonly #noise: Buffer
@@ -49,15 +46,13 @@ export class MovingCluster {
     const karst = await KarstCluster.prepare(bench, { ...plan, stores: 4, pdSettings })
     const { processes } = karst
     karst.launch(processes.members)
-    processes.launch(processes.stores[0]!, plan.firstStore?.(processes.folder))
-    karst.launch(processes.stores.slice(1, 3))
+    karst.launch(processes.stores.slice(0, 3))
     await untilReady(processes.pd)
     const cluster = new MovingCluster(karst, plan)
     await cluster.until(
       'three stores have the region',
       stores => stores.filter(store => store.regions > 0).length === 3,
     )
-    if (plan.startsEmpty !== true) await cluster.fill(0)
     return cluster
   }
 
@@ -74,29 +69,28 @@ export class MovingCluster {
   }
 
   /**
-   * Writes all records from this one on.
+   * Writes all records.
    * @param order  the record to write at each position; default: ascending
    * @returns the latency of the slowest batch, and when each tenth of the records was written, in ms
    */
   async fill(
-    from: number,
-    inFlight = 1,
+    inFlight: number,
     order = (position: number): number => position,
   ): Promise<{ slowestMs: number; tenthsMs: number[] }> {
     const { records, valueBytes } = this.options
     const batch = Math.min(1_000, Math.ceil(fillBatchBytes / valueBytes))
     const [fromMs, tenthsMs] = [performance.now(), [] as number[]]
     let [slowestMs, written] = [0, 0]
-    await inParallel(Math.ceil((records - from) / batch), inFlight, async index => {
+    await inParallel(Math.ceil(records / batch), inFlight, async index => {
       if (this.karst.bench.signal.aborted) return
-      const [first, startMs] = [from + index * batch, performance.now()]
+      const [first, startMs] = [index * batch, performance.now()]
       const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => order(first + at)).map(
         record => ({ key: keyOf(record), value: this.#valueOf(record) }),
       )
       await this.connection.client.raw.batchPut(pairs, { timeoutMs: 60_000, retryUndetermined: true })
       slowestMs = Math.max(slowestMs, performance.now() - startMs)
       written += pairs.length
-      while (10 * written >= (tenthsMs.length + 1) * (records - from)) tenthsMs.push(performance.now() - fromMs)
+      while (10 * written >= (tenthsMs.length + 1) * records) tenthsMs.push(performance.now() - fromMs)
     })
     return { slowestMs, tenthsMs }
   }
@@ -151,9 +145,5 @@ export class MovingCluster {
     this.#rows.push(row)
     say([...Object.values(row), load.firstError ?? ''].join('  '))
     return result
-  }
-
-  async steady(name: string): Promise<void> {
-    await this.phase(name, () => pause(1_000 * this.options.seconds))
   }
 }

@@ -3,14 +3,13 @@ import { join } from 'node:path'
 import { TidbProcess, tidbProgram, type TidbOptions } from '../../src/supervisor/tidb-process.js'
 import { newFolder, type Bench } from '../harness/bench.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
-import type { Driver, RunSettings, System } from '../harness/subject.js'
-import type { KarstCluster } from './karst-cluster.js'
+import type { Driver, RunSettings } from '../harness/subject.js'
 import { run } from './native-load.js'
 
 const prepareSecondsMax = 600
 const graceSeconds = 60
 
-/** Starts one TiDB server, which may not be ready yet. Without `pd`, it runs on unistore. */
+/** Starts one TiDB server, which may not be ready yet. */
 export async function startTidb(
   bench: Bench,
   options: Omit<TidbOptions, 'program' | 'folder'>,
@@ -29,18 +28,6 @@ export async function startTidb(
   })
   bench.teardown(() => tidb.kill())
   return tidb
-}
-
-/** sysbench on one TiDB server, over karst or over unistore. It exits at the first error that is not a conflict. */
-export async function startSysbench(bench: Bench, cluster?: KarstCluster): Promise<System> {
-  const tidb = await startTidb(bench, { ...(cluster && { pd: cluster.pd }) })
-  return {
-    name: cluster === undefined ? 'unistore' : 'karst',
-    drivers: [sysbenchDriver(tidb.port)],
-    // With TiDB, because unistore runs inside it.
-    serverPids: () => [tidb.pid ?? 0, ...(cluster?.pids ?? [])],
-    preload: async settings => await loadSysbench((await tidb.ready()).port, settings),
-  }
 }
 
 /** A workload's name is that of a sysbench script. */

@@ -30,7 +30,6 @@ interface Account {
   done: number
   failed: number
   firstError: string | undefined
-  readonly errors: Record<string, number>
 }
 
 /**
@@ -48,7 +47,6 @@ export async function runLoad<Input>(options: LoadOptions<Input>): Promise<LoadF
     done: 0,
     failed: 0,
     firstError: undefined,
-    errors: {},
   }
   const started = performance.now()
   const cpu = process.cpuUsage()
@@ -65,8 +63,6 @@ export async function runLoad<Input>(options: LoadOptions<Input>): Promise<LoadF
     } catch (error) {
       account.failed++
       account.firstError ??= String(error)
-      const name = error instanceof Error ? error.name : typeof error
-      account.errors[name] = (account.errors[name] ?? 0) + 1
     }
   }
   const end = started + options.seconds * 1_000
@@ -148,7 +144,7 @@ class Slots {
 }
 
 function summaryOf(account: Account, seconds: number, cpuSeconds: number): LoadFigures {
-  const { histogram, done, failed, firstError, errors } = account
+  const { histogram, done, failed, firstError } = account
   const at = (percentile: number): number => (done === 0 ? NaN : histogram.getValueAtPercentile(percentile) / 1_000)
   return {
     operations: done,
@@ -160,6 +156,5 @@ function summaryOf(account: Account, seconds: number, cpuSeconds: number): LoadF
     p999: at(99.9),
     clientCpuUs: (cpuSeconds * 1e6) / Math.max(1, done),
     firstError,
-    errors,
   }
 }

@@ -32,7 +32,6 @@ export const programs = {
       dashboard: { path: 'dist/bench/dashboard/screenshots.js', setUp: ['--browser'] },
       expiry: { path: 'dist/bench/expiry/main.js' },
       figures: { path: 'dist/bench/figures/main.js', setUp: ['--pinned'] },
-      micro: { path: 'dist/bench/micro/main.js' },
       postgres: { path: 'dist/bench/postgres/main.js' },
     },
   },

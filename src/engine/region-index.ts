@@ -186,7 +186,7 @@ export class RegionIndex {
   }
 
   /** The entries of [low, high) that fit into bytesMax, at least one; undefined unless the whole range is cached. */
-  // Hot path: measure changes with bench targets put-100.
+  // Hot path: measure changes with bench put --regions 100.
   cached(regionId: RegionId, low: number, high: number, bytesMax: number): Entry[] | undefined {
     const region = this.#regions.get(regionId)
     if (region === undefined || low >= high || high > region.lastIndex + 1) return undefined

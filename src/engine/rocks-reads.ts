@@ -216,7 +216,7 @@ export class RocksReads {
     }
   }
 
-  // Hot path: measure changes with bench/micro/records.
+  // Hot path: measure changes with bench micro records.
   #records(snapshot: number, request: Uint8Array, tier: Tier): Hot<Uint8Array> {
     const arena = arenaFor(request.length)
     arena.set(request)
@@ -232,7 +232,7 @@ export class RocksReads {
       : this.#slab.copy(arena.subarray(request.length, request.length + length))
   }
 
-  // Hot path: measure changes with bench/micro/engine.
+  // Hot path: measure changes with bench micro engine.
   #get(snapshot: number, cf: Cf, key: Uint8Array, tailBytes: number, tier: Tier): Hot<Uint8Array | undefined> {
     const arena = arenaFor(key.length)
     arena.set(key)

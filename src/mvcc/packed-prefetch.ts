@@ -40,7 +40,7 @@ const unused: KeyMemory = {
 }
 
 /** Decodes the addon's prefetch response. @param packed  owned bytes */
-// Hot path: measure changes with bench/micro/records.
+// Hot path: measure changes with bench micro records.
 export function decodeMemories(packed: Uint8Array, reads: readonly KeyRead[]): KeyMemory[] {
   let at = 0
   const takeRow = (): Row => {

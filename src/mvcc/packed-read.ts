@@ -120,7 +120,7 @@ export function writeHeader(request: Uint8Array, at: ReadAt, header: Header): nu
   return body
 }
 
-// Hot path: measure changes with bench/micro/records.
+// Hot path: measure changes with bench micro records.
 function encodeRead(read: GetRead | ScanRead): Uint8Array {
   if (read.kind === 'scan') {
     const { start, end, rowsMax, keysMax, bytesMax, sampleStep } = read
@@ -157,7 +157,7 @@ export const latestRead: ReadAt = {
   needCommitTs: false,
 }
 
-// Hot path: measure changes with bench/micro/records.
+// Hot path: measure changes with bench micro records.
 function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
   let bodyBytes = 0
   for (const { engineKey } of reads) bodyBytes += readEntryBytes + engineKey.length
@@ -177,7 +177,7 @@ function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
 export const outputHeaderBytes = 24
 export const outputFlag = { resume: 1, conflict: 2 } as const
 
-// Hot path: measure changes with bench/micro/records.
+// Hot path: measure changes with bench micro records.
 function decodeRows(output: Uint8Array, at: ReadAt): RowsResult {
   const rows = readU32(output, 0)
   const rowsEnd = outputHeaderBytes + readU32(output, 4)

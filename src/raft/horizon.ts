@@ -46,7 +46,7 @@ export class KnownHorizon {
   }
 
   /** 0 once PD has passed it. */
-  // Hot path: measure changes with bench targets put-100.
+  // Hot path: measure changes with bench put --regions 100.
   get ms(): number {
     if (this.#ms === 0 && this.#late === none) return 0
     const ms = Math.max(this.#ms, this.#late.ms)

@@ -67,7 +67,7 @@ function onPropose(raft: Raft, request: Message): StepResult {
 }
 
 /** Handles a leader's own proposal of one normal entry, which needs no message and no check for configuration changes. */
-// Hot path: measure changes with bench targets put-100.
+// Hot path: measure changes with bench put --regions 100.
 export function proposeData(raft: Raft, data: Uint8Array): 'ok' | 'dropped' {
   const reason = dropReason(raft)
   return reason === undefined

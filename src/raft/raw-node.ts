@@ -533,7 +533,7 @@ export class RawNode {
    * A cheaper ready() for asynchronous writes, when only entries and the commit index have changed.
    * @returns undefined, without any effect, if ready() is needed
    */
-  // Hot path: measure changes with bench targets put-100.
+  // Hot path: measure changes with bench put --regions 100.
   steadyReady(): SteadyReady | undefined {
     const raft = this.#raft
     const { log, messages, messagesAfterAppend } = raft

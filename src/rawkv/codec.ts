@@ -70,7 +70,7 @@ export function keyspaceOf(key: Uint8Array): number | undefined {
 }
 
 /** The first wire key after the keyspace. After the last keyspace it is the next mode byte, `s`. */
-export function keyspaceEnd(keyspace: number): Uint8Array {
+function keyspaceEnd(keyspace: number): Uint8Array {
   if (keyspace === keyspaceMax) return Uint8Array.of(rawMode + 1)
   return wireKey(keyspace + 1, emptyBytes)
 }

@@ -30,7 +30,7 @@ const capacityPerByte = 4
  * Reassembles a connection's stream of frames from its messages. The complete frames of a message are copied once and delivered
  * together. A frame that spans messages is assembled here, and its buffer is handed over.
  */
-// Hot path: measure changes with bench/micro/transport.ts.
+// Hot path: measure changes with bench get.
 export class FrameJoiner {
   readonly #all: UnfinishedFrames
   readonly #slab: ByteSlab

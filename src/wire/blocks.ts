@@ -13,7 +13,7 @@ import type { RawPair, RegionRoute } from './messages.js'
  * Blocks: lists on hot paths, encoded as one [ubyte] with a fixed layout (little-endian, unaligned, no vtables). The layouts are in
  * docs/reference/wire-protocol.md, "Blocks". Readers take the vector's position, and check every length against its end before using it.
  */
-// Hot path: measure changes with bench/micro/wire.ts.
+// Hot path: measure changes with bench micro wire.
 
 /** The most items in one block. It exceeds every service's limit, so that the error names the service's own limit. */
 export const blockItemsMax = 1 << 16

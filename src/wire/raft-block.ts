@@ -13,7 +13,7 @@ import { checkEnvelope, checkMessageType } from './raft-rules.js'
  * The block of Raft envelopes: one fixed record per message followed by its entries, with no table or vtable per entry. The
  * layout is in docs/reference/wire-protocol.md, "Blocks". A message's `responses` are never sent, so decoded messages have none.
  */
-// Hot path: measure changes with bench/micro/wire.ts.
+// Hot path: measure changes with bench micro wire.
 
 export const envelopeHeaderBytes = 160
 export const entryHeaderBytes = 24

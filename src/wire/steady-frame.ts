@@ -34,7 +34,7 @@ const noResponses: readonly Message[] = []
 const noEpoch = { confVer: 0, version: 0 }
 
 /** @param envelopes  steady ones, for one store */
-// Hot path: measure changes with bench targets put-100.
+// Hot path: measure changes with bench put --regions 100.
 export function encodeSteady(envelopes: readonly RaftEnvelope[], w: FrameWriter): LimitExceeded | undefined {
   begin(envelopes[0]!, w)
   for (let i = 0; i < envelopes.length; i++) {
@@ -82,7 +82,7 @@ function writeEntryHeader({ type, data }: Entry, w: FrameWriter): void {
 }
 
 /** @param sender  the store at the other end of the connection @returns envelopes whose entries are views into the frame */
-// Hot path: measure changes with bench targets put-100.
+// Hot path: measure changes with bench put --regions 100.
 export function decodeSteady(frame: FrameReader, sender: StoreId): Result<readonly RaftEnvelope[], FrameError> {
   try {
     return ok(readRecords(frame, sender))

@@ -37,7 +37,7 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/unknown part put; choose from spread backup dead-store/, 'regions', 'put'],
     [/regions spread needs --regions 16 or more, not 15/, 'regions', 'spread', '--regions', '15'],
     [/regions takes one number as --in-flight/, 'regions', 'spread', '--in-flight', '1,64'],
-    [/regions PART starts its own clusters and clients; remove --vs/, 'regions', 'backup', '--vs', 'etcd'],
+    [/regions PART starts its own clusters and clients; remove --vs/, 'regions', 'backup', '--vs', 'tls'],
     [/regions starts its own clusters and clients; remove --pd/, 'regions', '--pd', '127.0.0.1:1'],
     [/feed starts its own clusters and clients/, 'feed', '--pd', '127.0.0.1:1'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '0'],
@@ -46,17 +46,11 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/above 0, up to/, 'put', '--seconds', ''],
     [/bytes from 8 to/, 'put', '--value-bytes', '4'],
     [/bytes from 8 to/, 'put', '--value-bytes', '1g'],
-    [/above 0 and below 1/, 'ycsb-a', '--theta', '1'],
-    [
-      /etcd, postgres, ws, tls, keep, one, snapshot, untimed, or the folder of another checkout/,
-      'put',
-      '--vs',
-      'redis',
-    ],
+    [/tikv, postgres, tls, snapshot, or the folder of another checkout/, 'put', '--vs', 'redis'],
     [/host:port of a PD member/, 'put', '--pd', 'localhost'],
-    [/typescript, native/, 'put', '--client', 'java'],
+    [/typescript, go/, 'put', '--client', 'java'],
     [/failover cannot be combined with other workloads/, 'failover', 'put'],
-    [/unknown row put; choose from fresh-read/, 'geo', 'put'],
+    [/unknown row put; choose from pd-restart/, 'geo', 'put'],
     [/unknown row put; choose from import gc/, 'shape', 'put'],
     [/shape needs --mib 120 or more, not 119/, 'shape', '--mib', '119'],
     [/unknown row import; choose from gc jobs/, 'shape', 'full', 'import'],
@@ -64,17 +58,17 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/--keep needs shape full/, 'shape', '--keep'],
     [/--short needs --vs tikv or client-go or sql/, 'put', '--short'],
     [/shape starts its own clusters and clients; remove --set/, 'shape', '--set', 'a=b'],
-    [/starts its own clusters and clients; remove --pd/, 'startup', '--pd', '127.0.0.1:1'],
+    [/starts its own clusters and clients; remove --pd/, 'failover', '--pd', '127.0.0.1:1'],
     [/--vs tikv and --tikv-dir need each other/, 'put', '--vs', 'tikv'],
     [/--vs tikv and --tikv-dir need each other/, 'put', '--tikv-dir', 'bin'],
     [/bin has no executable pd-server or tikv-server/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/unknown row put; choose from point-select .* tpcc point range/, 'sql', 'put'],
-    [/sql takes only a checkout as --vs/, 'sql', '--vs', 'etcd'],
+    [/sql takes only a checkout as --vs/, 'sql', '--vs', 'tls'],
     [/sql starts its own clusters/, 'sql', '--rate', '5'],
     [/the row index needs --records 1000 or more, not 9/, 'sql', 'index', '--records', '9'],
     [/unknown row tpcc; choose from put get .* txn-2-spread get-large scan-large put-large$/m, 'client-go', 'tpcc'],
     [/client-go starts its own clusters and clients/, 'client-go', '--rate', '5'],
-    [/client-go takes only a checkout as --vs/, 'client-go', '--vs', 'etcd'],
+    [/client-go takes only a checkout as --vs/, 'client-go', '--vs', 'tls'],
     [/--cache-mib needs --vs tikv or client-go or sql/, 'put', '--cache-mib', '8'],
     [/whole number from 2 to/, 'client-go', '--cache-mib', '1'],
     [/the -large rows take at most --mib 20000, not 30000/, 'client-go', 'get-large', '--mib', '30000'],
@@ -83,22 +77,22 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/--svg needs --vs tikv/, 'put', '--svg', 'a.svg'],
     [/--scale-out needs --svg/, 'put', '--scale-out', 'a.json'],
     [/--stores needs scale-out/, 'put', '--stores', '3'],
-    [/--simulate needs scale-out/, 'scale-out', 'frames', '--simulate'],
     [/whole number from 3 to 192/, 'scale-out', '--stores', '3,2'],
-    [/unknown part scan; choose from put get .* fit check/, 'scale-out', 'scan'],
-    [/--cap-with choose real processes/, 'scale-out', 'fit', '--store-cpu', '0.1'],
+    [/unknown part scan; choose from fit check put get txn/, 'scale-out', 'scan'],
     [/--charges replaces the part fit/, 'scale-out', 'fit', '--charges', 'a.json'],
     [/chart needs one --json file/, 'chart', '--svg', 'a.svg'],
     [/unknown row scan; choose from put get/, 'scan', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/unknown row failover/, 'failover', '--vs', 'tikv', '--tikv-dir', 'bin'],
-    [/--vs tikv uses client-go/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin', '--client', 'native'],
+    [/--vs tikv uses client-go/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin', '--client', 'typescript'],
     [/overload --vs tikv needs --open-loop/, 'overload', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/unknown row txn; choose from get put$/m, 'overload', '--open-loop', 'txn', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/bin has no executable pd-server/, 'overload', '--open-loop', 'put', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/--open-loop needs overload --open-loop/, 'put', '--open-loop'],
     [/--client light needs overload --open-loop/, 'overload', '--client', 'light'],
     [/--client light has only the rows put and get/, 'overload', 'txn', '--open-loop', '--client', 'light'],
-    [/--vs postgres needs coprocessor/, 'put', '--vs', 'postgres'],
+    [/a workload takes only tls or snapshot as --vs/, 'put', '--vs', 'postgres'],
+    [/failover starts its own clusters and clients; remove --vs/, 'failover', '--vs', 'tls'],
+    [/overload needs --open-loop/, 'overload'],
     [/unknown option/, 'put', '--fast'],
   ]
   for (const [pattern, ...args] of wrong) {
@@ -132,7 +126,7 @@ t.test('a scenario has its own help, with its rows, options and defaults', async
     t.match(said, words)
   t.notMatch(said, /--warehouses/)
   t.match((await refusal('shape', '--help')).said, /See also:\n +shape full/)
-  t.match((await refusal('put', '--help')).said, /ycsb-a .* 50 % read/)
+  t.match((await refusal('put', '--help')).said, /txn-2 \* +transactions that read and write/)
 })
 
 t.test('every option is in the help of some scenario', async t => {
@@ -146,9 +140,7 @@ t.test('every option is in the help of some scenario', async t => {
 
 t.test('each name selects its scenario', async t => {
   const names =
-    'failover freeze startup idle regions mass-start pd loop cold unauthenticated rebalance scale sustained shrink rolling hot-spot slow-store ' +
-    'tso locks deadlock large watch coprocessor coprocessor-gets coprocessor-scale readers soak chart targets scale-out overload ' +
-    'bulk feed pitr geo shape sql client-go'
+    'failover regions pd scale sustained coprocessor coprocessor-gets micro soak chart targets scale-out bulk feed geo shape sql client-go'
   const chosen = (line: string): Choice => choose(line.split(' '), {} as BenchOptions)
   const others = names
     .split(' ')
@@ -163,6 +155,6 @@ t.test('each name selects its scenario', async t => {
 t.test('options are parsed', async t => {
   t.same(parse.inFlight('1,64, 256'), [1, 64, 256])
   t.equal(parse.valueBytes('4k'), 4_096)
-  t.same(parse.client('typescript,n'), ['TypeScript', 'N connections'])
+  t.same(parse.client('typescript,go'), ['TypeScript', 'Go'])
   t.same(parse.address('a:1,b:2'), ['a:1', 'b:2'])
 })

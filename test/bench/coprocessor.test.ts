@@ -30,7 +30,7 @@ void t.test('karst bench coprocessor runs six queries, and writes them as JSON',
   t.equal(new Set(summary.map(({ work }) => work)).size, 6)
   t.same(
     summary.filter(({ work }) => work === 'filter + sum').map(({ system }) => system),
-    ['karst', 'karst, cached', 'karst, scan in the client', 'RocksDB, bare iteration'],
+    ['karst', 'karst, cached'],
   )
   t.ok(summary.every(({ perSecond }) => perSecond > 0))
 })

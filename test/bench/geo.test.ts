@@ -1,6 +1,6 @@
 /** How `karst bench geo` turns measurements into its tables and its exit code. */
 import t from 'tap'
-import { isServed } from '../../bench/geo/reads.js'
+import { isServed } from '../../bench/geo/failures.js'
 import { problemsOf, roundTripRows } from '../../bench/geo/run.js'
 import { expectValue, longRoundTrips } from '../../bench/geo/trial.js'
 import { ClosedError } from '../../src/client/errors.js'

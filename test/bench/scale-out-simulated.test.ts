@@ -6,7 +6,6 @@ import { SimRandom } from '../../src/sim/random.js'
 import { runBench } from '../../bench/harness/bench.js'
 import { sumOf } from '../../bench/harness/figures.js'
 import type { BenchOptions } from '../../bench/harness/options.js'
-import { methodOf } from '../../bench/scale-out/method.js'
 import { placeRegions } from '../../bench/scale-out/simulated/balancing.js'
 import {
   countsBy,
@@ -155,7 +154,8 @@ t.test('the command says that it is simulated, and keeps the finished rows when 
   const dir = t.testdir()
   const [saved, json] = [join(dir, 'charges.json'), join(dir, 'out.json')]
   writeFileSync(saved, JSON.stringify({ charges, check: samplesOf(charges).slice(0, 1) }))
-  const options = { dir, json, charges: saved, stores: [3, 96], keyspace: 1, seed: 1, valueBytes: 16, rounds: 2 }
+  const sizes = { stores: [3, 96], records: 4_000, valueBytes: 16, rounds: 2 }
+  const options = { dir, json, charges: saved, keyspace: 1, seed: 1, ...sizes }
   const stop = new AbortController()
   const lines: string[] = []
   const watcher = setInterval(() => {
@@ -212,15 +212,4 @@ t.test('bad charges and settings are refused', async t => {
   t.throws(() => readCharges(path), /charges.sync is not a number of 0 or more/)
   t.throws(() => storeConfigOf(['raftstore.unheard-of=1']), /--set: .*unheard-of/)
   t.equal(storeConfigOf(['raftstore.raft-election-timeout-ticks=50']).electionTicksMin, 50)
-})
-
-t.test('a small machine simulates, unless a flag asks for real processes', async t => {
-  const kindOf = (...of: Parameters<typeof methodOf>): string => methodOf(...of).kind
-  t.strictSame(methodOf([], {}, 2), { kind: 'simulated', parts: ['fit', 'check', 'put', 'get', 'txn', 'idle', 'tso'] })
-  t.strictSame(methodOf([], {}, 40), { kind: 'processes', parts: ['put', 'get', 'txn', 'add-node', 'idle', 'tso'] })
-  t.equal(kindOf(['put'], { storeCpu: 0.1 }, 2), 'processes')
-  t.equal(kindOf(['put'], { capWith: 'none' }, 2), 'processes')
-  t.equal(kindOf(['idle', 'add-node'], {}, 2), 'processes')
-  t.equal(kindOf(['put'], { simulate: true }, 64), 'simulated')
-  t.equal(kindOf(['fit'], {}, 64), 'simulated')
 })

@@ -8,16 +8,12 @@ import t from 'tap'
 import { firstSuccess } from '../../bench/scenarios/failover.js'
 import { hitsAreEnough } from '../../bench/systems/karst-system.js'
 import { metric } from '../../bench/harness/figures.js'
-import { readH2load } from '../../bench/systems/etcd-system.js'
 import type { Measurement, Summary } from '../../bench/harness/report.js'
-import { missingForEtcd } from '../../bench/harness/tools.js'
 import { patientElections } from '../cli/kit.js'
 import { rounds } from '../long.js'
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 const secondsMax = 500
-/** No operation may fail, so no stall may start an election in etcd either. */
-const env = { ...process.env, ETCD_ELECTION_TIMEOUT: '3000' }
 t.setTimeout((secondsMax + 30) * 1_000)
 
 function karst(...args: string[]): Promise<{ code: number; said: string }> {
@@ -25,7 +21,7 @@ function karst(...args: string[]): Promise<{ code: number; said: string }> {
     execFile(
       process.execPath,
       [program, ...args],
-      { env, timeout: secondsMax * 1_000, killSignal: 'SIGINT' },
+      { timeout: secondsMax * 1_000, killSignal: 'SIGINT' },
       (error, stdout, stderr) => {
         resolve({ code: error === null ? 0 : typeof error.code === 'number' ? error.code : -1, said: stdout + stderr })
       },
@@ -33,91 +29,74 @@ function karst(...args: string[]): Promise<{ code: number; said: string }> {
   })
 }
 
-t.test(
-  'karst bench: every client of both systems does what it counts',
-  { timeout: (secondsMax + 20) * 1_000 },
-  async t => {
-    const folder = mkdtempSync(join(tmpdir(), 'karst-bench-test-'))
-    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-    const isWithEtcd = missingForEtcd().length === 0
-    const size = [
-      '--seconds',
-      String(rounds(0.2, 1)),
-      '--rounds',
-      '1',
-      '--warm-up',
-      '0',
-      '--records',
-      String(rounds(500, 2_000)),
-      '--in-flight',
-      '8',
-    ]
-    const { code, said } = await karst(
-      'bench',
-      'put',
-      'ycsb-a',
-      ...size,
-      '--dir',
-      join(folder, 'data'),
-      '--json',
-      join(folder, 'out.json'),
-      '--markdown',
-      ...patientElections,
-      ...(isWithEtcd ? ['--vs', 'etcd'] : []),
-    )
-    t.equal(code, 0, said)
-    const out = JSON.parse(readFileSync(join(folder, 'out.json'), 'utf8')) as {
-      command: string
-      notes: string[]
-      summary: Summary[]
-      measurements: Measurement[]
-      machine: { cores: number }
-    }
-    const ours = out.summary.filter(row => row.system === 'karst')
-    t.equal(ours.length, 6, 'three clients, two workloads')
-    for (const row of out.summary) {
-      t.ok(row.perSecond > 0 && row.p50 > 0 && row.p50 <= row.p99, `${row.work} ${row.system} ${row.client}`)
-      t.equal(row.failed, 0, `${row.client}: ${row.firstError ?? ''}`)
-      t.ok(row.serverCpuUs > 0)
-    }
-    if (isWithEtcd) t.ok(ours.every(row => row.rateRatio !== undefined && row.p99Ratio !== undefined))
-    t.notOk(
-      out.notes.some(note => /carry their value|revision grew/.test(note)),
-      out.notes.join('\n'),
-    )
-    t.match(out.command, /^karst bench put ycsb-a/)
-    t.match(said, /\| put \|/, 'a Markdown section')
-    t.same(readdirSync(join(folder, 'data')), [], 'no data is left behind')
-  },
-)
-
-t.test('timing is turned off and on by reloads; PD takes modelled stores', { timeout: secondsMax * 1_000 }, async t => {
-  const dir = mkdtempSync(join(tmpdir(), 'karst-bench-'))
-  t.teardown(() => {
-    rmSync(dir, { recursive: true, force: true })
-  })
-  const small = [
-    '--in-flight',
-    '4',
-    '--client',
-    'typescript',
-    '--rounds',
-    '2',
+t.test('karst bench: the client does what it counts', { timeout: (secondsMax + 20) * 1_000 }, async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'karst-bench-test-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const size = [
     '--seconds',
-    '0.2',
+    String(rounds(0.2, 1)),
+    '--rounds',
+    '1',
     '--warm-up',
     '0',
     '--records',
-    '100',
+    String(rounds(500, 2_000)),
+    '--in-flight',
+    '8',
   ]
-  t.match(await karst('bench', 'put', '--vs', 'untimed', ...small, '--dir', dir), {
-    code: 0,
-    said: /put +4 +karst .*\nput +4 +untimed /,
+  const { code, said } = await karst(
+    'bench',
+    'put',
+    'get',
+    ...size,
+    '--dir',
+    join(folder, 'data'),
+    '--json',
+    join(folder, 'out.json'),
+    '--markdown',
+    ...patientElections,
+  )
+  t.equal(code, 0, said)
+  const out = JSON.parse(readFileSync(join(folder, 'out.json'), 'utf8')) as {
+    command: string
+    notes: string[]
+    summary: Summary[]
+    measurements: Measurement[]
+    machine: { cores: number }
+  }
+  t.strictSame(
+    out.summary.map(row => row.work),
+    ['put', 'get'],
+  )
+  for (const row of out.summary) {
+    t.ok(row.perSecond > 0 && row.p50 > 0 && row.p50 <= row.p99, `${row.work} ${row.system} ${row.client}`)
+    t.equal(row.failed, 0, `${row.client}: ${row.firstError ?? ''}`)
+    t.ok(row.serverCpuUs > 0)
+  }
+  t.notOk(
+    out.notes.some(note => /carry their value/.test(note)),
+    out.notes.join('\n'),
+  )
+  t.match(out.command, /^karst bench put get/)
+  t.match(said, /\| put \|/, 'a Markdown section')
+  t.same(readdirSync(join(folder, 'data')), [], 'no data is left behind')
+})
+
+t.test('PD takes modelled stores', { timeout: secondsMax * 1_000 }, async t => {
+  const dir = mkdtempSync(join(tmpdir(), 'karst-bench-'))
+  t.teardown(() => {
+    rmSync(dir, { recursive: true, force: true })
   })
   t.match(await karst('bench', 'pd', '--regions', String(rounds(1_000, 10_000)), '--seconds', '1', '--dir', dir), {
     code: 0,
     said: /replicas repaired +[1-9].*to scheduling +\d+.*idle stores/s,
   })
+})
+
+t.test('karst bench micro times the codecs and the Raft library', async t => {
+  const { code, said } = await karst('bench', 'micro', 'wire', 'raft', '--seconds', '0.01', '--dir', t.testdir())
+  t.equal(code, 0, said)
+  t.match(said, /^wire +decode RawGet request +\d+\.\d+ .*^raft +ReadIndex round +\d+\.\d+ /ms)
 })
 
 t.test('the first success counts, however many attempts hang or fail', async t => {
@@ -146,17 +125,10 @@ t.test('read-back: claimed puts that never happened are found', async t => {
   t.notOk(hitsAreEnough(0, 1_000, 1_000, 1_000))
 })
 
-t.test('the metrics page and the output of h2load are parsed', async t => {
+t.test('the metrics page is parsed', async t => {
   const page =
     'karst_event_loop_delay_seconds{quantile="0.99",node="s"} 0.004\nkarst_event_loop_delay_seconds{quantile="1",node="s"} 0.02\nkarst_rss 7\n'
   t.equal(metric(page, 'karst_event_loop_delay_seconds', 'quantile="1"'), 0.02)
   t.equal(metric(page, 'karst_rss', ''), 7)
   t.equal(metric(page, 'karst_r', ''), undefined)
-  const figures = readH2load(
-    'requests: 100 total, 100 started, 100 done, 98 succeeded, 2 failed\ncpu 0.030 0.070',
-    Float64Array.from([1_000, 2_000]),
-    2,
-  )
-  t.same([figures.operations, figures.failed, figures.perSecond, Math.round(figures.clientCpuUs)], [98, 2, 49, 1_020])
-  t.throws(() => readH2load('finished', new Float64Array(0), 1), /cannot parse the output of h2load/)
 })

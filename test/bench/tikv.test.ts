@@ -10,6 +10,7 @@ import { hasCommand } from '../../bench/harness/tools.js'
 import { trendsOf, type Sample } from '../../bench/soak/level.js'
 import { drawOperations } from '../../bench/systems/go-load.js'
 import { prefixOf } from '../../bench/systems/grpc-system.js'
+import { readSysbench } from '../../bench/systems/tidb-system.js'
 import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
 import { redraw } from '../../bench/tikv/chart-files.js'
 import { evenOut } from '../../bench/tikv/leaders.js'
@@ -137,7 +138,7 @@ t.test('the rows have their defaults, and --short shortens them', async t => {
 
 t.test('a run on many records has more operations than a client can finish', async t => {
   const { work, scanRows } = findTikvRow('scan-large')!
-  const settings = { records: 3_000_000, seconds: 2, seed: 1, theta: 0.99, batchKeys: 2, scanRows: scanRows! }
+  const settings = { records: 3_000_000, seconds: 2, seed: 1, scanRows: scanRows! }
   const run = { ...settings, valueBytes: 8, stamp: '', signal: new AbortController().signal }
   const operations = drawOperations({ work, inFlight: 1, rate: 0 }, run)
   t.has(operations[0], { does: 'scan', rows: 20 })
@@ -163,7 +164,7 @@ t.test('many leaders are evened out with the fewest transfers', async t => {
 
 t.test('a spread transaction stays in one region', async t => {
   const { work, records, regions } = findTikvRow('txn-2-spread')!
-  const next = work.make({ records: records!, seed: 1, theta: 0.99, batchKeys: 2, scanRows: 1 })
+  const next = work.make({ records: records!, seed: 1, scanRows: 1 })
   const regionOf = (key: string): number => Math.floor((Number(key.slice(-keyDigits)) * regions!) / records!)
   const drawn = Array.from({ length: 2_000 }, () => (next() as TxnOperation).keys.map(regionOf))
   t.equal(drawn.filter(([first, second]) => first !== second).length, 0)
@@ -215,6 +216,12 @@ t.test('the chart draws saved results, and escapes their text', async t => {
   t.throws(() => {
     redraw(comparison, save('empty.json', { rows: [] }), path)
   }, /it has no rows/)
+})
+
+t.test('the output of sysbench is read', async t => {
+  const output = 'transactions:   5000 (2499.1 per sec.)\n total time:   2.0000s\n 99th percentile:   12.75\n'
+  t.match(readSysbench(output), { perSecond: 2_500, p99: 12.75 })
+  t.throws(() => readSysbench('FATAL'), /cannot parse the output of sysbench/)
 })
 
 t.test('the output of go-tpc is read', async t => {

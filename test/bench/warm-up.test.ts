@@ -6,7 +6,7 @@ import type { BenchOptions } from '../../bench/harness/options.js'
 import type { System } from '../../bench/harness/subject.js'
 import { findWorkload, warmUpOperationsOf } from '../../bench/workloads/workloads.js'
 
-const settings = { records: 1_000, theta: 0.99, seed: 1, batchKeys: 100, scanRows: 50, valueBytes: 8 }
+const settings = { records: 1_000, seed: 1, scanRows: 50, valueBytes: 8 }
 const roundSeconds = 0.5
 
 /** Runs puts with 1 and 64 in flight on systems with these rates. A rate of 0 fails. @returns also the seconds of each warm-up run */
@@ -87,8 +87,8 @@ t.test("a short run also cuts a scenario's default --warm-up, and says so", asyn
 
 t.test('the default count follows the keys of an operation, and --warm-up alone turns it off', async t => {
   t.strictSame(
-    ['put', 'txn-2', 'txn-10', 'batch-get', 'scan'].map(name => warmUpOperationsOf(findWorkload(name)!, settings)),
-    [120_000, 60_000, 12_000, 1_200, 2_400],
+    ['put', 'txn-2', 'txn-10', 'scan'].map(name => warmUpOperationsOf(findWorkload(name)!, settings)),
+    [120_000, 60_000, 12_000, 2_400],
   )
   const countWith = (given: Partial<BenchOptions>): number =>
     warmUpCountOf({ options: given as BenchOptions, isGiven: name => name in given }, 500).operations

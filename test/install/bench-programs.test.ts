@@ -6,7 +6,7 @@ import { manifest, packageRoot } from '#package'
 import { programFiles } from '#scripts/package/debian-contents.mjs'
 import { runNode, temporaryFolder, writeFiles } from './kit.js'
 
-t.test('the Go and C loads are built from packaged sources, into the cache', async t => {
+t.test('the Go loads are built from packaged sources, into the cache', async t => {
   const [installed, cache, commands] = [temporaryFolder(t), temporaryFolder(t), temporaryFolder(t)]
   const ofNpm = (manifest as unknown as { files: readonly string[] }).files
   const isPacked = (path: string): boolean =>
@@ -16,26 +16,23 @@ t.test('the Go and C loads are built from packaged sources, into the cache', asy
   for (const path of [...paths, 'package.json'])
     cpSync(join(packageRoot, path), join(installed, path), { recursive: true })
   for (const path of ['node_modules', 'dist/src']) symlinkSync(join(packageRoot, path), join(installed, path))
-  // These compilers check that their input exists, and create their output.
+  // This compiler checks that its input exists, and creates its output.
   writeFiles(commands, {
     go: `#!/bin/sh
       cd "$3" && [ -f go.mod ] && [ -f go.sum ] || exit 1
       while [ "$1" != -o ]; do shift; done
       case "$3" in ./*) [ -f "$3/main.go" ] || exit 1;; esac
       : > "$2"`,
-    cc: '#!/bin/sh\n[ -f "$5" ] && : > "$4"',
   })
   const program = `import { buildGoProgram } from './dist/bench/systems/go-load.js'
-    import { buildLoader } from './dist/bench/systems/native-load.js'
     import { buildGoTpc } from './dist/bench/systems/tpcc.js'
     const { signal } = new AbortController()
     for (const name of ['load', 'geo', 'feed', 'overload']) await buildGoProgram(name, signal)
-    await buildGoTpc(signal)
-    buildLoader('karst')`
+    await buildGoTpc(signal)`
   const env = { PATH: commands, KARST_CACHE_DIR: cache }
   const { status, stderr } = runNode(['--input-type=module', '-e', program], env, installed)
   t.equal(status, 0, stderr)
-  t.match(readdirSync(cache).sort(), ['go-feed', 'go-geo', 'go-load', 'go-overload', 'go-tpc', /^karst-load-\w+$/])
+  t.strictSame(readdirSync(cache).sort(), ['go-feed', 'go-geo', 'go-load', 'go-overload', 'go-tpc'])
   t.strictSame(readdirSync(join(installed, 'dist')).sort(), ['bench', 'src'])
 })
 

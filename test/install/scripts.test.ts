@@ -4,8 +4,8 @@ import { chooseProgram, programs } from '#scripts/testing/programs.mjs'
 import { exists, markdownPages, read } from '../docs/markdown.js'
 
 t.test('only the first argument names a program, and all others are passed on', async t => {
-  t.match(chooseProgram('bench', ['micro', '--seconds', '1']), { path: /micro/, args: ['--seconds', '1'] })
-  for (const given of [[], ['put', '--vs', 'micro'], ['--help'], ['constructor']]) {
+  t.match(chooseProgram('bench', ['expiry', '--seconds', '1']), { path: /expiry/, args: ['--seconds', '1'] })
+  for (const given of [[], ['put', '--vs', 'expiry'], ['--help'], ['constructor']]) {
     t.strictSame(chooseProgram('bench', given), {
       path: 'bin/karst.mjs',
       args: ['bench', ...given],

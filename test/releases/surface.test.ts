@@ -1,8 +1,8 @@
 /** Every name that the previous release's user docs show still exists, unless CHANGELOG.md names it. */
 import t from 'tap'
-import { changelogSpans } from '../../bench/harness/changelog.js'
 import { sleep } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
+import { changelogSpans } from './changelog.js'
 import { documentedNames, unexplained } from './documented-names.js'
 import { currentRoot } from './releases.js'
 import { SurfaceProbe, missingFrom, shapeOf } from './surface.js'

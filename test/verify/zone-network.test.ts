@@ -8,7 +8,7 @@ import type { Test } from 'tap'
 import { portOf } from '../../src/runtime/network/advertise.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { queueMsMax, ZoneLink } from '../../src/verify/zones/zone-link.js'
+import { ZoneLink } from '../../src/verify/zones/zone-link.js'
 import { ZoneNetwork } from '../../src/verify/zones/zone-network.js'
 
 /** A link of 8 Mbit/s (1,000 bytes per ms) and 70 ms in virtual time. `send` returns the arrival time of its last byte so far. */
@@ -26,7 +26,7 @@ function virtualLink(): { link: ZoneLink; runUntil(ms: number): void; send(size:
       }
     },
   })
-  link.shape = { rttMs: 70, mbitPerS: 8 }
+  link.shape = { rttMs: 70 }
   const runUntil = (endMs: number): void => {
     for (let due = next; due !== undefined && due.atMs <= endMs; due = next) {
       ;[nowMs, next] = [due.atMs, undefined]
@@ -56,24 +56,6 @@ function virtualLink(): { link: ZoneLink; runUntil(ms: number): void; send(size:
   return { link, runUntil, send }
 }
 
-t.test('connections share the rate of a link, and a small message waits at most for the queue', async t => {
-  const { link, runUntil, send } = virtualLink()
-  const bulk = [send(1_000_000), send(1_000_000)]
-  runUntil(500)
-  const small = send(10)
-  runUntil(5_000)
-  t.ok(
-    small.atMs > 500 + 35 + 80 && small.atMs <= 500 + 35 + queueMsMax + 8,
-    `the small message arrives at ${small.atMs}`,
-  )
-  t.equal(Math.max(...bulk.map(one => one.atMs)), 2_035)
-  t.ok(
-    bulk.every(one => one.atMs > 1_900),
-    'neither is starved',
-  )
-  t.equal(link.bytes, 2_000_010)
-})
-
 t.test('a link that drops packets delivers nothing, and then everything', async t => {
   const { link, runUntil, send } = virtualLink()
   const early = send(1_000)
@@ -84,7 +66,7 @@ t.test('a link that drops packets delivers nothing, and then everything', async 
   t.equal(link.bytes, 0)
   link.isDropping = false
   runUntil(2_000)
-  t.same([early.atMs, late.atMs], [1_036, 1_046])
+  t.same([early.atMs, late.atMs], [1_035, 1_045])
 })
 
 /** An echo server in zone a and another in zone b. */

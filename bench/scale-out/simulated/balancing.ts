@@ -17,8 +17,6 @@ export interface Placement {
   readonly leaders: readonly number[]
   /** The mean number of other stores with which a store shares a region. */
   readonly peers: number
-  /** The virtual time until PD's last move. */
-  readonly seconds: number
 }
 
 const splitKeysMax = 512
@@ -56,7 +54,7 @@ export async function placeRegions(
     stores,
   )
   report(`a store leads ${Math.min(...leaders)} to ${Math.max(...leaders)} regions, after ${movedSeconds} virtual s`)
-  return { keys, leaders, peers, seconds: movedSeconds }
+  return { keys, leaders, peers }
 }
 
 /**

@@ -4,8 +4,6 @@ import { sumOf } from '../../harness/figures.js'
 import type { ReportStep } from '../../harness/progress.js'
 import { clientTarget, valueMaker } from '../../systems/client-target.js'
 import type { TxnOperation } from '../../workloads/workloads.js'
-import type { Window } from '../measure.js'
-import type { SizeResult } from '../report.js'
 import { workloadOf, type RowName } from '../rows.js'
 import type { Placement } from './balancing.js'
 import { countsBy, requestsIn, type Counts } from './charges.js'
@@ -23,7 +21,27 @@ export interface LoadPlan {
   readonly rounds: number
 }
 
-export interface SimulatedSize extends SizeResult {
+/** What a cluster did in one window of time. */
+export interface Window {
+  readonly perSecond: number
+  readonly p99Ms: number
+  /** The operations that failed, and the regions that were created by splits. */
+  readonly failed: number
+  readonly splits: number
+  /** The share of the time in which each store's core was busy. */
+  readonly storeShares: readonly number[]
+  /** Per operation. */
+  readonly storeCpuUs: number
+  readonly requests: number
+  readonly raftMessages: number
+  readonly raftFrames: number
+  readonly syncs: number
+}
+
+export interface SimulatedSize {
+  readonly stores: number
+  readonly inFlight: number
+  readonly windows: readonly Window[]
   readonly leaders: readonly number[]
   readonly peers: number
   readonly roundMs: number
@@ -91,11 +109,8 @@ export async function measureLoad(
   return {
     stores: cluster.stores.length,
     inFlight: plan.inFlight,
-    spreadSeconds: placement.seconds,
-    placement: { regions: placement.keys.length, requests: requests.map(count => (1_000 * count) / ms) },
     leaders: placement.leaders,
     peers: placement.peers,
-    operators: [],
     roundMs: plan.roundMs,
     windows: readings.slice(1).map((after, at) => load.windowOf(readings[at]!, after)),
     whole,
@@ -155,7 +170,7 @@ class Load {
     const { row, records } = this.#plan
     const target = clientTarget(client, this.#makeValue)
     if (row === 'get') return () => target.run({ kind: 'get', key: random.pick(this.#keys)! })
-    const next = workloadOf(row).make({ records, seed: 1_000 * plan.seed + index, theta: 0, batchKeys: 1, scanRows: 1 })
+    const next = workloadOf(row).make({ records, seed: 1_000 * plan.seed + index, scanRows: 1 })
     return row === 'put' ? () => target.run(next()) : () => this.#update(client, next() as TxnOperation)
   }
 
@@ -211,10 +226,7 @@ class Load {
       failed: after.failed - before.failed,
       splits: after.splits - before.splits,
       storeShares: busyMs.map(used => used / ms),
-      idleShare: 1 - sumOf(busyMs) / busyMs.length / ms,
       storeCpuUs: (1_000 * sumOf(busyMs)) / done,
-      pdCpuUs: (1_000 * (sumOf(after.membersMs) - sumOf(before.membersMs))) / done,
-      clientCpuUs: 0,
       requests: requestsIn(each),
       raftMessages: each.raftMessage,
       raftFrames: each.frame,

@@ -10,7 +10,7 @@ import { scoped, type Bench } from '../../harness/bench.js'
 import { BenchError, sumOf } from '../../harness/figures.js'
 import { cpuSeconds, inParallel } from '../../harness/processes.js'
 import { say, type ReportStep } from '../../harness/progress.js'
-import type { LoadJob } from '../clients.js'
+import { LoadClient, type LoadJob } from '../clients.js'
 import { eventLoopCpuMs } from '../cpu-caps.js'
 import { NodeCluster } from '../node-cluster.js'
 import { quickMoves, regionsPerStore, splitAndScatter } from '../placement.js'
@@ -74,11 +74,11 @@ function onCluster<T>(
   const report: ReportStep = text => say(`${purpose}, ${stores} real stores: ${text}`)
   report('starting')
   return scoped(outer, async bench => {
-    const cluster = await NodeCluster.start(bench, { ...quickMoves, storesPerNode: stores / 3, clients: 1 })
+    const cluster = await NodeCluster.start(bench, { ...quickMoves, storesPerNode: stores / 3 })
     const loads = new Loads(bench, cluster, report)
     for (const row of rows.filter(({ name }) => name !== 'get')) {
       await splitAndScatter(cluster, loads.jobOf(row, 1), report, bench.signal)
-      await cluster.clients.fill(loads.jobOf(row, 1))
+      await loads.client.send({ kind: 'fill', job: loads.jobOf(row, 1) })
     }
     // The stores compete for the cores, which PD would take for differences in load.
     await cluster.admin.schedule('pause', 'all')
@@ -96,11 +96,15 @@ const sleepsOf = (pid: number): number =>
   Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(textOf(`/proc/${pid}/status`))?.[1] ?? 0)
 
 class Loads {
+  readonly client: LoadClient
+
   constructor(
     readonly bench: Bench,
     readonly cluster: NodeCluster,
     readonly report: ReportStep,
-  ) {}
+  ) {
+    this.client = new LoadClient(bench, cluster.pd.address)
+  }
 
   jobOf(row: Row, share: number): LoadJob {
     const { keyspace, records } = this.bench.options
@@ -149,11 +153,10 @@ class Loads {
 
   /** @returns the number of operations @throws BenchError if one fails */
   async #run(job: LoadJob, seconds: number): Promise<number> {
-    const { clients } = this.cluster
-    const before = await clients.count()
-    await clients.start(job)
+    const before = await this.client.send({ kind: 'count' })
+    await this.client.send({ kind: 'start', job })
     await sleep(1_000 * seconds, undefined, { signal: this.bench.signal })
-    const { done, failed, firstError } = await clients.stop()
+    const { done, failed, firstError } = await this.client.send({ kind: 'stop' })
     this.cluster.checkStores()
     if (failed > 0) throw new BenchError(`${failed} operations failed on real stores, the first with: ${firstError}`)
     return done - before.done
@@ -190,9 +193,12 @@ class Loads {
   }
 
   async #readCounts(): Promise<Counts> {
-    const { stores, pd, clients } = this.cluster
+    const { stores, pd } = this.cluster
     const ofStores = countsIn('store', (await Promise.all(stores.map(one => metricsAt(one.statusAddress)))).flat())
     const ofPd = countsIn('pd', await metricsAt(pd.statusAddress))
-    return { ...countsBy(work => ofStores[work] + ofPd[work]), clientMessage: (await clients.count()).storeMessages }
+    return {
+      ...countsBy(work => ofStores[work] + ofPd[work]),
+      clientMessage: (await this.client.send({ kind: 'count' })).storeMessages,
+    }
   }
 }

@@ -1,7 +1,5 @@
 import { sumOf } from '../../harness/figures.js'
 import { fixed, percent, tableOf, type Cells, type Section } from '../../harness/section.js'
-import { isValidRound } from '../measure.js'
-import type { Verdict } from '../report.js'
 import type { Row } from '../rows.js'
 import { errorOf, predictedUs, workNames, works, type Charges, type Sample, type Server } from './charges.js'
 import { clientPlan } from './cluster.js'
@@ -59,18 +57,21 @@ function invalidReason({ whole: all, leaders, failed, firstError, refusedShare }
   return undefined
 }
 
-/** The verdict on the largest cluster. `ratio` and `required` are multiples of the smallest one, as with real processes. */
-export function verdictOf({ row, sizes }: SimulatedRow): Verdict & { readonly shares: readonly number[] } {
-  const [base, largest] = [sizes[0]!, sizes.at(-1)!]
-  const shares = sizes.map(size => shareOfLinear(base, size))
-  const growth = largest.stores / base.stores
+interface Verdict {
+  readonly name: string
+  /** Of linear, for each size. */
+  readonly shares: readonly number[]
+  readonly isValid: boolean
+  /** By the largest cluster. */
+  readonly isMet: boolean
+}
+
+export function verdictOf({ row, sizes }: SimulatedRow): Verdict {
+  const shares = sizes.map(size => shareOfLinear(sizes[0]!, size))
   const isValid = sizes.every(size => invalidReason(size) === undefined)
   return {
     name: row.name,
     shares,
-    ratio: shares.at(-1)! * growth,
-    required: requiredShare * growth,
-    invalidRounds: largest.windows.flatMap((window, at) => (isValidRound(window) ? [] : at + 1)),
     isValid,
     isMet: isValid && shares.at(-1)! >= requiredShare,
   }

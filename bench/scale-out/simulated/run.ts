@@ -1,18 +1,14 @@
-/** `karst bench scale-out` by simulation. bench/README.md describes the method. */
+/** `karst bench scale-out`. bench/README.md describes the method. */
 import { readFileSync } from 'node:fs'
 import { loadConfig, mistakeText } from '../../../src/config/load.js'
 import { storeSchema, storeSettings } from '../../../src/config/store-schema.js'
-import { usableCores } from '../../../src/runtime/process/cpu-limit.js'
 import type { StoreConfig } from '../../../src/store/api.js'
-import { withDefaults, type Bench } from '../../harness/bench.js'
+import type { Bench } from '../../harness/bench.js'
 import { BenchError } from '../../harness/figures.js'
 import { say, type ReportStep } from '../../harness/progress.js'
-import { printSection, saveFigures, type Section } from '../../harness/section.js'
-import { methodOf } from '../method.js'
+import { printSection, saveFigures } from '../../harness/section.js'
 import { regionsPerStore } from '../placement.js'
-import { sectionOf } from '../report.js'
-import { processParts, rows, type Row, type RowName } from '../rows.js'
-import { runScaleOut, ScaleOut } from '../run.js'
+import { rows, type Row, type RowName } from '../rows.js'
 import { placeRegions } from './balancing.js'
 import { fitCharges, works, type Charges } from './charges.js'
 import { clientPlan, SimulatedCluster } from './cluster.js'
@@ -20,8 +16,6 @@ import { measureLoad } from './load.js'
 import { checkSamples, fitSamples } from './real-loads.js'
 import { chargesSection, simulatedSection, type SimulatedResults } from './report.js'
 
-/** `seconds` and `warmUp` are those of the real processes. `records` is for each store. */
-const defaults = { seconds: 3, warmUp: 12, rounds: 4, records: 4_000 }
 const defaultStores = [3, 6, 12, 24, 48, 96]
 const defaultNodes = 3
 /** In virtual time. A round of writes is a whole number of the intervals of lazy appends. */
@@ -33,24 +27,14 @@ const times: Readonly<Record<RowName, { readonly warmUpMs: number; readonly roun
 /** A cluster with fewer stores has longer rounds, so that they cover as many operations. */
 const shortRoundsStoresMin = 12
 
-export function runEitherMethod(bench: Bench, names: readonly string[]): Promise<void> {
-  const method = methodOf(names, bench.options, usableCores())
-  if (method.kind === 'refused') throw new BenchError(method.reason)
-  return (method.kind === 'simulated' ? runSimulated : runScaleOut)(bench, method.parts)
-}
-
-/** @param parts  names from `scaleOutParts` and `simulatedParts` */
-export async function runSimulated(given: Bench, parts: readonly string[]): Promise<void> {
-  const bench = withDefaults(given, defaults)
+export async function runSimulated(bench: Bench, parts: readonly string[]): Promise<void> {
   if (bench.options.records < regionsPerStore)
     throw new BenchError(`a store has ${regionsPerStore} regions: use --records ${regionsPerStore} or more`)
   const run = new Simulation(bench)
-  const others = parts.filter(name => processParts.includes(name))
   try {
     await run.run(parts)
-    if (others.length > 0) await (run.processes = new ScaleOut(given)).run(others)
   } finally {
-    const [own, charges] = [run.section(), chargesSection(run.results)]
+    const [own, charges] = [simulatedSection(run.results), chargesSection(run.results)]
     printSection(bench, { ...own, more: [charges], notes: [...own.notes, ...charges.notes] })
   }
 }
@@ -81,8 +65,6 @@ export function storeConfigOf(settings: readonly string[]): StoreConfig {
 
 class Simulation {
   readonly results: SimulatedResults
-  /** Runs the parts that always use real processes. */
-  processes: ScaleOut | undefined
   readonly #config: StoreConfig
 
   constructor(readonly bench: Bench) {
@@ -90,21 +72,6 @@ class Simulation {
     this.#config = storeConfigOf(options.set ?? [])
     const saved = options.charges === undefined ? { fit: [], check: [] } : readCharges(options.charges)
     this.results = { method: 'simulated', nodes: options.nodes ?? defaultNodes, ...saved, rows: [] }
-  }
-
-  section(): Section {
-    const own = simulatedSection(this.results)
-    if (this.processes === undefined) return own
-    const { results } = this.processes
-    const { idle, growth, tso } = results
-    const real = sectionOf(results)
-    const notes = [...own.notes, ...real.notes.map(note => `Real processes: ${note}`)]
-    return {
-      ...own,
-      notes,
-      figures: { ...own.figures, idle, growth, tso },
-      isMet: own.isMet === true && real.isMet === true,
-    }
   }
 
   async run(parts: readonly string[]): Promise<void> {
@@ -163,6 +130,6 @@ class Simulation {
   }
 
   #save(): void {
-    saveFigures(this.bench, this.section().figures)
+    saveFigures(this.bench, simulatedSection(this.results).figures)
   }
 }

@@ -36,7 +36,7 @@ export async function* ownBatches(batches: Batches): AsyncGenerator<Batch, void,
 }
 
 /** Delivers changes one at a time, with one promise each. Changes that are already buffered need no event-loop turn. */
-// Hot path: measure changes with bench watch.
+// Hot path: this runs for each event of each watcher.
 export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #batches: Batches
   readonly #taken: (resolvedTs: Ts) => void

@@ -81,7 +81,7 @@ export class SharedFeed {
 }
 
 /** The batches that one consumer has not taken yet. It is polled instead of awaited, because each batch may go to many listeners. */
-// Hot path: measure changes with bench watch.
+// Hot path: this runs for each event of each watcher.
 export class Listener {
   #waiting: Received[] = []
   #bytes = 0

@@ -39,7 +39,7 @@ interface Ports<Peer> {
  * frames and several context switches, whatever its size, so larger rounds leave more CPU time for requests. With a core to itself, a store
  * proposes at once: its rounds grow by themselves when it is busy.
  */
-// Hot path: measure changes with bench targets go-put.
+// Hot path: measure changes with bench client-go put.
 export class GroupCommit<Peer extends Member> {
   readonly #ports: Ports<Peer>
   #waiting: Peer[] = []

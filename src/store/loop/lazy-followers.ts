@@ -39,7 +39,7 @@ export class LazyFollowers {
   }
 
   /** Call it before the peer's queue is proposed. */
-  // Hot path: measure changes with bench targets put-100.
+  // Hot path: measure changes with bench put --regions 100.
   beforeProposing(peer: Peer): void {
     const { node, region, queue } = peer
     const { lazyAppendMs } = this.#shared.config

@@ -118,7 +118,7 @@ export class Turn {
    * The fast path for a steady message. One for an unknown peer is dropped: the leader's heartbeats create peers.
    * @returns false if the general path has to step it
    */
-  // Hot path: measure changes with bench targets put-100.
+  // Hot path: measure changes with bench put --regions 100.
   onSteady(envelope: RaftEnvelope): boolean {
     const shared = this.#shared
     const { regionId, to, message } = envelope
@@ -210,7 +210,7 @@ export class Turn {
   }
 
   /** The fast path of #carryOut: processes a Ready of a peer whose term, vote and role have not changed. */
-  // Hot path: measure changes with bench targets put-100.
+  // Hot path: measure changes with bench put --regions 100.
   #carryOutSteady(peer: Peer, { messages, entries, responses, isCommitNew, apply }: SteadyReady, work: Gathered): void {
     for (let at = 0; at < messages.length; at++) this.#send(peer, messages[at]!)
     if (isCommitNew) peer.logProgress.onCommitAdvanced()

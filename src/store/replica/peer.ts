@@ -689,7 +689,7 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   /** Steps a steady message from a member, with fewer checks. @returns false if it needs `step` instead, and had no effect */
-  // Hot path: measure changes with bench targets put-100.
+  // Hot path: measure changes with bench put --regions 100.
   stepSteady({ from, message }: RaftEnvelope, nowMs: number): boolean {
     if (this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message)) return false
     this.#lastContactMs.set(message.from, nowMs)

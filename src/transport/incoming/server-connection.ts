@@ -38,7 +38,7 @@ const bulkyBytesMin = 16 << 10
  * One accepted connection: its handshake, the routing of its frames, its flow control and its end. `RequestDispatcher`
  * runs its requests, and `Outbox` collects its output. `Turns` decides when and how much of its input is served.
  */
-// Hot path: measure changes with bench/micro/transport.ts.
+// Hot path: measure changes with bench get.
 export class ServerConnection implements ConnectionHandler, Schedulable, Unfinished {
   readonly #parts: ServerParts<ServerConnection>
   readonly #connection: Connection

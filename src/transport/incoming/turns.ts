@@ -38,7 +38,7 @@ const largeUnitsMin = 50
  * (Shreedhar and Varghese 1995). A connection without a backlog goes first, as in fq_codel, so a ping or a put never waits
  * behind another client's flood. Large reads wait separately for response memory, and start one at a time.
  */
-// Hot path: measure changes with bench/micro/transport.ts.
+// Hot path: measure changes with bench get.
 export class Turns {
   readonly #env: Env
   readonly #work: WorkClock

@@ -5,7 +5,7 @@ import type { ServerParts } from '../incoming/server-parts.js'
 type Budgets = Pick<ServerParts<never>, 'responseMemory' | 'requests' | 'needMemory'>
 
 /** One connection's part of the server's memory for requests and responses. */
-// Hot path: measure changes with bench/micro/transport.ts.
+// Hot path: measure changes with bench get.
 export class ConnectionMemory {
   readonly #budgets: Budgets
   /** The client's share of the request memory. Set once the client is identified; until then it can make no request. */

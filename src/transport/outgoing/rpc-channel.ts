@@ -77,7 +77,7 @@ const answered = (): void => {}
  * afterwards, and a call that fails while it waits for a connection was certainly not executed. On a path that needs pacing, a large
  * request is sent in segments, which later calls overtake. It too was not executed unless its last segment was sent.
  */
-// Hot path: measure changes with bench/micro/transport.ts.
+// Hot path: measure changes with bench get.
 class Channel implements RpcChannel, LinkOwner {
   readonly address: string
   onSilent: (() => void) | undefined

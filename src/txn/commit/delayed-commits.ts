@@ -62,7 +62,7 @@ const nothing = (): void => {}
  * Delays the commits of a busy region that no client waits for. They then run as one command, and share the Raft entry of a prewrite.
  * A request that would meet one of their locks starts them first.
  */
-// Hot path: measure changes with bench targets go-txn-10.
+// Hot path: measure changes with bench client-go txn-10.
 export class DelayedCommits implements RegionObserver {
   readonly #limits: KnobValues<typeof knobs>
   readonly #env: Env

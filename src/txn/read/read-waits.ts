@@ -28,7 +28,7 @@ export class ReadWaits {
   }
 
   /** Runs `read`, and again when the lock in its way is released. @param untilMs  monotonic */
-  // Hot path: measure changes with bench targets go-txn-10.
+  // Hot path: measure changes with bench client-go txn-10.
   run(read: (respond: Respond) => void, respond: Respond, untilMs: number): void {
     read(result => {
       if (!result.ok || result.value.errors.length === 0) return respond(result)

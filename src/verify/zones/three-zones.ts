@@ -11,7 +11,7 @@ export type Zone = (typeof threeZones)[number]
 export const nearRttMs = 2
 export const farRttMs = 70
 
-/** Gives the links their usual delays, and unlimited rates. */
+/** Gives the links their usual delays. */
 export function shapeTwoCities(network: ZoneNetwork): void {
   network.shape('a', 'b', { rttMs: nearRttMs })
   network.shape('a', 'c', { rttMs: farRttMs })

@@ -3,8 +3,6 @@ import type { Env, Timer } from '../../common/env.js'
 export interface LinkShape {
   /** The round-trip time of an idle link. */
   readonly rttMs: number
-  /** The rate of each direction, shared by all connections. Default: unlimited. */
-  readonly mbitPerS?: number | undefined
 }
 
 /** One direction of one connection. */
@@ -20,14 +18,9 @@ export interface Packet {
 
 export type LinkTime = Pick<Env, 'setTimer'> & { nowMs(): number }
 
-/** The longest that a packet waits for the packets before it. Senders are paused beyond that. */
-export const queueMsMax = 100
-/** A packet takes at most this long to transmit, unless it would be smaller than a TCP segment. */
-const packetMs = 4
-const packetBytesMin = 1_460
 const packetBytesMax = 65_536
 
-/** One direction of the path between two zones: a first-in, first-out queue in front of a wire with a rate and a delay. */
+/** One direction of the path between two zones: a wire with a delay, which keeps the order of its packets. */
 export class ZoneLink {
   shape: LinkShape = { rttMs: 0 }
   /** Bytes delivered so far. */
@@ -36,7 +29,6 @@ export class ZoneLink {
   /** The senders, in the order in which they may next send a packet. */
   readonly #senders = new Set<Sender>()
   readonly #inFlight: { readonly atMs: number; readonly packet: Packet }[] = []
-  #busyUntilMs = 0
   #droppingSinceMs: number | undefined
   #timer: { readonly atMs: number; readonly timer: Timer } | undefined
   #isRunning = false
@@ -56,7 +48,6 @@ export class ZoneLink {
     this.#droppingSinceMs = isDropping ? this.#time.nowMs() : undefined
     if (sinceMs !== undefined) {
       const lostMs = this.#time.nowMs() - sinceMs
-      this.#busyUntilMs += lostMs
       this.#inFlight.forEach(({ atMs, packet }, at) => {
         this.#inFlight[at] = { atMs: atMs + lostMs, packet }
       })
@@ -94,24 +85,19 @@ export class ZoneLink {
     this.#schedule(nowMs)
   }
 
-  /** Takes one packet from each sender in turn, until the queue is full. */
+  /** Takes one packet from each sender in turn, until none has any. */
   #admit(nowMs: number): void {
-    const bytesPerMs = (this.shape.mbitPerS ?? Infinity) * 125
-    const bytesMax = Math.floor(Math.min(packetBytesMax, Math.max(packetBytesMin, bytesPerMs * packetMs)))
     for (const sender of this.#senders) {
-      if (this.#busyUntilMs - nowMs > queueMsMax - 2 * packetMs) return
       this.#senders.delete(sender)
-      const packet = sender.take(bytesMax)
+      const packet = sender.take(packetBytesMax)
       if (packet === undefined) continue
       this.#senders.add(sender)
-      this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs) + packet.size / bytesPerMs
-      this.#inFlight.push({ atMs: this.#busyUntilMs + this.shape.rttMs / 2, packet })
+      this.#inFlight.push({ atMs: nowMs + this.shape.rttMs / 2, packet })
     }
   }
 
   #schedule(nowMs: number): void {
-    const admitAtMs = this.#senders.size > 0 ? this.#busyUntilMs - queueMsMax + 3 * packetMs : Infinity
-    const atMs = this.isDropping ? Infinity : Math.min(this.#inFlight[0]?.atMs ?? Infinity, admitAtMs)
+    const atMs = this.isDropping ? Infinity : (this.#inFlight[0]?.atMs ?? Infinity)
     if (atMs === this.#timer?.atMs) return
     this.#timer?.timer.cancel()
     this.#timer =

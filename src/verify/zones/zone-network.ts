@@ -25,7 +25,7 @@ const listenFlags = ['--client-urls', '--peer-urls', '--addr', '--standard-grpc-
 const visitorsMax = 256
 
 /**
- * A wide-area network on loopback, made of TCP relays. Between two zones it adds delay, limits the rate, counts bytes and drops packets.
+ * A wide-area network on loopback, made of TCP relays. Between two zones it adds delay, counts bytes and drops packets.
  *
  * A connection ends in the zone of its relay, and starts in the zone of the process that dialled:
  * - A process is in the zone given to `place`, or else in the zone of the first relay that it dials.

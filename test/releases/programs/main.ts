@@ -1,5 +1,5 @@
 /** `npm run compat -- programs`: programs that work on the previous release must work on this tree. README.md describes the check. */
-import { changelogSpans, namesRun } from '../../../bench/harness/changelog.js'
+import { changelogSpans, namesRun } from '../changelog.js'
 import { buildRelease, currentRoot, floorCommit } from '../releases.js'
 import { calibration, realBursts } from './named-programs.js'
 import { parseOptions, usage } from './options.js'
