@@ -3,7 +3,7 @@
 // The addon is compiled against the system's RocksDB. If that cannot be had, it is compiled against the pinned runtime.
 //   (no flag)     everything, including the development packages
 //   --browser     also the browser that tests the dashboard
-//   --flatc       also the FlatBuffers compiler, whose code the wire codec is tested against
+//   --flatc       also the FlatBuffers compiler, which reads schemas/ for the codec's generator and its tests
 //   --runtime     only what running karst needs (`npm start`)
 //   --pinned      the addon for the pinned runtime, whatever the system has; one for the system's RocksDB is left as it is
 //   --addon       the addon alone, without dist/

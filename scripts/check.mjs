@@ -13,7 +13,7 @@ const checks = {
   declarations: 'node scripts/package/declarations.mjs --check',
   determinism: 'node bin/karst.mjs sim --seeds 1 --twice',
   format: 'node_modules/.bin/biome format',
-  schemas: 'node scripts/generate-schemas.mjs --check && node scripts/generate-protos.mjs --check',
+  schemas: 'node scripts/bootstrap.mjs --flatc && node scripts/generate-schemas.mjs --check && node scripts/generate-protos.mjs --check',
   tidy: 'node scripts/tidy.mjs',
 }
 

@@ -3,22 +3,20 @@
 // and messages.ts, the kind and the plain types of each rpc.
 // `--check` writes nothing and fails when what is committed is not what comes out.
 import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { emitCodec, emitLayouts, emitMessages } from './schemas/emit.mjs'
 import { parseSchemas } from './schemas/parse.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const target = join(root, 'src/wire/generated')
-const names = readdirSync(join(root, 'schemas')).filter(name => name.endsWith('.fbs')).sort()
-const paths = names.map(name => join(root, 'schemas', name))
 
 function fail(text) {
   console.error(`schemas: ${text}`)
   process.exit(1)
 }
 
-const schema = parseSchemas(paths.map(path => ({ name: basename(path), text: readFileSync(path, 'utf8') })))
+const schema = parseSchemas(join(root, 'schemas'))
 const files = new Map([['layouts.ts', emitLayouts(schema)], ['codec.ts', emitCodec(schema)], ['messages.ts', emitMessages(schema)]])
 
 if (process.argv.includes('--check')) {

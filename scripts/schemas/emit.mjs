@@ -1,6 +1,4 @@
 // Emits layouts.ts (what the verifier checks) and codec.ts (straight-line readers and writers) from parsed schemas.
-import { layOutTable } from './parse.mjs'
-
 const header = '// Generated from schemas/*.fbs by scripts/generate-schemas.mjs. Do not edit.\n'
 
 const scheduleTypes = ['DecisionRecord', 'HotRegion', 'OperatorRecord', 'RegionFlow', 'Rejection', 'SchedulerStatus', 'StoreLoad', 'StoreProgress',
@@ -69,9 +67,32 @@ function kindOf(schema, field) {
   if (schema.structs.has(type)) return 'Struct'
   if (schema.enums.has(type)) return 'Name'
   if (type === 'ulong') return field.attributes.big ? 'U64Big' : 'U64'
-  const kind = { bool: 'Bool', uint: 'U32', double: 'F64' }[type]
-  if (!kind) throw new Error(`field ${field.name}: type ${type} is not in use here`)
-  return kind
+  return { bool: 'Bool', uint: 'U32', double: 'F64' }[type]
+}
+
+const scalarBytes = { bool: 1, ubyte: 1, uint: 4, ulong: 8, double: 8 }
+
+/**
+ * One fixed place for every field of a table: 8-byte fields first, then 4, then 1. The writer starts a table at 4 mod 8,
+ * so that the first field, 4 bytes in, is aligned.
+ */
+function layOutTable(schema, table) {
+  const sizeOf = field => {
+    if (field.isVector || field.type === 'string' || schema.tables.has(field.type)) return 4
+    if (schema.structs.has(field.type)) return schema.structs.get(field.type).bytes
+    return schema.enums.has(field.type) ? 1 : scalarBytes[field.type]
+  }
+  const alignOf = field => schema.structs.has(field.type) && !field.isVector ? schema.structs.get(field.type).align : sizeOf(field)
+  let at = 4
+  const offsets = new Array(table.fields.length)
+  for (const align of [8, 4, 1]) {
+    for (const field of table.fields) {
+      if (alignOf(field) !== align) continue
+      offsets[field.id] = at
+      at += sizeOf(field)
+    }
+  }
+  return { offsets, sizes: table.fields.map(sizeOf), tableBytes: Math.ceil(at / 4) * 4 }
 }
 
 export function emitLayouts(schema) {

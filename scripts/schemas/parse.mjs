@@ -1,126 +1,140 @@
-// Reads the subset of the FlatBuffers schema language that schemas/ uses, with our attributes.
-// flatc checks the same text for everything this parser does not care about.
+// @ts-check
+// Has flatc compile the schemas, and reads its binary schema. Whatever emit.mjs cannot generate code for is an error here.
+import { spawnSync } from 'node:child_process'
+import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { ByteBuffer } from 'flatbuffers'
 
-const camel = text => text.replace(/_([a-z0-9])/g, (whole, letter) => letter.toUpperCase())
+/** The names of reflection.fbs's `BaseType`, by number. */
+const baseTypes = 'none union bool byte ubyte short ushort int uint long ulong float double string vector object union array'.split(' ')
+const knownAttributes = ['id', 'required', 'block', 'packed', 'optional', 'big', 'record', 'variant', 'kind', 'open']
 
-function attributesOf(text) {
-  const attributes = {}
-  for (const part of (text ?? '').split(',').map(item => item.trim()).filter(Boolean)) {
-    const [name, value] = part.split(':').map(item => item.trim())
-    attributes[name] = value === undefined ? true : value.replace(/^"|"$/g, '')
+/** A table of FlatBuffers' reflection.fbs, for which the `flatbuffers` package has no generated code. Methods take the id of a field. */
+class Reflected {
+  /** @param {ByteBuffer} buffer @param {number} link  the position of an offset to the table */
+  constructor(buffer, link) {
+    this.buffer = buffer
+    this.at = buffer.__indirect(link)
   }
-  return attributes
-}
 
-function parseFields(body, where) {
-  const fields = []
-  for (const line of body.split(';').map(item => item.trim()).filter(Boolean)) {
-    const match = /^(\w+)\s*:\s*(\[?\w+\]?)\s*(=\s*null)?\s*(?:\(([^)]*)\))?$/.exec(line)
-    if (!match) throw new Error(`${where}: cannot read field "${line}"`)
-    const attributes = attributesOf(match[4])
-    const isVector = match[2].startsWith('[')
-    fields.push({
-      name: match[1], camel: camel(match[1]), type: match[2].replace(/[[\]]/g, ''), isVector,
-      nullable: match[3] !== undefined, id: attributes.id === undefined ? undefined : Number(attributes.id), attributes,
-    })
+  /** @template T @param {number} id @param {(at: number) => T} read @param {T} absent */
+  #field(id, read, absent) {
+    const offset = this.buffer.__offset(this.at, 4 + 2 * id)
+    return offset === 0 ? absent : read(this.at + offset)
   }
-  return fields
+
+  /** @param {number} id @param {'Int8' | 'Uint16' | 'Int32' | 'Int64' | 'Float64'} type */
+  number = (id, type, absent = 0) => this.#field(id, at => Number(this.buffer[`read${type}`](at)), absent)
+  /** @param {number} id */
+  string = id => this.#field(id, at => String(this.buffer.__string(at)), '')
+  /** @param {number} id */
+  table = id => new Reflected(this.buffer, this.#field(id, at => at, 0))
+  /** @param {number} id @returns {Reflected[]} */
+  tables = id => this.#field(id, at =>
+    Array.from({ length: this.buffer.__vector_len(at) }, (_, index) => new Reflected(this.buffer, this.buffer.__vector(at) + 4 * index)), [])
+
+  /** Without the namespace. */
+  get name() {
+    return this.string(0).replace(/.*\./, '')
+  }
+
+  /** @param {number} id @returns {Record<string, string | true>} flatc gives "0" to an attribute that has no value */
+  attributes = id => Object.fromEntries(this.tables(id).map(pair => {
+    if (!knownAttributes.includes(pair.name)) throw unsupported(this.name, `the attribute ${pair.name}`)
+    return [pair.name, pair.string(1) === '0' || pair.string(1)]
+  }))
 }
 
-function parseEnum(body, where) {
-  let next = 0
-  return body.split(',').map(item => item.trim()).filter(Boolean).map(item => {
-    const match = /^(\w+)(?:\s*=\s*(\d+))?$/.exec(item)
-    if (!match) throw new Error(`${where}: cannot read value "${item}"`)
-    const number = match[2] === undefined ? next : Number(match[2])
-    next = number + 1
-    return { name: match[1], number }
-  })
+/** @param {string} where @param {string} what */
+const unsupported = (where, what) => new Error(`${where}: karst's code generator does not support ${what}`)
+
+/** @param {string} folder @returns the `Schema` of all its files */
+function compile(folder) {
+  using output = mkdtempDisposableSync(join(tmpdir(), 'karst-schemas-'))
+  const all = join(output.path, 'all.fbs')
+  writeFileSync(all, readdirSync(folder).filter(name => name.endsWith('.fbs')).map(name => `include "${name}";\n`).join(''))
+  const flags = ['--binary', '--schema', '--bfbs-builtins', '--bfbs-filenames', folder, '-I', folder, '-o', output.path]
+  const { error, status, stderr } = spawnSync('flatc', [...flags, all], { encoding: 'utf8' })
+  if (error !== undefined) throw new Error(`cannot run flatc (${error.message}). Install it with: npm run bootstrap -- --flatc`)
+  if (status !== 0) throw new Error(`flatc rejects the schemas:\n${stderr.trim()}`)
+  return new Reflected(new ByteBuffer(readFileSync(join(output.path, 'all.bfbs'))), 0)
 }
 
-/** @returns from which number on unknown ones are taken for which name, in descending order; none: the enum is closed */
-function parseOpen(attributes, where) {
-  const { open } = attributesOf(attributes)
-  if (open === undefined) return []
-  return open.split(';').map(item => {
-    const match = /^(\d+) (\w+)$/.exec(item.trim())
-    if (!match) throw new Error(`${where}: cannot read what is open, "${item}"`)
-    return { from: Number(match[1]), name: match[2] }
+/** @param {Reflected} field @param {Reflected} owner @param {Reflected[]} objects @param {Reflected[]} enums */
+function readField(field, owner, objects, enums) {
+  const where = `${owner.name}.${field.name}`
+  const reflected = field.table(1)
+  const isVector = baseTypes[reflected.number(0, 'Int8')] === 'vector'
+  const base = baseTypes[reflected.number(isVector ? 1 : 0, 'Int8')] ?? 'unknown'
+  const named = (base === 'object' ? objects : enums)[reflected.number(2, 'Int32', -1)]
+  const type = named?.name ?? base
+  const kind = base === 'ubyte' && named !== undefined ? 'enum' : base
+  const kinds = isStruct(owner) ? ['ulong', 'enum'] : ['ulong', 'string', 'object', ...(isVector ? ['ubyte'] : ['enum', 'bool', 'uint', 'double'])]
+  if (!kinds.includes(kind)) throw unsupported(where, `the type ${isVector ? `[${type}]` : type}${isStruct(owner) ? ' in a struct' : ''}`)
+  if (field.number(4, 'Int64') !== 0 || field.number(5, 'Float64') !== 0) throw unsupported(where, 'a default other than 0 or null')
+  const attributes = field.attributes(9)
+  if (!isStruct(owner) && attributes['id'] === undefined) throw unsupported(where, 'a field without an id')
+  const nullable = !isVector && kind !== 'string' && kind !== 'object' && field.number(11, 'Int8') === 1
+  const camel = field.name.replace(/_([a-z0-9])/g, (_, letter) => letter.toUpperCase())
+  return { name: field.name, camel, type, isVector, nullable, id: field.number(2, 'Uint16'), offset: field.number(3, 'Uint16'), attributes }
+}
+
+/** @param {Reflected} object */
+const isStruct = object => object.number(2, 'Int8') === 1
+
+/** @param {Reflected} object @param {Reflected[]} objects @param {Reflected[]} enums */
+const readObject = (object, objects, enums) => ({
+  name: object.name,
+  fields: object.tables(1).map(field => readField(field, object, objects, enums)).sort((left, right) => left.id - right.id),
+  align: object.number(3, 'Int32'),
+  bytes: object.number(4, 'Int32'),
+  attributes: object.attributes(5),
+})
+
+/** `others` says from which number on a reader takes unknown ones for which name, in descending order. @param {Reflected} reflected */
+function readEnum(reflected) {
+  const { name } = reflected
+  if (reflected.number(2, 'Int8') === 1) throw unsupported(name, 'a union. Use a table with the attribute `variant`')
+  if (baseTypes[reflected.table(3).number(0, 'Int8')] !== 'ubyte') throw unsupported(name, 'an enum of another type than ubyte')
+  const others = (reflected.attributes(4)['open']?.toString().split(';') ?? []).map(item => {
+    const [, from, other] = /^(\d+) (\w+)$/.exec(item.trim()) ?? []
+    if (other === undefined) throw new Error(`${name}: the attribute open needs a number and a name, but has "${item}"`)
+    return { from: Number(from), name: other }
   }).sort((left, right) => right.from - left.from)
+  return { name, values: reflected.tables(1).map(value => ({ name: value.name, number: value.number(1, 'Int64') })), others }
 }
 
-/** @returns { enums, structs, tables, rpcs } in the order of the texts; names are unique over all schemas. */
-export function parseSchemas(texts) {
-  const schema = { enums: new Map(), structs: new Map(), tables: new Map(), rpcs: [] }
-  for (const { name, text } of texts) {
-    const plain = text.replace(/\/\/[^\n]*/g, '')
-    const blocks = /\b(enum|struct|table|rpc_service)\s+(\w+)\s*(?::\s*ubyte\s*)?(?:\(([^)]*)\)\s*)?\{([^}]*)\}/g
-    for (const [, what, title, attributes, body] of plain.matchAll(blocks)) {
-      const where = `${name}: ${title}`
-      if (what === 'enum') schema.enums.set(title, { name: title, values: parseEnum(body, where), others: parseOpen(attributes, where) })
-      else if (what === 'struct') schema.structs.set(title, { name: title, fields: parseFields(body, where) })
-      else if (what === 'table') {
-        const fields = parseFields(body, where).sort((left, right) => left.id - right.id)
-        fields.forEach((field, at) => { if (field.id !== at) throw new Error(`${where}: ids are not 0..${fields.length - 1}`) })
-        schema.tables.set(title, { name: title, fields, attributes: attributesOf(attributes) })
-      } else schema.rpcs.push(...parseRpcs(body, where))
-    }
+/** @param {Reflected} call */
+function readRpc(call) {
+  const kind = Number(call.attributes(3)['kind'])
+  if (!(kind >= 16 && kind <= 126) && !(kind >= 256 && kind <= 65_535)) {
+    throw new Error(`${call.name} has kind ${kind}: use a free kind from 256 to 65535 (16 to 126 are taken)`)
   }
-  const twice = schema.rpcs.filter(rpc => schema.rpcs.some(other => other !== rpc && other.kind === rpc.kind))
+  return { name: call.name, request: call.table(1).name, response: call.table(2).name, kind }
+}
+
+/** @template {{ name: string }} T @param {T[]} list */
+const byName = list => new Map(list.map(item => [item.name, item]))
+
+/** @param {string} folder  with the .fbs files */
+export function parseSchemas(folder) {
+  const root = compile(folder)
+  const objects = root.tables(0)
+  const enums = root.tables(1)
+  /** flatc sorts by name. The generated code has the order of the files and their lines. @param {Reflected[]} list @param {number} fileId */
+  const inSourceOrder = (list, fileId) => list.map(item => {
+    const file = item.string(fileId).slice('//'.length)
+    return { item, file, at: readFileSync(join(folder, file), 'utf8').search(new RegExp(`^\\w+ ${item.name}\\b`, 'm')) }
+  }).sort((left, right) => (left.file === right.file ? left.at - right.at : left.file < right.file ? -1 : 1)).map(({ item }) => item)
+  const ordered = inSourceOrder(objects, 7)
+  const rpcs = inSourceOrder(root.tables(5), 4).flatMap(service => service.tables(1).map(readRpc))
+  const twice = rpcs.filter(rpc => rpcs.some(other => other !== rpc && other.kind === rpc.kind))
   if (twice.length > 0) throw new Error(`each rpc needs a kind of its own: ${twice.map(rpc => `${rpc.name} has ${rpc.kind}`).join(', ')}`)
-  layOutStructs(schema)
-  return schema
-}
-
-function parseRpcs(body, where) {
-  return body.split(';').map(item => item.trim()).filter(Boolean).map(item => {
-    const match = /^(\w+)\((\w+)\)\s*:\s*(\w+)\s*\(kind: "(\d+)"\)$/.exec(item)
-    if (!match) throw new Error(`${where}: cannot read rpc "${item}"`)
-    const kind = Number(match[4])
-    if (!(kind >= 16 && kind <= 126) && !(kind >= 256 && kind <= 65_535)) {
-      throw new Error(`${where}: ${match[1]} has kind ${kind}: use a free kind from 256 to 65535 (16 to 126 are taken)`)
-    }
-    return { name: match[1], request: match[2], response: match[3], kind }
-  })
-}
-
-export const scalarBytes = { bool: 1, ubyte: 1, uint: 4, ulong: 8, double: 8 }
-
-function layOutStructs(schema) {
-  for (const struct of schema.structs.values()) {
-    let at = 0
-    let align = 1
-    for (const field of struct.fields) {
-      const bytes = schema.enums.has(field.type) ? 1 : scalarBytes[field.type]
-      at = Math.ceil(at / bytes) * bytes
-      field.offset = at
-      at += bytes
-      align = Math.max(align, bytes)
-    }
-    struct.align = align
-    struct.bytes = Math.ceil(at / align) * align
+  return {
+    enums: byName(inSourceOrder(enums, 6).map(readEnum)),
+    structs: byName(ordered.filter(isStruct).map(object => readObject(object, objects, enums))),
+    tables: byName(ordered.filter(object => !isStruct(object)).map(object => readObject(object, objects, enums))),
+    rpcs,
   }
-}
-
-/**
- * One fixed place for every field of a table: 8-byte fields first, then 4, then 1. The writer starts a table at 4 mod 8,
- * so that the first field, 4 bytes in, is aligned.
- */
-export function layOutTable(schema, table) {
-  const sizeOf = field => {
-    if (field.isVector || field.type === 'string' || schema.tables.has(field.type)) return 4
-    if (schema.structs.has(field.type)) return schema.structs.get(field.type).bytes
-    return schema.enums.has(field.type) ? 1 : scalarBytes[field.type]
-  }
-  const alignOf = field => schema.structs.has(field.type) && !field.isVector ? schema.structs.get(field.type).align : sizeOf(field)
-  let at = 4
-  const offsets = new Array(table.fields.length)
-  for (const align of [8, 4, 1]) {
-    for (const field of table.fields) {
-      if (alignOf(field) !== align) continue
-      offsets[field.id] = at
-      at += sizeOf(field)
-    }
-  }
-  return { offsets, sizes: table.fields.map(sizeOf), tableBytes: Math.ceil(at / 4) * 4 }
 }

@@ -3,7 +3,11 @@
  * tables and fields are covered without a change here. The content of a block is karst's own, and counts as bytes.
  */
 import assert from 'node:assert/strict'
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import t from 'tap'
+import { parseSchemas } from '#scripts/schemas/parse.mjs'
 import * as blocks from '../../src/wire/blocks.js'
 import { BodyReader } from '../../src/wire/body-reader.js'
 import { frameHeaderBytes } from '../../src/wire/frame.js'
@@ -248,4 +252,32 @@ t.test('an error is the response to any RPC, in both directions', async t => {
     failures.filter(failure => failure !== undefined),
     [],
   )
+})
+
+function parse(text: string) {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'karst-schema-'))
+  writeFileSync(join(folder.path, 'a.fbs'), `attribute "kind";\nnamespace karst;\n${text}\n`)
+  return parseSchemas(folder.path)
+}
+
+t.test('the generator reads no table from a comment', async t => {
+  const { tables } = parse('/*\ntable Hidden { a:uint (id: 0); }\n*/\ntable Z {}\n// table Gone {}\ntable A {}')
+  t.strictSame([...tables.keys()], ['Z', 'A'])
+})
+
+t.test('the generator refuses a schema for which it has no code', async t => {
+  const refusals = {
+    'table A {}\nunion U { A }': /^U: .* does not support a union/,
+    'table A { b:short (id: 0); }': /^A\.b: .* the type short$/,
+    'table A { b:[uint] (id: 0); }': /^A\.b: .* the type \[uint\]$/,
+    'struct A { b:uint; }': /^A\.b: .* the type uint in a struct$/,
+    'table A { b:uint = 5 (id: 0); }': /^A\.b: .* a default other than 0 or null$/,
+    'table A { b:uint; }': /^A\.b: .* a field without an id$/,
+    'table A { b:uint (id: 0, deprecated); }': /^b: .* the attribute deprecated$/,
+    'enum E : short { a }': /^E: .* an enum of another type than ubyte$/,
+    'table A { b:Missing (id: 0); }': /^flatc rejects the schemas:[^]*Missing/,
+    'table A {}\nrpc_service S { B(A):A (kind: "200"); }': /^B has kind 200: use a free kind/,
+    'table A {}\nrpc_service S { B(A):A (kind: "300"); C(A):A (kind: "300"); }': /B has 300, C has 300$/,
+  }
+  for (const [text, message] of Object.entries(refusals)) t.throws(() => parse(text), { message }, text)
 })

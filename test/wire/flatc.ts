@@ -1,6 +1,6 @@
 /** Encodes and decodes tables with the `flatbuffers` package, through the code that flatc generates from schemas/. */
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -38,7 +38,7 @@ const paths = readdirSync(join(root, 'schemas'))
   .map(name => join(root, 'schemas', name))
 
 /** Supplies the names and types to visit. Field ids, offsets, sizes and enum numbers come from flatc alone. */
-export const schema: Schema = parseSchemas(paths.map(name => ({ name, text: readFileSync(name, 'utf8') })))
+export const schema: Schema = parseSchemas(join(root, 'schemas'))
 
 async function generate(): Promise<Readonly<Record<string, Fields>>> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-flatc-'))
