@@ -151,7 +151,7 @@ for (const [ending, flag] of [['.browser.test.js', '--browser'], ['/flatbuffers.
 const environment = testEnvironment(node.path === process.execPath ? undefined : buildStartupSnapshot(node))
 // The build wrote the command's code cache only for its own Node, and the tests start that command thousands of times.
 // V8 accepts the cache only in a process that has started from the same snapshot. Its functions have no counters for coverage.
-if (node.path !== process.execPath && process.env.KARST_COVERAGE === undefined) {
+if (node.path !== process.execPath && process.env.NODE_V8_COVERAGE === undefined) {
   spawnSync(node.path, ['--input-type=module', '-e', `import { checkoutCache, writeCodeCache } from '#scripts/install/bundle-loader.mjs'
     writeCodeCache(checkoutCache)`], { cwd: root, env: environment, stdio: 'inherit' })
 }

@@ -122,6 +122,8 @@ export function commandPath(args) {
   const bundle = join(path, '../bundle/main.js')
   const isCurrent = existsSync(bundle) && (!isCheckout() || existsSync(join(packageRoot, 'dist/.karst-stamp')))
   const isSuited = !['store', 'node'].includes(args[0] ?? '') || process.env['KARST_FAST_START'] === '1'
+  // A coverage report would count the code that the bundle omits as run.
+  if (process.env['NODE_V8_COVERAGE']) return path
   return isCurrent && isSuited && !args.some(word => ['bench', 'verify', 'sim'].includes(word)) ? bundle : path
 }
 

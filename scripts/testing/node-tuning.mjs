@@ -23,7 +23,7 @@ export const testFlags = version =>
  * @returns {string | undefined} the snapshot's path, if this run should use one
  */
 export function buildStartupSnapshot({ path, version }) {
-  if (process.env['KARST_TEST_LONG'] === '1' || process.env['KARST_COVERAGE'] !== undefined) return undefined
+  if (process.env['KARST_TEST_LONG'] === '1' || process.env['NODE_V8_COVERAGE'] !== undefined) return undefined
   // Two builds differ, and the caches of bytecode depend on the snapshot, so it is kept for as long as the executable.
   const target = join(packageRoot, `dist/startup-${version}-${statSync(path).mtimeMs}.blob`)
   if (existsSync(target)) return target
@@ -47,7 +47,7 @@ export function buildStartupSnapshot({ path, version }) {
  * @returns {NodeJS.ProcessEnv}
  */
 export function testEnvironment(snapshot) {
-  const { NODE_OPTIONS: given = '', KARST_COVERAGE: coverage, KARST_TEST_LONG: long } = process.env
+  const { NODE_OPTIONS: given = '', NODE_V8_COVERAGE: coverage, KARST_TEST_LONG: long } = process.env
   const options = snapshot === undefined ? given : `--snapshot-blob=${JSON.stringify(snapshot)} ${given}`
   return {
     KARST_FAST_START: '1',

@@ -21,16 +21,18 @@ interface RunOptions extends ProgramOptions {
 }
 
 const idleSessions: CliSession[] = []
+/** Not under `npm run test:long`, and not with coverage, whose report leaves out the bundle that a session runs. */
+const usesSessions = !isLong && process.env.NODE_V8_COVERAGE === undefined
 
 /**
- * Runs one command to its end. `kv`, `table` and `ctl` reuse a process, except under `npm run test:long`. A command gets its own if it has options,
+ * Runs one command to its end. `kv`, `table` and `ctl` reuse a process, if `usesSessions`. A command gets its own if it has options,
  * or a time limit of less than 10 s, which may end its process.
  */
 export async function karst(args: readonly string[], options?: RunOptions): Promise<Run> {
   const timeout = args.includes('--timeout') ? args[args.indexOf('--timeout') + 1] : undefined
   const canShare =
     ['kv', 'table', 'ctl'].includes(args[0] ?? '') && options === undefined && /^\d{2,}s$/.test(timeout ?? '10s')
-  if (isLong || !canShare) return await karstProcess(args, options)
+  if (!usesSessions || !canShare) return await karstProcess(args, options)
   const session = idleSessions.pop() ?? new CliSession(packageRoot, homedir(), 'bundle/main.js')
   const run = await session.run(args)
   idleSessions.push(session)
@@ -38,11 +40,11 @@ export async function karst(args: readonly string[], options?: RunOptions): Prom
 }
 
 /**
- * Like `karst`, but all commands share one process until the test ends, except under `npm run test:long`. Run one at a time.
+ * Like `karst`, but all commands share one process until the test ends, if `usesSessions`. Run one at a time.
  * @param home  the folder with the default cluster secret
  */
 export function sharedKarst(t: Pick<Test, 'teardown'>, home = homedir()): (args: readonly string[]) => Promise<Run> {
-  if (isLong) return args => karstProcess(args, { env: { ...process.env, HOME: home } })
+  if (!usesSessions) return args => karstProcess(args, { env: { ...process.env, HOME: home } })
   const session = new CliSession(packageRoot, home, 'bundle/main.js')
   t.teardown(() => session.close())
   return args => session.run(args)

@@ -59,13 +59,18 @@ t.test('a command runs from the bundle only if the bundle has it and is current'
   for (const path of ['bin', 'scripts/install', 'package.json'])
     cpSync(join(packageRoot, path), join(folder, path), { recursive: true })
   const ranWith = (fastStart: string, ...args: string[]): string =>
-    runNode([join(folder, 'bin/karst.mjs'), ...args], { KARST_FAST_START: fastStart }).stdout.trim()
+    runNode([join(folder, 'bin/karst.mjs'), ...args], {
+      KARST_FAST_START: fastStart,
+      NODE_V8_COVERAGE: '',
+    }).stdout.trim()
   const ran = (...args: string[]): string => ranWith('', ...args)
   writeFiles(folder, { 'dist/src/cli/main.js': 'console.log("modules")' })
   t.equal(ran('kv'), 'modules', 'a git install has no bundle')
   writeFiles(folder, { 'dist/src/cli/bundle/main.js': 'console.log("bundle")' })
   t.same([ran('kv'), ran('help', 'sim'), ran('store'), ran('ctl', 'store')], ['bundle', 'modules', 'modules', 'bundle'])
   t.equal(ranWith('1', 'store'), 'bundle')
+  const covered = runNode([join(folder, 'bin/karst.mjs'), 'kv'], { NODE_V8_COVERAGE: join(folder, 'coverage') })
+  t.equal(covered.stdout.trim(), 'modules', 'with coverage')
   writeFiles(folder, { 'package-lock.json': '{}' })
   t.equal(ran('kv'), 'modules', 'a checkout that was built by hand')
   writeFiles(folder, { 'dist/.karst-stamp': '' })
