@@ -29,6 +29,47 @@ const emptyListInPattern = {
 const timerNames = ['Timeout', 'Interval', 'Immediate'].flatMap(kind => [`set${kind}`, `clear${kind}`])
 const useRealTime = 'Use Env, or realTime of src/common/real-time.ts.'
 
+/** These may use the operating system. The rest of src/ gets time, randomness and I/O from `Env`, so that the simulator can run it. */
+const systemFiles = [
+  'src/{api,backup,cli,config,datadir,deploy,health,http,metrics,recovery,runtime,security,server,sim,supervisor,tenancy,verify}/**',
+  'src/{client/connect,coprocessor/pool,dashboard/page,gateway/grpc,transport/sockets,transport/tls}/**',
+  'src/engine/{disk-probe,key-ring,log-codec,native,native-raft-log,rocks-engine,rocks-ingest-files}.ts',
+  'src/coprocessor/{libraries,types/time-zone}.ts',
+  'src/common/real-time.ts',
+]
+/** These also use no promise and no module of Node. */
+const pureFiles = [
+  'src/{common,meta,mvcc,pd/core,raft,store,txn/actions}/**/*.ts',
+  'src/coprocessor/{executors,expr,functions,plan,types}/**/*.ts',
+  'src/rawkv/{codec,evaluator,limits}.ts',
+  'src/client/routing/{region-cache,route}.ts',
+]
+/** These convert or print a given time. They may use `Date`, but not its clock. */
+const dateValueFiles = ['src/client/table/{text-forms,values}.ts', 'src/client/txn/errors.ts']
+const generatedFiles = '**/generated/**'
+
+const useEnv = 'The simulator runs this file, so use Env. eslint.config.mjs lists the files that need not.'
+const systemGlobals = [...timerNames, 'performance', 'queueMicrotask', 'crypto', 'WeakRef', 'FinalizationRegistry', 'Intl']
+const systemProperties = [
+  { object: 'Date', property: 'now' },
+  { object: 'Temporal', property: 'Now' },
+  { object: 'Math', property: 'random' },
+  ...['hrtime', 'nextTick', 'env', 'pid', 'exit'].map(property => ({ object: 'process', property })),
+].map(entry => ({ ...entry, message: useEnv }))
+const localeCompare = { property: 'localeCompare', message: 'The result depends on the machine, and the simulator runs this file.' }
+const runtimeImports = '^\\..*/(runtime/|real-time\\.js$)'
+const currentDate = { selector: 'CallExpression[callee.name=Date], NewExpression[callee.name=Date][arguments.length=0]', message: useEnv }
+const promises = {
+  selector: 'Identifier[name=Promise], :function[async=true], AwaitExpression, ForOfStatement[await=true]',
+  message: 'This file is pure, so use a callback instead of a promise.',
+}
+
+/** @param {string[]} names */
+const restrictGlobals = names => ['error', { globals: names.map(name => ({ name, message: useEnv })), checkGlobalObject: true }]
+/** @param {string[]} regexes */
+const restrictImports = (...regexes) => ['error', { patterns: regexes.map(regex => ({ regex, message: useEnv })) }]
+
+// When several blocks set a rule for one file, only the options of the last one apply.
 export default tseslint.config(
   { ignores: ['dist/**', 'build/**', 'node_modules/**', 'entry/built/**', 'entry/generated/**', ...exempt] },
   {
@@ -72,6 +113,41 @@ export default tseslint.config(
       'no-restricted-properties': ['error', ...['Date', 'performance'].map(object => ({ object, property: 'now', message: useRealTime }))],
     },
   },
+  {
+    files: ['src/**/*.ts'],
+    ignores: [...systemFiles, generatedFiles],
+    rules: {
+      'no-restricted-globals': restrictGlobals([...systemGlobals, 'Date']),
+      'no-restricted-properties': ['error', ...systemProperties, localeCompare],
+      'no-restricted-imports': restrictImports(runtimeImports, '^node:(?!buffer$)'),
+    },
+  },
+  // These sort rows only for display.
+  { files: ['src/dashboard/{format,node-view}.ts'], rules: { 'no-restricted-properties': ['error', ...systemProperties] } },
+  { files: ['src/index.ts'], rules: { 'no-restricted-imports': restrictImports('^node:(?!buffer$)') } },
+  {
+    files: dateValueFiles,
+    rules: { 'no-restricted-globals': restrictGlobals(systemGlobals), 'no-restricted-syntax': ['error', ...sentenceMatches, currentDate] },
+  },
+  {
+    files: pureFiles,
+    ignores: [...systemFiles, generatedFiles],
+    rules: { 'no-restricted-imports': restrictImports(runtimeImports, '^node:') },
+  },
+  {
+    files: pureFiles,
+    // An interface may have promises for its callers.
+    ignores: [...systemFiles, generatedFiles, '**/*api.ts', 'src/common/env.ts'],
+    rules: { 'no-restricted-syntax': ['error', ...sentenceMatches, promises] },
+  },
+  { files: ['src/coprocessor/functions/text/regexp.ts'], rules: { 'no-restricted-syntax': ['error', promises] } },
+  {
+    // The formatter wraps code at 120 columns. `max-len` is for comments and strings, which it leaves alone.
+    files: ['src/**/*.{ts,tsx}'],
+    ignores: [generatedFiles],
+    rules: { 'max-len': ['error', 140], 'max-lines': ['error', 750], 'max-lines-per-function': ['error', { max: 105, IIFEs: true }] },
+  },
+  { files: ['{test,bench}/**/*.ts'], ignores: [generatedFiles], rules: { 'max-len': ['error', 160] } },
   {
     // The page runs in a browser, and has its types.
     files: ['src/dashboard/page/*.tsx'],

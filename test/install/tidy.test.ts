@@ -1,110 +1,193 @@
-// `npm run tidy` on small checkouts, each with one kind of forbidden import.
+/** The rules of `npm run tidy` and ESLint's rules for `Env` and sizes, on code that breaks each of them. */
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { globSync, mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { ESLint } from 'eslint'
 import t from 'tap'
+import { packageRoot } from '#package'
+import { checkImports } from '#scripts/lint/imports.mjs'
 
-const script = fileURLToPath(new URL('../../../scripts/tidy.mjs', import.meta.url))
-
-/** @returns the exit status, and the findings */
-function tidy(rows: Record<string, string>, files: Record<string, string>) {
-  const root = mkdtempSync(join(tmpdir(), 'karst-tidy-'))
-  try {
-    const table = Object.entries({ 'common, a, b, c, d, e, f, g': 'nothing', ...rows })
-    writeFileSync(join(root, 'ARCHITECTURE.md'), table.map(([name, rule]) => `| ${name} | ${rule} |\n`).join(''))
-    for (const [path, text] of Object.entries(files)) {
-      mkdirSync(dirname(join(root, 'src', path)), { recursive: true })
-      writeFileSync(join(root, 'src', path), text)
-      writeFileSync(join(root, 'src', path.split('/')[0]!, 'README.md'), '', { flag: 'a' })
-    }
-    const { status, stdout } = spawnSync(process.execPath, [script, root], { encoding: 'utf8' })
-    // The script also checks the injected bugs of its own checkout.
-    return { status, findings: stdout.split('\n').filter(line => /^(src\/|ARCHITECTURE)/.test(line)) }
-  } finally {
-    rmSync(root, { recursive: true })
-  }
+// The built test is in dist/, so a relative import would not find this file.
+const { moduleRules, modules, storeLayers } = (await import(join(packageRoot, '.dependency-cruiser.mjs'))) as {
+  moduleRules: (table: Record<string, string>) => unknown
+  modules: Record<string, string>
+  storeLayers: readonly string[]
 }
 
-t.test('imports that point down pass, also by two paths', async t => {
-  const files = { 'a/x.ts': "import '../b/x.js'\nimport '../c/x.js'", 'b/x.ts': "import '../c/x.js'", 'c/x.ts': '' }
-  t.same(tidy({ a: 'anything', b: 'c/x' }, files).findings, [])
+type Files = Readonly<Record<string, string>>
+
+function checkout(files: Files) {
+  const root = mkdtempDisposableSync(join(tmpdir(), 'karst-tidy-'))
+  for (const folder of ['src', 'bench']) mkdirSync(join(root.path, folder))
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root.path, path)), { recursive: true })
+    writeFileSync(join(root.path, path), text)
+  }
+  return root
+}
+
+async function violations(files: Files): Promise<string[]> {
+  using root = checkout(files)
+  return (await checkImports(root.path)).sort()
+}
+
+t.test('a module imports only what its row lists, also with types, `import()` and from generated files', async t => {
+  const files = {
+    'src/mvcc/allowed.ts': "import '../engine/api.js'\nimport '../common/x.js'",
+    'src/mvcc/plain.ts': "import '../engine/x.js'",
+    'src/mvcc/type.ts': "import type { X } from '../engine/x.js'",
+    'src/mvcc/lazy.ts': "export const load = () => import('../engine/x.js')",
+    'src/mvcc/generated/x.ts': "export * from '../../engine/x.js'",
+    'src/server/x.ts': "import '../engine/x.js'\nimport '../cli/x.js'",
+    'src/new/x.ts': "import '../engine/x.js'",
+    'src/engine/api.ts': '',
+    'src/engine/x.ts': '',
+    'src/common/x.ts': '',
+    'src/cli/x.ts': '',
+  }
+  t.strictSame(await violations(files), [
+    'imports-of-mvcc: src/mvcc/generated/x.ts → src/engine/x.ts',
+    'imports-of-mvcc: src/mvcc/lazy.ts → src/engine/x.ts',
+    'imports-of-mvcc: src/mvcc/plain.ts → src/engine/x.ts',
+    'imports-of-mvcc: src/mvcc/type.ts → src/engine/x.ts',
+    'imports-of-server: src/server/x.ts → src/cli/x.ts',
+    'unlisted-module: src/new/x.ts → src/engine/x.ts',
+  ])
 })
 
-t.test('modules that import each other fail, although the table allows it and no file is in a cycle', async t => {
+t.test('a table that allows a cycle of modules fails before any import uses it', async t => {
+  t.throws(() => moduleRules({ a: 'b/api', b: '*' }), { message: /^the row of a names b\/api, which is not above it/ })
+})
+
+t.test('the rules name the modules and the layers that exist', async t => {
+  const folders = (parent: string): string[] => globSync('*/', { cwd: join(packageRoot, parent) }).sort()
+  t.strictSame(Object.keys(modules).sort(), folders('src'))
+  t.strictSame(storeLayers.flatMap(layer => layer.split(' ')).sort(), folders('src/store'))
+})
+
+t.test('files form no cycle, not even of types', async t => {
   const files = {
-    'a/x.ts': "import '../b/y.js'",
-    'a/y.ts': '',
-    'b/x.ts': "import type { Y } from '../a/y.js'",
-    'b/y.ts': '',
+    'src/raft/a.ts': "import './b.js'",
+    'src/raft/b.ts': "import type { A } from './a.js'",
+    'bench/a.ts': "import './b.js'",
+    'bench/b.ts': "await import('./a.js')",
   }
-  t.same(tidy({ a: 'b', b: 'a/y' }, files), {
-    status: 1,
-    findings: [
-      'ARCHITECTURE.md:1  the import table allows a cycle of modules: a → b → a',
-      'src/a/x.ts:1  a cycle of modules: a → b → a, through the imports of a/x.ts, b/x.ts',
-    ],
+  t.strictSame(await violations(files), [
+    'file-cycle: bench/a.ts → bench/b.ts → bench/a.ts',
+    'file-cycle: src/raft/a.ts → src/raft/b.ts → src/raft/a.ts',
+  ])
+})
+
+t.test('the folders of server form no cycle, although no file is in one', async t => {
+  const files = {
+    'src/server/a/x.ts': "import '../b/deep/y.js'",
+    'src/server/a/y.ts': '',
+    'src/server/b/deep/y.ts': '',
+    'src/server/b/x.ts': "import '../c.js'",
+    'src/server/c.ts': "import './a/y.js'",
+  }
+  t.strictSame(await violations(files), [
+    'folder-cycle: src/server/a/x.ts imports b, src/server/b/x.ts imports c, src/server/c.ts imports a',
+  ])
+})
+
+t.test('a folder of the store imports only from lower layers', async t => {
+  const files = {
+    'src/store/wiring/allowed.ts': "import '../loop/x.js'\nimport '../config.js'\nimport './x.js'",
+    'src/store/read/x.ts': "import '../write/x.js'",
+    'src/store/replica/deep/x.ts': "import type { X } from '../../loop/x.js'",
+    'src/store/new/x.ts': "import '../config.js'",
+    'src/store/api.ts': "import './loop/x.js'",
+    'src/store/config.ts': '',
+    'src/store/loop/x.ts': '',
+    'src/store/wiring/x.ts': '',
+    'src/store/write/x.ts': '',
+  }
+  t.strictSame(await violations(files), [
+    'store-layers: src/store/api.ts → src/store/loop/x.ts',
+    'store-layers: src/store/read/x.ts → src/store/write/x.ts',
+    'store-layers: src/store/replica/deep/x.ts → src/store/loop/x.ts',
+    'unlisted-store-layer: src/store/new/x.ts → src/store/config.ts',
+  ])
+})
+
+t.test('only cli imports from outside src, bench imports no test, and a relative import has its extension', async t => {
+  const files = {
+    'src/cli/x.ts': "import '../../bench/y.js'",
+    'src/raft/x.ts': "import '../../bench/y.js'\nimport './y'",
+    'src/raft/y.ts': '',
+    'bench/x.ts': "import '../test/x.js'",
+    'bench/y.ts': '',
+    'test/x.ts': '',
+  }
+  t.strictSame(await violations(files), [
+    'bench-imports-test: bench/x.ts → test/x.ts',
+    'outside-src: src/raft/x.ts → bench/y.ts',
+    'unresolved: src/raft/x.ts → ./y',
+  ])
+})
+
+t.test('the command also checks READMEs and C++, and fails', async t => {
+  using root = checkout({
+    'src/raft/x.ts': "import './y.js'\n// a planted bug",
+    'src/meta/README.md': '\n'.repeat(80),
+    'native/long.h': '\n'.repeat(501),
+    'native/engine/scan.cc': 'db->NewIterator(options);',
+    'native/engine/checked_iterator.cc': 'db->NewIterator(options);',
   })
+  const script = join(packageRoot, 'scripts/tidy.mjs')
+  const { status, stdout } = spawnSync(process.execPath, [script, root.path], { encoding: 'utf8' })
+  t.equal(status, 1)
+  t.strictSame(
+    // The script also checks the injected bugs of its own checkout.
+    stdout.split('\n').filter(line => /^(unresolved|src|native)/.test(line)),
+    [
+      'unresolved: src/raft/x.ts → ./y.js',
+      'src/raft: a module needs a README.md',
+      'src/meta/README.md: 80 lines, but the limit is 79',
+      'native/long.h: 501 lines, but the limit is 500',
+      'native/engine/scan.cc:1: use NewCheckedIterator',
+      'src/raft/x.ts:2: injected bugs belong in test/plants',
+    ],
+  )
 })
 
-t.test('folders of server that import each other fail', async t => {
-  const files = {
-    'server/a/x.ts': "import '../b/y.js'",
-    'server/a/y.ts': '',
-    'server/b/x.ts': "import '../a/y.js'",
-    'server/b/y.ts': '',
-  }
-  t.same(tidy({ server: 'nothing' }, files).findings, [
-    "src/server/a/x.ts:1  a cycle of server's folders: a → b → a, through the imports of a/x.ts, b/x.ts",
-  ])
+const eslint = new ESLint({
+  cwd: packageRoot,
+  overrideConfig: { languageOptions: { parserOptions: { project: false } } },
+  ruleFilter: ({ ruleId }) => /^(max-|no-restricted-)/.test(ruleId),
 })
 
-t.test('a folder imports only from the layers that its README draws below it', async t => {
-  const files = {
-    'a/README.md': '## Layers\n\n```\n top/ gone/  a remark on low/\n left/ right/\n low/\n *.ts\n```\n',
-    'a/top/x.ts': "import '../low/x.js'\nimport '../api.js'\nimport '../../common/x.js'",
-    'a/left/x.ts': "import '../right/x.js'",
-    'a/right/x.ts': '',
-    'a/low/x.ts': '',
-    'a/low/deep/x.ts': "import '../x.js'\nimport type { X } from '../../top/x.js'",
-    'a/new/x.ts': '',
-    'a/api.ts': "import './low/x.js'",
-  }
-  const reason = "which is not in a lower layer: see the module's README.md"
-  t.same(tidy({}, files).findings, [
-    'src/a/README.md:1  the layers name gone/, which does not exist',
-    `src/a/api.ts:1  *.ts may not import from low/, ${reason}`,
-    `src/a/left/x.ts:1  left/ may not import from right/, ${reason}`,
-    `src/a/low/deep/x.ts:1  low/ may not import from top/, ${reason}`,
-    'src/a/README.md:1  new/ is missing from the layers',
-  ])
+/** @returns those of the programs that ESLint refuses in that file */
+async function refused(filePath: string, programs: readonly string[]): Promise<string[]> {
+  const results = await Promise.all(programs.map(text => eslint.lintText(text, { filePath })))
+  const fatal = results.flatMap(([result]) => result!.messages).find(({ fatal }) => fatal)
+  if (fatal !== undefined) throw new Error(fatal.message)
+  return programs.filter((_, at) => results[at]![0]!.errorCount > 0)
+}
+
+t.test('code that the simulator runs takes time, randomness and I/O from Env', async t => {
+  const system = [
+    ...['Date.now()', 'new Date()', 'Temporal.Now', 'performance.now()', 'Math.random()', 'crypto.randomUUID()'],
+    ...['setTimeout(f)', 'globalThis.setInterval(f)', 'queueMicrotask(f)', 'process.env.A', 'process.exit()'],
+    ...['new WeakRef(a)', 'a.localeCompare(b)', 'new Intl.Collator()'],
+    ...["import 'node:fs'", "import '../runtime/x.js'", "import '../common/real-time.js'"],
+  ]
+  const impure = ['async function f() {}', 'await a', 'let a: Promise<void>', "import 'node:buffer'"]
+  const date = 'new Date(ms)'
+  const all = [...system, date, ...impure, 'env.now() // not Date.now()']
+  t.strictSame(await refused('src/server/x.ts', all), [])
+  t.strictSame(await refused('src/client/table/values.ts', all), system)
+  t.strictSame(await refused('src/client/x.ts', all), [...system, date])
+  t.strictSame(await refused('src/raft/x.ts', all), [...system, date, ...impure])
 })
 
-t.test('simulated code may not import runtime, although its module may', async t => {
-  const files = {
-    'client/x.ts': "import '../runtime/x.js'",
-    'client/connect/x.ts': "import '../../runtime/x.js'",
-    'runtime/x.ts': '',
-  }
-  t.same(tidy({ client: 'runtime' }, files).findings, ['src/client/x.ts:1  runtime/x.js outside Env'])
-})
-
-t.test('a table that allows a cycle fails before any import uses it', async t => {
-  const rows = { a: 'b/api', b: 'anything but a', c: 'a', d: 'nothing', common: 'd' }
-  t.same(tidy(rows, { 'a/x.ts': '' }).findings, [
-    'ARCHITECTURE.md:1  the import table allows a cycle of modules: common → d → common',
-    'ARCHITECTURE.md:1  the import table allows a cycle of modules: a → b → c → a',
-  ])
-})
-
-t.test('dynamic imports and generated files count', async t => {
-  const files = {
-    'a/x.ts': "import '../b/x.js'",
-    'b/x.ts': "export const load = () => import('../c/generated/x.js')",
-    'c/generated/x.ts': "export * from '../../a/x.js'",
-  }
-  t.same(tidy({ a: 'b' }, files).findings, [
-    'src/a/x.ts:1  a cycle of modules: a → b → c → a, through the imports of a/x.ts, b/x.ts, c/generated/x.ts',
-  ])
+t.test('files, functions and lines have a limit', async t => {
+  const file = (lines: number): string => 'f()\n'.repeat(lines)
+  const func = (lines: number): string => `function f() {\n${file(lines - 2)}}`
+  const line = (length: number): string => '/'.repeat(length)
+  const sizes = [file(750), file(751), func(105), func(106), line(140), line(141), line(160), line(161)]
+  t.strictSame(await refused('src/cli/x.ts', sizes), [file(751), func(106), line(141), line(160), line(161)])
+  t.strictSame(await refused('bench/x.ts', sizes), [line(161)])
 })
