@@ -40,12 +40,15 @@ class OnLoop {
 /** @param snapshot 0 = now */
 Failure ReaderOf(napi_env env, int32_t handle, int32_t snapshot, int32_t cf, Reader* reader);
 
+/** A scan reads a block of each level. On the event loop that would take longer than the hand-over to a read thread saves. */
+enum class PageCache : uint8_t { kUse, kSkip };
+
 /** @returns false: the answer is kCold */
-inline bool LookIn(int32_t tier, Reader* reader) {
+inline bool LookIn(int32_t tier, Reader* reader, PageCache pageCache = PageCache::kUse) {
   if (tier == kTierPersisted) reader->options.read_tier = rocksdb::kPersistedTier;
   if (tier != kTierCached) return true;
   reader->options.read_tier = rocksdb::kBlockCacheTier;
-  reader->attempt.emplace(reader->session->loopReads);
+  if (pageCache == PageCache::kUse) reader->attempt.emplace(reader->session->loopReads);
   return reader->engine->readsFromCache();
 }
 

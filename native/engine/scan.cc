@@ -64,7 +64,7 @@ napi_value Scan(napi_env env, napi_callback_info info) {
   const Sink sink{reader.state->arena, reader.state->arenaBytes, &reader.state->spill};
   if (!cursor.end.empty() && cursor.start >= cursor.end) return Int(env, EmptyPage(sink));
   if (args.Int(9) == kTierCached) {
-    if (!LookIn(kTierCached, &reader)) return Int(env, kCold);
+    if (!LookIn(kTierCached, &reader, PageCache::kSkip)) return Int(env, kCold);
     reader.options.max_skippable_internal_keys = kHiddenStep;
     cursor.usesEmptyRanges = (args.Int(3) & kFlagEmptyRanges) != 0;
   }
