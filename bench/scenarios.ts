@@ -53,9 +53,16 @@ const checkout = ['a checkout']
 const loop = 'in-flight seconds rounds warm-up records value-bytes seed'
 const existing = 'pd api keyspace ca-path cert-path key-path'
 const judged = 'It exits with 1 if a measure is invalid or misses its required value.'
-const goDefaults = { mib: largeDefaults.mib, warmUp: 4, rounds: 5, records: 50_000, regions: 16 }
-const trial = `${loop} short warm-up-ops regions mib cache-mib profile`
-const largeHelp = `The -large rows have --mib of data, and ${largeDefaults.cacheMib} MiB of caches unless you give --cache-mib.`
+const goDefaults = {
+  mib: largeDefaults.mib,
+  minutes: largeDefaults.minutes,
+  warmUp: 4,
+  rounds: 5,
+  records: 50_000,
+  regions: 16,
+}
+const trial = `${loop} short warm-up-ops regions mib minutes cache-mib profile`
+const largeHelp = `The -large rows have --mib of data, which is first overwritten for --minutes, and ${largeDefaults.cacheMib} MiB of caches unless you give --cache-mib.`
 
 const atLeast = (name: string, flag: string, value: number, min: number): string | false =>
   value < min && `${name} needs --${flag} ${min} or more, not ${value}`

@@ -24,6 +24,7 @@ const workTitles: Readonly<Record<string, string>> = {
   put: 'raw puts',
   get: 'raw gets',
   scan: 'raw scans',
+  'txn-get': 'MVCC gets',
   'txn-2': 'transactions on 2 adjacent keys',
   'txn-10': 'transactions on 10 keys',
 }

@@ -19,18 +19,13 @@ interface RunOptions {
 export function runOnModelledDisk(args: readonly string[], options: RunOptions = {}): SpawnSyncReturns<string> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-disk-'))
   try {
-    const state = join(folder, 'state')
-    writeFileSync(state, new BigUint64Array(fields.length))
-    // A sanitizer must stay the first library.
-    const preload = [process.env['LD_PRELOAD'], buildShim(folder, 'modelled-disk')].join(' ').trim()
-    const env = { ...process.env, LD_PRELOAD: preload, KARST_DISK_STATE: state, KARST_DISK_FAULT: options.fault ?? '' }
+    const env = { ...process.env, ...ModelledDisk.environmentIn(folder), KARST_DISK_FAULT: options.fault ?? '' }
     return spawnSync(process.execPath, args, { env, encoding: 'utf8', stdio: options.stdio ?? 'pipe' })
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
 }
 
-/** The disk of this process. */
 export class ModelledDisk {
   readonly #state: number
 
@@ -38,9 +33,18 @@ export class ModelledDisk {
     this.#state = openSync(path, 'r+')
   }
 
-  /** @returns undefined unless `runOnModelledDisk` has started this process */
-  static ofProcess(): ModelledDisk | undefined {
-    const path = process.env['KARST_DISK_STATE']
+  /** Creates a disk's files. @returns the variables that put a process on it */
+  static environmentIn(folder: string): Record<string, string> {
+    const state = join(folder, 'state')
+    writeFileSync(state, new BigUint64Array(fields.length))
+    // A sanitizer must stay the first library.
+    const preload = [process.env['LD_PRELOAD'], buildShim(folder, 'modelled-disk')].join(' ').trim()
+    return { LD_PRELOAD: preload, KARST_DISK_STATE: state }
+  }
+
+  /** @returns undefined unless the variables put a process on a disk */
+  static ofProcess(environment: NodeJS.ProcessEnv = process.env): ModelledDisk | undefined {
+    const path = environment['KARST_DISK_STATE']
     return path === undefined ? undefined : new ModelledDisk(path)
   }
 

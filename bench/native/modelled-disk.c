@@ -7,6 +7,7 @@
  *   KARST_DISK_STATE=file     `struct state`, through which a program controls the disk and reads its counters
  *   KARST_DISK_FAULT=flaky    no model: a third of the reads with RWF_NOWAIT fail, in the ways in which kernels let them fail
  *   KARST_DISK_FAULT=refusing the file system does not support RWF_NOWAIT
+ *   KARST_DISK_FAULT=real     while the latency is 0, RWF_NOWAIT reaches the real file system, whose page cache may miss
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -41,7 +42,7 @@ enum { page_bytes = 4096, page_slots = 1 << 20 };
 static struct state own_state;
 static struct state *state = &own_state;
 static uint64_t keep_micros;
-static int is_flaky, is_refusing;
+static int is_flaky, is_refusing, is_real;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 /* A collision evicts a page. */
 static struct page pages[page_slots];
@@ -56,6 +57,7 @@ __attribute__((constructor)) static void set_up(void) {
   const char *path = getenv("KARST_DISK_STATE");
   is_flaky = fault != NULL && strcmp(fault, "flaky") == 0;
   is_refusing = fault != NULL && strcmp(fault, "refusing") == 0;
+  is_real = fault != NULL && strcmp(fault, "real") == 0;
   keep_micros = number("KARST_DISK_KEEP_MICROS");
   own_state.micros = number("KARST_DISK_MICROS");
   if (path == NULL) return;
@@ -126,7 +128,7 @@ static ssize_t fail(int error) {
 }
 
 ssize_t preadv64v2(int fd, const struct iovec *parts, int count, off64_t at, int flags) {
-  if (flags != RWF_NOWAIT || count != 1) return syscall(SYS_preadv2, fd, parts, count, at, 0, flags);
+  if (flags != RWF_NOWAIT || count != 1 || (is_real && state->micros == 0)) return syscall(SYS_preadv2, fd, parts, count, at, 0, flags);
   if (is_refusing) return fail(EOPNOTSUPP);
   size_t size = parts->iov_len;
   if (is_flaky) {

@@ -1,7 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { connect, type IncomingHttpHeaders } from 'node:http2'
 import { totalmem } from 'node:os'
 import { join } from 'node:path'
 import type { CertificateFiles } from '../../src/security/test-authority.js'
@@ -9,7 +7,6 @@ import { freePorts } from '../../src/verify/free-ports.js'
 import { BenchError } from '../harness/figures.js'
 import { pause, startProcess, stopProcess, temporaryFolder } from '../harness/processes.js'
 import { callPd } from './pd-http.js'
-import { bytesField, frame, message, numberField } from './protobuf.js'
 
 export const storeCount = 3
 const startMsMax = 120_000
@@ -46,32 +43,16 @@ function securityConfig(caKey: string, tls: CertificateFiles | undefined): strin
   return `[security]\n${paths.map(([key, path]) => `${key} = ${JSON.stringify(path)}\n`).join('')}`
 }
 
-/** The call of `tikv-ctl compact`. Like `karst ctl compact`, it rewrites the last level only of the column family `write`. */
-async function compactFamily(address: string, family: string, signal: AbortSignal): Promise<void> {
-  const [kvDatabase, threads, isLastLevelForced] = [1, 1, Number(family === 'write')]
-  const session = connect(`http://${address}`).on('error', () => {
-    /* It also fails the stream. */
-  })
-  try {
-    const call = { ':method': 'POST', ':path': '/debugpb.Debug/Compact', 'content-type': 'application/grpc' }
-    const stream = session.request({ ...call, te: 'trailers' }, { signal })
-    let last: IncomingHttpHeaders = {}
-    for (const event of ['response', 'trailers']) stream.on(event, (headers: IncomingHttpHeaders) => (last = headers))
-    const fields = [numberField(1, kvDatabase), bytesField(2, Buffer.from(family)), numberField(5, threads)]
-    await once(stream.resume().end(frame(message(...fields, numberField(6, isLastLevelForced)))), 'close')
-    if (last['grpc-status'] !== '0')
-      throw new BenchError(
-        `TiKV at ${address} did not compact ${family}: ${String(last['grpc-message'] ?? 'no status')}`,
-      )
-  } finally {
-    session.destroy()
-  }
+interface TikvPlan {
+  readonly tls?: CertificateFiles | undefined
+  readonly cacheMib?: number
+  readonly storeEnvironment?: Readonly<Record<string, string>> | undefined
 }
 
 /** One `pd-server` and three `tikv-server` processes on loopback, with API V1. */
 export class TikvCluster {
   readonly #nodes: { readonly name: string; readonly child: ChildProcess }[] = []
-  readonly #stores: { readonly address: string; readonly folder: string }[] = []
+  readonly storeFolders: string[] = []
   readonly #data: { remove(): void }
 
   private constructor(
@@ -89,8 +70,7 @@ export class TikvCluster {
     programs: string,
     folder: string,
     signal: AbortSignal,
-    tls?: CertificateFiles,
-    cacheMib = usualCacheMib,
+    { tls, cacheMib = usualCacheMib, storeEnvironment }: TikvPlan = {},
   ): Promise<TikvCluster> {
     const [client, peer, ...addresses] = (await freePorts(2 + 2 * storeCount)).map(port => `127.0.0.1:${port}`)
     const cluster = new TikvCluster(programs, folder, [client!], tls)
@@ -111,8 +91,8 @@ export class TikvCluster {
           `--pd-endpoints=${client}`,
         ]
         const config = [...tikvSettings(cacheMib), securityConfig('ca-path', tls)].join('\n')
-        cluster.#launch('tikv-server', `tikv-${at}`, flags, config)
-        cluster.#stores.push({ address: addresses[2 * at]!, folder: join(folder, `tikv-${at}`) })
+        cluster.#launch('tikv-server', `tikv-${at}`, flags, config, storeEnvironment)
+        cluster.storeFolders.push(join(folder, `tikv-${at}`))
       }
       const areUp = (body: unknown): boolean =>
         (body as { stores?: { store: { state_name: string } }[] }).stores?.filter(
@@ -130,29 +110,25 @@ export class TikvCluster {
     return this.#nodes.flatMap(({ child }) => (hasExited(child) ? [] : (child.pid ?? [])))
   }
 
-  get storeFolders(): readonly string[] {
-    return this.#stores.map(({ folder }) => folder)
-  }
-
-  /** Flushes the memtables, which frees the write-ahead log, and compacts all table files. The cluster must not have TLS. */
-  async compact(signal: AbortSignal): Promise<void> {
-    for (const family of ['default', 'write', 'lock', 'raft'])
-      await Promise.all(this.#stores.map(({ address }) => compactFamily(address, family, signal)))
-  }
-
   /** Kills the processes, because their data is deleted anyway. */
   async stop(): Promise<void> {
     await Promise.all(this.#nodes.map(({ child }) => stopProcess(child, 'SIGKILL')))
     this.#data.remove()
   }
 
-  #launch(program: string, name: string, flags: readonly string[], config: string): void {
+  #launch(
+    program: string,
+    name: string,
+    flags: readonly string[],
+    config: string,
+    environment?: TikvPlan['storeEnvironment'],
+  ): void {
     const configPath = join(this.folder, `${name}.toml`)
     writeFileSync(configPath, config)
     const args = [...flags, `--config=${configPath}`, `--data-dir=${join(this.folder, name)}`]
     this.#nodes.push({
       name,
-      child: startProcess(join(this.programs, program), args, join(this.folder, `${name}.log`)),
+      child: startProcess(join(this.programs, program), args, join(this.folder, `${name}.log`), environment),
     })
   }
 

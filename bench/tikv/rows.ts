@@ -1,5 +1,5 @@
 import { statements, sumStatement, type Statement } from '../sql/statements.js'
-import { findWorkload, isTxn, pairTxn, sqlWorkload, workloads, type Workload } from '../workloads/workloads.js'
+import { findWorkload, isTxn, pairTxn, sqlWorkload, txnGet, workloads, type Workload } from '../workloads/workloads.js'
 
 export interface TikvRow {
   readonly name: string
@@ -20,6 +20,8 @@ export interface TikvRow {
   readonly scanRows?: number
   /** It has many regions, or much more data than cache. Such a row takes long, and has its own clusters. */
   readonly size?: 'spread' | 'large'
+  /** What differs during a large row. */
+  readonly variant?: keyof typeof largeVariants
   /** The default of `--warm-up-ops` for a row of SQL. That of client-go follows from its workload. */
   readonly warmUpOperations?: number
   /** All connections of both systems use mutual TLS. */
@@ -70,18 +72,33 @@ const spreadRow = (name: string, work: Workload): TikvRow => ({
   records: 100_000,
 })
 
-/** The data is over 100 times the caches. */
-export const largeDefaults = { mib: 870, cacheMib: 8 } as const
+/** The data is over 100 times the caches, and has been overwritten for some minutes. */
+export const largeDefaults = { mib: 870, cacheMib: 8, minutes: 10 } as const
+export const modelledDiskMicros = 100
+const largeVariants = {
+  lease: "from karst's lease",
+  disk: `on a modelled disk of ${modelledDiskMicros} µs`,
+  evicted: 'with evicted files',
+} as const
 /** More would exceed the limit of `--records`. */
 export const largeMibMax = 20_000
 
-/** Rows that read must be listed before those that write, which would leave data in the memtables. They run in that order. */
+/** These rows run in the order in which they are listed. */
 const largeRow = (row: TikvRow): TikvRow => ({
   ...row,
   name: `${row.name}-large`,
   about: `${row.about}, with much more data than cache`,
   ...loadOf(row, true),
   size: 'large',
+})
+
+const largeGets = largeRow(goRow(findWorkload('get')!))
+const largeGetsWith = (variant: keyof typeof largeVariants): TikvRow => ({
+  ...largeGets,
+  name: `get-${variant}-large`,
+  about: `get-large ${largeVariants[variant]}`,
+  title: `${largeGets.title} ${largeVariants[variant]}`,
+  variant,
 })
 
 /** The rows of `karst bench client-go`. */
@@ -91,9 +108,14 @@ export const clientGoRows: readonly TikvRow[] = [
   spreadRow('put', findWorkload('put')!),
   spreadRow('get', findWorkload('get')!),
   spreadRow('txn-2', pairTxn),
-  largeRow(goRow(findWorkload('get')!)),
+  largeGets,
+  largeGetsWith('lease'),
+  largeRow(goRow(txnGet)),
   largeRow({ ...goRow(findWorkload('scan')!), scanRows: 20 }),
   largeRow(goRow(findWorkload('put')!)),
+  largeGetsWith('disk'),
+  // Short rounds, in which few blocks return to the page cache.
+  { ...largeGetsWith('evicted'), seconds: 1, shortSeconds: 1 },
 ]
 
 function sysbenchRow(name: string, warmUpOperations: number): TikvRow {

@@ -19,6 +19,8 @@ export interface ServersPlan {
   readonly isSpread: boolean
   /** For all caches of a store. undefined: karst's defaults. */
   readonly cacheMib: number | undefined
+  /** For the stores. */
+  readonly environment?: Readonly<Record<string, string>> | undefined
 }
 
 export interface Servers {
@@ -30,8 +32,6 @@ export interface Servers {
   readonly storeFolders: readonly string[]
   /** `key=value` for each default that was changed. */
   readonly settings: readonly string[]
-  /** Flushes the memtables, and compacts all table files. */
-  compact(): Promise<void>
 }
 
 export const settingsText = (settings: readonly string[]): string => settings.map(one => `\`${one}\``).join(', ')
@@ -63,10 +63,17 @@ async function configurePd({ pd }: Cluster, config: Readonly<Record<string, stri
   return Object.entries(config).map(([key, value]) => `${key}=${value}`)
 }
 
-async function startTikv(bench: Bench, { hasTls, isSpread, cacheMib = usualCacheMib }: ServersPlan): Promise<Servers> {
+async function startTikv(
+  bench: Bench,
+  { hasTls, isSpread, cacheMib = usualCacheMib, environment }: ServersPlan,
+): Promise<Servers> {
   const folder = newFolder(bench, 'tikv')
   const tls = hasTls ? await newCertificate(folder) : undefined
-  const cluster = await TikvCluster.start(resolve(bench.options.tikvDir!), folder, bench.signal, tls, cacheMib)
+  const cluster = await TikvCluster.start(resolve(bench.options.tikvDir!), folder, bench.signal, {
+    tls,
+    cacheMib,
+    storeEnvironment: environment,
+  })
   bench.teardown(() => cluster.stop())
   const pdSettings = isSpread ? await configurePd(cluster, { ...keepRegions, ...slowPatrol }) : []
   return {
@@ -75,7 +82,6 @@ async function startTikv(bench: Bench, { hasTls, isSpread, cacheMib = usualCache
     tls,
     storeFolders: cluster.storeFolders,
     settings: [...tikvSettings(cacheMib), ...pdSettings],
-    compact: () => cluster.compact(bench.signal),
   }
 }
 
@@ -93,7 +99,7 @@ export async function startServers(bench: Bench, name: SystemName, plan: Servers
     hasTls: plan.hasTls,
     settings,
     ...(name === 'before' && { checkout: vs, runtime: runtimeOf(vs!) }),
-    ...(profile && { environment: profilingEnvironment }),
+    environment: folder => ({ ...plan.environment, ...(profile && profilingEnvironment(folder)) }),
   })
   return {
     name,
@@ -102,6 +108,5 @@ export async function startServers(bench: Bench, name: SystemName, plan: Servers
     tls: cluster.own!.tls,
     storeFolders: cluster.processes.stores.map(({ dataDir }) => dataDir),
     settings: [...settings, ...set, ...(plan.isSpread ? await configurePd(cluster, keepRegions) : [])],
-    compact: async () => void (await cluster.command(['ctl', 'compact', '--all'])),
   }
 }

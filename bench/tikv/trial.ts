@@ -21,9 +21,10 @@ import { startTidb } from '../systems/tidb-system.js'
 import { usualCacheMib } from '../systems/tikv-cluster.js'
 import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
 import { isTxn, warmUpOperationsOf } from '../workloads/workloads.js'
+import { enterVariant, evictTables, newDisk, overwrite } from './large.js'
 import { spreadLeaders } from './leaders.js'
 import { allTikvRows, findTikvRow, largeDefaults, loadOf, type TikvRow } from './rows.js'
-import { settingsText, startServers, type Servers, type SystemName } from './servers.js'
+import { settingsText, startServers, type Servers, type ServersPlan, type SystemName } from './servers.js'
 import { goSide, sqlSide, type Side } from './sides.js'
 import { watchUsage } from './usage.js'
 
@@ -48,7 +49,7 @@ const groupTitles = {
   tls: 'TLS',
   'raw-spread': 'raw spread',
   'txn-spread': 'transactional spread',
-  'raw-large': 'large raw',
+  'go-large': 'large client-go',
   sql: 'SQL',
   statements: 'statement',
   'sql-large': 'large SQL',
@@ -58,7 +59,7 @@ type Group = keyof typeof groupTitles
 /** Raw and transactional keys lie in different ranges, so one cluster for both spread loads would have twice the regions. */
 function groupOf(row: TikvRow): Group {
   if (row.size === 'spread') return isTxn(row.work) ? 'txn-spread' : 'raw-spread'
-  if (row.size === 'large') return row.client === 'client-go' ? 'raw-large' : 'sql-large'
+  if (row.size === 'large') return row.client === 'client-go' ? 'go-large' : 'sql-large'
   return row.hasTls ? 'tls' : groups[row.client]
 }
 
@@ -141,9 +142,14 @@ export class Trial<Outcome> {
       if (first === undefined || signal.aborted) continue
       const rows = first.size === 'large' ? allTikvRows.filter(row => named.includes(row)) : named
       await scoped(this.#benchOf(first), async inner => {
-        const sides = await this.#start(inner, first)
-        if (first.size === 'large') await this.#loadLarge(inner, first, sides)
-        for (const row of rows) await this.#compare(row, sides)
+        const disk = rows.some(row => row.variant === 'disk') ? newDisk(inner) : undefined
+        const sides = await this.#start(inner, first, disk)
+        if (first.size === 'large') await this.#loadLarge(inner, rows, sides)
+        for (const row of rows) {
+          const leave = await enterVariant(row, sides, disk)
+          await this.#compare(row, sides)
+          await leave()
+        }
       }).catch((error: Error) => {
         if (!signal.aborted) this.problems.push(`not all ${groupTitles[group]} rows were measured: ${error.message}`)
       })
@@ -172,8 +178,9 @@ export class Trial<Outcome> {
   }
 
   /** @param row  any row of the group */
-  async #start(bench: Bench, row: TikvRow): Promise<Contender[]> {
+  async #start(bench: Bench, row: TikvRow, environment: ServersPlan['environment']): Promise<Contender[]> {
     const plan = {
+      environment,
       hasTls: row.hasTls === true,
       isSpread: row.size === 'spread',
       cacheMib: this.#cacheMibOf(row),
@@ -209,19 +216,20 @@ export class Trial<Outcome> {
     return sqlSide(name, cluster, tidb, tpcc, this.plan.hasBaselines, loadTable)
   }
 
-  /** Leaves all data in table files of the last level. */
-  async #loadLarge(bench: Bench, row: TikvRow, sides: readonly Contender[]): Promise<void> {
-    const { records, valueBytes } = bench.options
-    await onEach(`${row.name}: loading and compacting`, sides, async side => {
-      await side.prepare({ work: row.work, inFlight: 1, rate: 0 }, settingsOf(bench))
-      await side.servers.compact()
+  async #loadLarge(bench: Bench, rows: readonly TikvRow[], sides: readonly Contender[]): Promise<void> {
+    const { records, valueBytes, minutes } = bench.options
+    const row = rows[0]!
+    await onEach(`${row.name}: loading`, sides, async side => {
+      for (const { work } of rows) await side.prepare({ work, inFlight: 1, rate: 0 }, settingsOf(bench))
     })
+    await onEach(`${row.name}: overwriting for ${minutes} minutes`, sides, side => overwrite(bench, rows, side))
     const { sqlPort } = sides[0]!
     const bytes = sqlPort === undefined ? records * (keyBytes + valueBytes) : await tableBytesOf(sqlPort, bench.signal)
     const [mib, cacheMib] = [bytes / 2 ** 20, this.#cacheMibOf(row)!]
     this.remarks.add(
-      `The ${fixed(records)} ${sqlPort === undefined ? 'raw' : 'SQL'} rows have ${fixed(mib)} MiB of keys and values in each store, ` +
-        `which is ${fixed(mib / cacheMib)} times its ${fixed(cacheMib)} MiB of caches`,
+      `The ${fixed(records)} ${sqlPort === undefined ? 'rows of each kind of key' : 'SQL rows'} have ${fixed(mib)} MiB of keys and values in each store, ` +
+        `which is ${fixed(mib / cacheMib)} times its ${fixed(cacheMib)} MiB of caches. ` +
+        `They were overwritten for ${minutes} minutes`,
     )
   }
 
@@ -279,6 +287,7 @@ export class Trial<Outcome> {
         remarkOnElections ??= await this.#watchElections(row, systems)
         if (next !== last) await this.#untilOthersAreQuiet(row, next, systems)
         last = next
+        if (row.variant === 'evicted') evictTables(systems.find(one => one === next)!.servers)
       },
       clients: ['Go', 'sysbench', 'go-tpc', statementClient, baselineClient],
     })

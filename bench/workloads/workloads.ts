@@ -9,11 +9,11 @@ export type Operation =
 
 /**
  * One transaction over some keys. `update` reads and writes all, `write` only writes, and `read` only reads. `derive` reads all but the
- * last, and writes that.
+ * last, and writes that. `point` is client-go's get of one key.
  */
 export interface TxnOperation {
   readonly kind: 'txn'
-  readonly does: 'update' | 'write' | 'read' | 'derive'
+  readonly does: 'update' | 'write' | 'read' | 'derive' | 'point'
   readonly keys: readonly string[]
   /** What the stores are asked to grant. */
   readonly commit?: CommitOptions
@@ -89,6 +89,12 @@ export const pairTxn: Workload = {
   name: 'txn-pair',
   about: 'transactions that read and write 2 keys of one region',
   make: txns('update', first => neighbours(2)(first - (first % 2))),
+}
+
+export const txnGet: Workload = {
+  name: 'txn-get',
+  about: 'MVCC gets of one key, each with a new timestamp',
+  make: txns('point', neighbours(1)),
 }
 
 /** A workload of sysbench or go-tpc. Only its name is used. */

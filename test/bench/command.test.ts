@@ -66,7 +66,7 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/sql takes only a checkout as --vs/, 'sql', '--vs', 'tls'],
     [/sql starts its own clusters/, 'sql', '--rate', '5'],
     [/the row index needs --records 1000 or more, not 9/, 'sql', 'index', '--records', '9'],
-    [/unknown row tpcc; choose from put get .* txn-2-spread get-large scan-large put-large$/m, 'client-go', 'tpcc'],
+    [/unknown row tpcc; choose from put get .* txn-2-spread get-large .* get-evicted-large$/m, 'client-go', 'tpcc'],
     [/client-go starts its own clusters and clients/, 'client-go', '--rate', '5'],
     [/client-go takes only a checkout as --vs/, 'client-go', '--vs', 'tls'],
     [/--cache-mib needs --vs tikv or client-go or sql/, 'put', '--cache-mib', '8'],
