@@ -38,12 +38,11 @@ const allOptions = (): Option[] => [
   option('--batch-keys <n>', 'keys in a batch', parse.batchKeys, 100),
   option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100),
   option('--seed <n>', 'random seed for keys and values', parse.seed, 1),
-  option('--client <list>', 'typescript, go, light', parse.client, []),
+  option('--client <list>', 'typescript, go', parse.client, []),
   option('--regions <n>', 'number of regions', parse.regions, 1),
   option('--keep', 'keep the loaded store in --dir, or reuse the one that is there'),
   option('--open-loop', 'send at a fixed rate above the capacity'),
   option('--deadlines', 'give the calls of client-go deadlines'),
-  option('--parallel <n>', 'run this many rows at once, on separate clusters', parse.parallel),
   option('--random-order', 'load the keys in random order, with values of 1 KiB by default'),
   option('--store-cpu <share>', 'limit each store to this fraction of a core', parse.storeCpu),
   option('--cap-with <method>', 'how to limit the stores; default: cgroup if it is writable').choices([

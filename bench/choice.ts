@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path'
 import { Option } from 'commander'
 import { optionsWith, type Bench } from './harness/bench.js'
 import type { BenchOptions } from './harness/options.js'
-import { besideTikv, overloadBesideTikv, plainWorkloads, scenarios, type Scenario } from './scenarios.js'
+import { besideTikv, plainWorkloads, scenarios, type Scenario } from './scenarios.js'
 
 export interface Choice {
   readonly scenario: Scenario
@@ -12,10 +12,8 @@ export interface Choice {
 }
 
 export function choose(words: readonly string[], options: BenchOptions): Choice {
-  if (options.vs === 'tikv' || options.tikvDir !== undefined)
-    return words[0] === 'overload'
-      ? { scenario: overloadBesideTikv, names: words.slice(1) }
-      : { scenario: besideTikv, names: words }
+  if ((options.vs === 'tikv' || options.tikvDir !== undefined) && words[0] !== 'overload')
+    return { scenario: besideTikv, names: words }
   // The variants of a scenario follow it, and take precedence.
   for (const scenario of scenarios.toReversed()) {
     const own = scenario.name.split(' ').filter(word => /^[a-z]/.test(word))
@@ -36,7 +34,7 @@ export const takes = (scenario: Scenario, flag: string): boolean => scenario.tak
 
 /** A scenario that does not take one of these refuses it. It ignores the other options that it does not take. */
 const special =
-  'keep short open-loop deadlines parallel profile cache-mib with-tls warm-up-ops svg stores nodes charges'.split(' ')
+  'keep short open-loop deadlines profile cache-mib with-tls warm-up-ops svg stores nodes charges'.split(' ')
 
 /** @returns why the command line is wrong */
 export function refusalOf(
@@ -67,7 +65,6 @@ export function refusalOf(
   const { vs } = options
   if (vs !== undefined && scenario.vs?.includes(isAbsolute(vs) ? 'a checkout' : vs) === false)
     return `${name} takes only ${scenario.vs.join(' or ')} as --vs`
-  if (options.client.includes('light') && !has('open-loop')) return '--client light needs overload --open-loop'
   if (has('scale-out') && !has('svg')) return '--scale-out needs --svg'
   return scenario.check?.(options, names).find(problem => problem !== false)
 }

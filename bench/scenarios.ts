@@ -4,7 +4,7 @@ import { geoClients, geoRows } from './geo/rows.js'
 import type { Bench } from './harness/bench.js'
 import type { BenchOptions } from './harness/options.js'
 import { missingForTikv } from './harness/tools.js'
-import { besideTikvRows, deadlineRows, overloadRows } from './overload/rows.js'
+import { overloadRows } from './overload/rows.js'
 import { fewRegions, spreadParts } from './regions/parts.js'
 import { scaleOutParts } from './scale-out/rows.js'
 import { fullParts, shapeMibMin, shapeRows, sizesMin, usualRegions } from './shape/rows.js'
@@ -257,71 +257,33 @@ const failures: readonly Scenario[] = [
   },
 ]
 
-const checkCaps = ({ capWith }: BenchOptions): string | false =>
-  capWith === 'none' && 'overload derives its rate from capped stores; remove --cap-with none'
-
-function checkOpenLoop(options: BenchOptions, names: readonly string[]): (string | false)[] {
-  const { client, storeCpu, capWith, parallel, records, scanRows } = options
-  const isLight = client.join() === 'light'
-  return [
-    options.openLoop !== true && 'overload needs --open-loop',
-    !isLight &&
-      client.some(name => name !== 'TypeScript' && name !== 'Go') &&
-      'overload takes only typescript and go as --client, or light alone',
-    isLight &&
-      (storeCpu ?? capWith ?? parallel) !== undefined &&
-      '--client light uses whole cores; remove --store-cpu, --cap-with and --parallel',
-    isLight && names.some(name => name !== 'put' && name !== 'get') && '--client light has only the rows put and get',
-    checkCaps(options),
-    atLeast('overload', 'records', records, Math.max(3, scanRows)),
-  ]
-}
-
-export const overloadBesideTikv: Scenario = {
-  name: 'overload --open-loop --vs tikv',
-  when: (_names, { vs }) => vs === 'tikv',
-  about: "client-go's gets and puts at four times the capacity of karst and of TiKV, with capped stores",
+const overload: Scenario = {
+  name: 'overload --open-loop',
+  about: 'four times the capacity of slowed stores, and then 0.7 of it',
   help:
-    'Each row runs with calls that are cancelled, and with context.WithTimeout. The systems run at the same time, or with --parallel 1 in turn. ' +
-    'It exits with 1 if a row lacks valid rounds.',
-  parts: besideTikvRows,
-  takes: 'open-loop seconds rounds warm-up records value-bytes parallel store-cpu cap-with tikv-dir',
+    "The client is client-go, unless you give --client typescript. It exits with 1 if a row lacks valid rounds, or if karst fails one of client-go's " +
+    'calls without a time limit.',
+  parts: overloadRows,
+  takes: 'open-loop deadlines seconds rounds warm-up records value-bytes client store-cpu cap-with vs tikv-dir',
   refuses: ['pd', 'rate'],
+  vs: ['tikv'],
   defaults: { seconds: 12, rounds: 3, warmUp: 5, records: 20_000 },
   check: options => [
-    options.openLoop !== true && 'overload --vs tikv needs --open-loop',
-    ...checkTikv(options, checkCaps(options)),
+    options.openLoop !== true && 'overload needs --open-loop',
+    !['', 'Go', 'TypeScript'].includes(options.client.join()) && 'overload takes either go or typescript as --client',
+    options.deadlines === true &&
+      options.client.includes('TypeScript') &&
+      '--deadlines needs client-go; remove --client',
+    options.capWith === 'none' && 'overload derives its rate from slowed stores; remove --cap-with none',
+    atLeast('overload', 'records', options.records, 3),
+    ...((options.vs ?? options.tikvDir) === undefined ? [] : checkTikv(options, false)),
   ],
-  load: async () => (await import('./overload/beside-tikv.js')).runBesideTikv,
+  load: async () => (await import('./overload/run.js')).runOverload,
 }
 
 const stress: readonly Scenario[] = [
+  overload,
   {
-    name: 'overload --open-loop',
-    about: "four times the capacity of capped stores, and then 0.7 of it, with karst's client and client-go",
-    help: `--vs measures that checkout's servers. --client light sends puts and gets as client-go does, to stores without a cap, for 10 s. ${judged}`,
-    parts: overloadRows,
-    takes: 'open-loop seconds rounds warm-up records value-bytes scan-rows client parallel store-cpu cap-with vs',
-    refuses: ['pd', 'rate'],
-    vs: checkout,
-    defaults: { seconds: 30, rounds: 1, warmUp: 5, records: 20_000, scanRows: 1_000 },
-    check: checkOpenLoop,
-    load: async () => (await import('./overload/run.js')).runOpenLoop,
-  },
-  {
-    name: 'overload --open-loop --deadlines',
-    when: (_names, { deadlines }) => deadlines === true,
-    about:
-      'client-go with context.WithTimeout at four times the capacity of slowed stores, beside a loader without deadlines',
-    help: judged,
-    parts: deadlineRows,
-    takes: 'open-loop deadlines seconds rounds warm-up records value-bytes store-cpu',
-    refuses: ['pd', 'rate', 'vs'],
-    defaults: { seconds: 12, rounds: 3, warmUp: 5, records: 20_000 },
-    check: ({ records }) => [atLeast('overload', 'records', records, 3)],
-    load: async () => (await import('./overload/deadlines.js')).runDeadlines,
-  },
-  overloadBesideTikv,
   {
     name: 'soak',
     about: 'TPC-C through TiDB on three nodes with TLS; fails unless memory, open files and p99 stay level',

@@ -33,7 +33,6 @@ export interface BenchOptions {
   readonly openLoop?: true
   readonly deadlines?: true
   /** How many rows of the open loop run at once. */
-  readonly parallel?: number
   /** Share of a core. */
   readonly storeCpu?: number
   readonly capWith?: 'cgroup' | 'signals' | 'none'
@@ -129,7 +128,6 @@ export const parse = {
   warehouses: whole(1, 10_000),
   rounds: whole(1, 1_000),
   members: whole(1, 7),
-  parallel: whole(1, 4),
   mib: whole(1, 1 << 20),
   cacheMib: whole(2, 1 << 20),
   records: whole(1, optionLimits.recordsMax),
@@ -156,10 +154,9 @@ export const parse = {
     const known: Readonly<Record<string, string>> = {
       typescript: 'TypeScript',
       go: 'Go',
-      light: 'light',
     }
     const name = known[text.toLowerCase()]
-    if (name === undefined) throw new InvalidArgumentError('Expected typescript, go or light')
+    if (name === undefined) throw new InvalidArgumentError('Expected typescript or go')
     return name
   }),
   address: listOf(text => {

@@ -2,7 +2,6 @@
 import { createInterface } from 'node:readline'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { KarstError } from '../../src/client/errors.js'
-import { count, openTable } from '../../src/client/table/index.js'
 import { openConnection } from '../../src/client/connect/connection.js'
 import { commandTls } from '../../src/security/command-tls.js'
 import { noLog } from '../../src/runtime/process/logging.js'
@@ -12,9 +11,7 @@ import { keyOf } from '../workloads/workloads.js'
 import { Rng } from '../workloads/zipf.js'
 import type { Account, Command, LoadPlan, Phase } from './loader.js'
 
-const { address, row, keyspace, records, valueBytes, scanRows, timeoutMs, slotMs } = JSON.parse(
-  process.argv[2]!,
-) as LoadPlan
+const { address, row, records, valueBytes, timeoutMs, slotMs } = JSON.parse(process.argv[2]!) as LoadPlan
 const fillKeys = 200
 // The client's own time limit applies only to the fill.
 const { client } = openConnection({
@@ -22,17 +19,13 @@ const { client } = openConnection({
   name: 'bench',
   log: noLog,
   pdAddresses: [address],
-  keyspace,
+  keyspace: 0,
   tls: commandTls(),
 })
 const makeValue = valueMaker(valueBytes, 'overload', 1)
 const rng = new Rng(process.pid)
 const keys = Array.from({ length: records }, (_, at) => Buffer.from(keyOf(at)))
 const anyKey = (): Uint8Array => keys[rng.below(records)]!
-const table =
-  row === 'scan'
-    ? await openTable(client, { name: 'numbers', columns: { id: 'integer' }, primaryKey: ['id'] })
-    : undefined
 
 /** Each rejects with a plain Error if its result is wrong. */
 const operations: Record<LoadPlan['row'], () => Promise<void>> = {
@@ -50,15 +43,6 @@ const operations: Record<LoadPlan['row'], () => Promise<void>> = {
       { withinMs: timeoutMs },
     )
   },
-  async scan() {
-    const first = rng.below(records - scanRows + 1)
-    const [result] = await table!
-      .query()
-      .where(({ id }) => id.between(first, first + scanRows - 1))
-      .aggregate(() => ({ rows: count() }))
-      .toArray({ timeoutMs, cache: false })
-    if (result?.rows !== scanRows) throw new Error(`a scan counted ${result?.rows} of ${scanRows} rows`)
-  },
 }
 
 async function fill(): Promise<void> {
@@ -66,18 +50,13 @@ async function fill(): Promise<void> {
     const some = keys.slice(batch * fillKeys, (batch + 1) * fillKeys)
     if (row === 'put' || row === 'get') return await client.raw.batchPut(some.map(key => [key, makeValue()] as const))
     await client.transact(async txn => {
-      if (table === undefined) for (const key of some) txn.put(key, makeValue())
-      else
-        await table.upsert(
-          txn,
-          some.map((_, at) => ({ id: batch * fillKeys + at })),
-        )
+      for (const key of some) txn.put(key, makeValue())
     })
   })
 }
 
 class Run {
-  readonly account: Account = { due: [], succeeded: [], ended: [], failures: {}, failedMs: 0, lagMs: 0 }
+  readonly account: Account = { due: [], succeeded: [], ended: [], failures: {}, lagMs: 0 }
   readonly #startMs = performance.now()
   #running = 0
 
@@ -128,7 +107,6 @@ class Run {
     }
     failure ??= 'late'
     account.failures[failure] = (account.failures[failure] ?? 0) + 1
-    account.failedMs += nowMs - dueMs
   }
 }
 

@@ -5,26 +5,18 @@
  */
 import { fileURLToPath } from 'node:url'
 import type { Bench } from '../harness/bench.js'
-import { cpuSeconds } from '../harness/processes.js'
 import { LineProgram } from '../harness/programs.js'
 import { slotMs, timeoutMs, type OverloadRow } from './rows.js'
 
 export interface LoadPlan {
   readonly address: string
   readonly row: OverloadRow['name']
-  /** client-go always uses keyspace 0. */
-  readonly keyspace: number
-  /** Makes the Go program send the light load to this leader, whose gRPC address is then `address`. */
-  readonly route?: { readonly clusterId: string } & Readonly<
-    Record<'regionId' | 'confVer' | 'version' | 'peerId' | 'storeId', number>
-  >
-  /** client-go's raw calls use API V1 instead of V2. */
+  /** client-go uses API V1 instead of V2. */
   readonly isV1?: boolean
   /** client-go's calls end by `context.WithTimeout` instead of a cancellation. */
   readonly hasDeadlines?: boolean
   readonly records: number
   readonly valueBytes: number
-  readonly scanRows: number
   readonly timeoutMs: number
   readonly slotMs: number
 }
@@ -48,18 +40,12 @@ export interface Account {
   readonly ended: number[]
   /** By the name of the error, or `undetermined` or `late`. */
   readonly failures: Record<string, number>
-  /** The sum of the latencies of all failures. */
-  failedMs: number
   /** The longest that an operation was started after it was due. */
   lagMs: number
-  /** The ServerIsBusy responses that came in time. Only the light load counts them. */
-  readonly refusals?: number
-  /** Of the successes that were due in the first phase of an open loop, if there were any. Only client-go reports it. */
-  readonly p99Ms?: number
 }
 
 /** The fields that are the same for all programs of a run. */
-type Common = 'records' | 'valueBytes' | 'scanRows' | 'timeoutMs' | 'slotMs'
+type Common = 'records' | 'valueBytes' | 'timeoutMs' | 'slotMs'
 
 const typescriptProgram = fileURLToPath(new URL('./load-main.js', import.meta.url))
 
@@ -71,14 +57,10 @@ export class Loader {
 
   /** @param goProgram  undefined: karst's client */
   constructor(bench: Bench, plan: Omit<LoadPlan, Common> & { readonly timeoutMs?: number }, goProgram?: string) {
-    const { records, valueBytes, scanRows } = bench.options
-    const whole: LoadPlan = { timeoutMs, ...plan, records, valueBytes, scanRows, slotMs }
+    const { records, valueBytes } = bench.options
+    const whole: LoadPlan = { timeoutMs, ...plan, records, valueBytes, slotMs }
     const args = goProgram === undefined ? [...process.execArgv, ...gcFlags, typescriptProgram] : []
     this.#program = new LineProgram(bench, goProgram ?? process.execPath, [...args, JSON.stringify(whole)])
-  }
-
-  get cpuSeconds(): number {
-    return cpuSeconds(this.#program.child.pid ?? 0)
   }
 
   async run(command: Command): Promise<Account> {

@@ -1,5 +1,5 @@
 /**
- * Loaded with `--import` into the servers of `karst bench overload --open-loop --deadlines`. A store then sleeps for each gRPC command.
+ * Loaded with `--import` into the servers of `karst bench overload --open-loop`. A store then sleeps for each gRPC command.
  * Raft, timers and the collector keep their speed, so a store can be made far slower than under a CPU cap. SIGWINCH reads the `Sleeps`
  * from a file.
  */

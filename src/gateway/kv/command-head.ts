@@ -73,7 +73,7 @@ const scanRow: Command = batchedCommands.Coprocessor
 const hashedBytesMax = 128
 
 /** It is reused: each `read` replaces all fields. A malformed command may pass, and then fails when it is parsed. */
-// Hot path: measure changes with bench overload --open-loop --client light.
+// Hot path: measure changes with bench overload --open-loop.
 export class CommandHead {
   /** The command's field number in a batch. */
   field = 0

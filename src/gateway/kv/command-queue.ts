@@ -80,7 +80,7 @@ const commandBytesMax = 1 << 20
 /** The lanes that `refusesAgain` tries. */
 const fullLanesMax = 4
 
-// Hot path: measure changes with bench overload --open-loop --client light.
+// Hot path: measure changes with bench overload --open-loop.
 export class CommandQueue implements BlockMemory {
   readonly #clock: Clock
   readonly #ports: QueuePorts

@@ -22,7 +22,7 @@ export interface BlockMemory {
  * A FIFO queue of encoded commands. It copies them into blocks, so a million commands give the garbage collector nothing to trace, and
  * none keeps the input buffer of its refused neighbours alive. A block is never reused, because running commands are views of it.
  */
-// Hot path: measure changes with bench overload --open-loop --client light.
+// Hot path: measure changes with bench overload --open-loop.
 export class HeldCommands {
   length = 0
   readonly #memory: BlockMemory

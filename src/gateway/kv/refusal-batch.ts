@@ -32,7 +32,7 @@ class Group {
 }
 
 /** The commands of a stream that were refused on arrival. Only their ids are kept, until all are sent in one message. */
-// Hot path: measure changes with bench overload --open-loop --client light.
+// Hot path: measure changes with bench overload --open-loop.
 export class RefusalBatch {
   length = 0
   /** One for each distinct response, of which a stream has few. */

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,14 +17,9 @@ import (
 )
 
 type plan struct {
-	Address, Row                                     string
-	Records, ValueBytes, ScanRows, TimeoutMs, SlotMs int
-	// Only the light load has a route. Its address is that of the store.
-	Route    *route
-	Keyspace uint32
-	// For raw calls.
-	IsV1         bool
-	HasDeadlines bool
+	Address, Row                           string
+	Records, ValueBytes, TimeoutMs, SlotMs int
+	IsV1, HasDeadlines                     bool
 }
 
 type command struct {
@@ -40,10 +34,7 @@ type account struct {
 	Succeeded []int          `json:"succeeded"`
 	Ended     []int          `json:"ended"`
 	Failures  map[string]int `json:"failures"`
-	FailedMs  int64          `json:"failedMs"`
 	LagMs     int64          `json:"lagMs"`
-	Refusals  int            `json:"refusals,omitempty"`
-	P99Ms     float64        `json:"p99Ms,omitempty"`
 }
 
 type run struct {
@@ -53,9 +44,6 @@ type run struct {
 	running sync.WaitGroup
 	guard   sync.Mutex
 	account account
-	// The latencies of the successes that were due before the end of the first phase.
-	latencies     []time.Duration
-	firstPhaseEnd time.Time
 }
 
 func must(err error) {
@@ -104,10 +92,6 @@ func (r *run) one(due time.Time) {
 	case err == nil && now.Before(deadline):
 		r.tally(&r.account.Succeeded, due.Sub(r.started))
 		r.tally(&r.account.Ended, now.Sub(r.started))
-		if due.Before(r.firstPhaseEnd) {
-			r.latencies = append(r.latencies, now.Sub(due))
-		}
-		return
 	case err == nil:
 		r.account.Failures["late"]++
 	case tikverr.IsErrorUndetermined(err):
@@ -117,15 +101,6 @@ func (r *run) one(due time.Time) {
 	default:
 		r.account.Failures["timeout"]++
 	}
-	r.account.FailedMs += now.Sub(due).Milliseconds()
-}
-
-func (r *run) spawn(task func()) {
-	r.running.Add(1)
-	go func() {
-		defer r.running.Done()
-		task()
-	}()
 }
 
 func (r *run) obey(c command) {
@@ -133,31 +108,24 @@ func (r *run) obey(c command) {
 		r.work.fill()
 	}
 	for range c.InFlight {
-		r.spawn(func() {
+		r.running.Go(func() {
 			for time.Since(r.started) < duration(c.Seconds) {
 				r.one(time.Now())
 			}
 		})
 	}
 	from := r.started
-	if len(c.Phases) > 0 {
-		r.firstPhaseEnd = from.Add(duration(c.Phases[0].Seconds))
-	}
 	for _, phase := range c.Phases {
 		for at := 0.0; at < phase.PerSecond*phase.Seconds; at++ {
 			due := from.Add(duration(at / phase.PerSecond))
 			if wait := time.Until(due); wait > 0 {
 				time.Sleep(max(wait, time.Millisecond))
 			}
-			r.spawn(func() { r.one(due) })
+			r.running.Go(func() { r.one(due) })
 		}
 		from = from.Add(duration(phase.Seconds))
 	}
 	r.running.Wait()
-	if count := len(r.latencies); count > 0 {
-		slices.Sort(r.latencies)
-		r.account.P99Ms = 1000 * r.latencies[(99*count-1)/100].Seconds()
-	}
 }
 
 func main() {
@@ -168,21 +136,13 @@ func main() {
 	log.ReplaceGlobals(logger, properties)
 	var p plan
 	must(json.Unmarshal([]byte(os.Args[1]), &p))
-	var work workload
-	obey := (*run).obey
-	if p.Route == nil {
-		work = open(p)
-	} else {
-		// It has no such stacks, and is faster if it reuses its memory.
-		debug.SetGCPercent(100)
-		obey = openLight(p).obey
-	}
+	work := open(p)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var c command
 		must(json.Unmarshal(lines.Bytes(), &c))
 		r := run{plan: p, work: work, started: time.Now()}
 		r.account = account{Due: []int{}, Succeeded: []int{}, Ended: []int{}, Failures: map[string]int{}}
-		obey(&r, c)
+		r.obey(c)
 		must(json.NewEncoder(os.Stdout).Encode(r.account))
 	}
 }

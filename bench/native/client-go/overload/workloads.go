@@ -1,21 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand"
-	"time"
 
-	"github.com/pingcap/kvproto/pkg/coprocessor"
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
-	"github.com/tikv/client-go/v2/config/retry"
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/rawkv"
-	"github.com/tikv/client-go/v2/tikv"
-	"github.com/tikv/client-go/v2/tikvrpc"
 	"github.com/tikv/client-go/v2/txnkv"
 	"github.com/tikv/client-go/v2/txnkv/transaction"
 )
@@ -25,13 +18,7 @@ type workload struct {
 	operation func(ctx context.Context) error
 }
 
-const (
-	fillKeys = 200
-	tableID  = 100
-	// TiDB's back-off budget for a coprocessor request.
-	scanBackoffMs  = 20000
-	requestTypeDAG = 103
-)
+const fillKeys = 200
 
 // It ends the program.
 var errWrong = errors.New("wrong result")
@@ -46,21 +33,15 @@ func open(p plan) workload {
 	if p.Row == "put" || p.Row == "get" {
 		return openRaw(p, value)
 	}
-	client, err := txnkv.NewClient([]string{p.Address}, txnkv.WithAPIVersion(kvrpcpb.APIVersion_V2), txnkv.WithKeyspace("DEFAULT"))
-	must(err)
-	if p.Row == "txn" {
-		return workload{
-			fill:      func() { fillTxns(client, p.Records, keyOf, value) },
-			operation: func(ctx context.Context) error { return transact(ctx, client, p.Records, value) },
-		}
+	options := []txnkv.ClientOpt{txnkv.WithAPIVersion(kvrpcpb.APIVersion_V2), txnkv.WithKeyspace("DEFAULT")}
+	if p.IsV1 {
+		options = nil
 	}
-	// A row of TiDB's second format that has no column but its handle.
-	emptyRow := func() []byte { return []byte{0x80, 0, 0, 0, 0, 0} }
+	client, err := txnkv.NewClient([]string{p.Address}, options...)
+	must(err)
 	return workload{
-		fill: func() { fillTxns(client, p.Records, rowKeyOf, emptyRow) },
-		operation: func(ctx context.Context) error {
-			return scan(ctx, client, rand.Intn(p.Records-p.ScanRows+1), p.ScanRows)
-		},
+		fill:      func() { fillTxns(client, p.Records, value) },
+		operation: func(ctx context.Context) error { return transact(ctx, client, p.Records, value) },
 	}
 }
 
@@ -91,12 +72,12 @@ func openRaw(p plan, value func() []byte) workload {
 	}}
 }
 
-func fillTxns(client *txnkv.Client, records int, key func(int) []byte, value func() []byte) {
+func fillTxns(client *txnkv.Client, records int, value func() []byte) {
 	for first := 0; first < records; first += fillKeys {
 		txn, err := client.Begin()
 		must(err)
 		for at := first; at < min(records, first+fillKeys); at++ {
-			must(txn.Set(key(at), value()))
+			must(txn.Set(keyOf(at), value()))
 		}
 		must(txn.Commit(context.Background()))
 	}
@@ -129,70 +110,4 @@ func update(ctx context.Context, txn *transaction.KVTxn, keys [][]byte, value fu
 		must(txn.Set(key, value()))
 	}
 	return txn.Commit(ctx)
-}
-
-func orderedInt(to []byte, value int) []byte {
-	return binary.BigEndian.AppendUint64(to, uint64(value)^1<<63)
-}
-
-func rowKeyOf(handle int) []byte {
-	return orderedInt(append(orderedInt([]byte("t"), tableID), "_r"...), handle)
-}
-
-func number(field, value int) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(nil, uint64(field<<3)), uint64(value))
-}
-
-func nested(field int, parts ...[]byte) []byte {
-	body := bytes.Join(parts, nil)
-	return append(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(field<<3|2)), uint64(len(body))), body...)
-}
-
-// The tipb.DAGRequest of `select count(1)`. It is encoded by hand, which spares the module a dependency on tipb.
-var countPlan = func() []byte {
-	const longLong, int64Expr, countExpr, streamAgg = 8, 1, 3001, 6
-	handle := nested(2, number(1, 1), number(2, longLong), number(21, 1))
-	one := nested(3, number(1, int64Expr), nested(2, orderedInt(nil, 1)), nested(5, number(1, longLong)))
-	count := nested(2, number(1, countExpr), one, nested(5, number(1, longLong)))
-	tableScan := nested(2, number(1, 0), nested(2, number(1, tableID), handle))
-	return bytes.Join([][]byte{tableScan, nested(2, number(1, streamAgg), nested(5, count)), number(5, 0)}, nil)
-}()
-
-// Sends a coprocessor request as TiDB does. All rows are in one region.
-func scan(ctx context.Context, client *txnkv.Client, first, rows int) error {
-	ts, err := client.GetTimestamp(ctx)
-	if err != nil {
-		return err
-	}
-	ranges := []*coprocessor.KeyRange{{Start: rowKeyOf(first), End: rowKeyOf(first + rows)}}
-	for backoffer := tikv.NewBackofferWithVars(ctx, scanBackoffMs, nil); ; {
-		place, err := client.GetRegionCache().LocateKey(backoffer, ranges[0].Start)
-		if err != nil {
-			return err
-		}
-		request := tikvrpc.NewRequest(tikvrpc.CmdCop, &coprocessor.Request{Tp: requestTypeDAG, StartTs: ts, Data: countPlan, Ranges: ranges})
-		response, err := client.SendReq(backoffer, request, place.Region, time.Minute)
-		if err != nil {
-			return err
-		}
-		result := response.Resp.(*coprocessor.Response)
-		if result.RegionError == nil {
-			return checkCount(result, rows)
-		}
-		if err = backoffer.Backoff(retry.BoRegionMiss, errors.New(result.RegionError.String())); err != nil {
-			return err
-		}
-	}
-}
-
-// The count is a datum, which has a fixed or a variable length.
-func checkCount(result *coprocessor.Response, rows int) error {
-	const intFlag, varintFlag = 3, 8
-	if result.OtherError != "" {
-		return errors.New(result.OtherError)
-	}
-	if bytes.Contains(result.Data, orderedInt([]byte{intFlag}, rows)) || bytes.Contains(result.Data, binary.AppendVarint([]byte{varintFlag}, int64(rows))) {
-		return nil
-	}
-	return fmt.Errorf("%w: a scan of %d rows returned %s", errWrong, rows, result)
 }

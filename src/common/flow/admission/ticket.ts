@@ -55,7 +55,7 @@ export interface History {
  * @param hints  those of the request that its sender may give
  * @param reserveMs  known only if the request has its call's limit
  */
-// Hot path: measure changes with bench overload --open-loop --client go.
+// Hot path: measure changes with bench overload --open-loop.
 export function ticketOf(
   history: History,
   request: WaitingRequest,
