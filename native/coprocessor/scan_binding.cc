@@ -175,30 +175,6 @@ napi_value DecodeColumns(napi_env env, napi_callback_info info) {
   return BytesOf(env, Packed(summary, {Slice(), Slice(), engineKey, decoder.problem(), Slice()}));
 }
 
-/** countVersions(engine, snapshot, start, end): steps through CF write and decodes nothing. The benchmark compares scans with it. */
-napi_value CountVersions(napi_env env, napi_callback_info info) {
-  Args<4> args(env, info);
-  Reader reader;
-  if (Failure failure = ReaderOf(env, args.Int(0), args.Int(1), kFamilyWrite, &reader); !failure.ok()) return Throw(env, failure);
-  const std::string start = SliceOf(args.Bytes(2)).ToString();
-  const std::string end = SliceOf(args.Bytes(3)).ToString();
-  const std::atomic<bool> cancelled = false;
-  StopCounting();
-  RecordSource source(*reader.engine, reader.options, &cancelled);
-  Rows versions(source, kFamilyWrite, start, end);
-  double count = 0;
-  for (versions.Seek(start); versions.valid();) {
-    versions.Walk([&count](auto& it) {
-      uint32_t moves = 0;
-      for (; moves < kBatchRows && it.Valid(); it.Next(), moves++) count += it.value().empty() ? 0 : 1;
-      return moves;
-    });
-  }
-  int32_t unused = 0;
-  if (Failure failure = source.Outcome(&unused); !failure.ok()) return Throw(env, failure);
-  return Number(env, count);
-}
-
 /** columnCacheOpen(bytesMax, largeSteps): returns the id of a new cache. */
 napi_value ColumnCacheOpen(napi_env env, napi_callback_info info) {
   const Args<2> args(env, info);
@@ -224,7 +200,6 @@ napi_value ColumnCacheFigures(napi_env env, napi_callback_info info) {
 void karst::InitCoprocessor(napi_env env, napi_value exports) {
   Export<coprocessor::ScanColumns>(env, exports, "scanColumns");
   Export<coprocessor::DecodeColumns>(env, exports, "decodeColumns");
-  Export<coprocessor::CountVersions>(env, exports, "countVersions");
   Export<coprocessor::ColumnCacheOpen>(env, exports, "columnCacheOpen");
   Export<coprocessor::ColumnCacheClose>(env, exports, "columnCacheClose");
   Export<coprocessor::ColumnCacheFigures>(env, exports, "columnCacheFigures");

@@ -87,7 +87,6 @@ export interface Addon {
     cancelled: Uint8Array,
     cache: number,
   ): Uint8Array
-  countVersions(engine: number, snapshot: number, start: Uint8Array, end: Uint8Array): number
   exportOpen(
     layout: number,
     compression: number,
