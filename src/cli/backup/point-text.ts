@@ -5,6 +5,7 @@ import { composeTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { parseDurationMs } from '../../config/units.js'
+import { temporal } from '../temporal.js'
 
 export interface TypedPoint {
   readonly wanted: WantedPoint
@@ -14,7 +15,6 @@ export interface TypedPoint {
   readonly isRelative?: true
 }
 
-const dayMs = 86_400_000
 const logicalMax = 2 ** 18 - 1
 const timePattern = /^(\d{4})[-/](\d\d?)[-/](\d\d?)(?:(?:T|\s+)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?)?\s*(\S*)$/i
 const unitWords = /\s*(s)ec(?:ond)?s?|\s*(m)in(?:ute)?s?|\s*(h)ours?|\s*(d)ays?|\s*(w)eeks?|\s*(mo)nths?|\s*(y)ears?/g
@@ -52,33 +52,26 @@ function parseTime(text: string, localZone: string): TypedPoint {
   const match = timePattern.exec(text)
   if (match === null) throw expected()
   const parts: readonly (string | undefined)[] = match.slice(1)
-  const [year, month, day, hour, minute, second] = parts.slice(0, 6).map(part => Number(part ?? 0)) as [
-    number,
-    ...number[],
-  ]
   const [fraction = '', zone = ''] = parts.slice(6)
   // In 2027-01-05-14:03, what looks like an offset is the time of day.
   if (parts[3] === undefined && zone.startsWith('-')) throw expected()
-  const wall = new Date(
-    Date.UTC(year, month! - 1, day, hour, minute, second, Number(fraction.padEnd(3, '0').slice(0, 3))),
-  )
-  const read = [
-    wall.getUTCMonth() + 1,
-    wall.getUTCDate(),
-    wall.getUTCHours(),
-    wall.getUTCMinutes(),
-    wall.getUTCSeconds(),
-  ]
-  if (read.join() !== [month, day, hour, minute, second].join())
+  const [year, month, day, hour, minute, second] = parts.slice(0, 6).map(part => Number(part ?? 0))
+  const millisecond = Number(fraction.padEnd(3, '0').slice(0, 3))
+  const { PlainDateTime } = temporal()
+  let wall: Temporal.PlainDateTime
+  try {
+    wall = new PlainDateTime(year!, month!, day!, hour, minute, second, millisecond)
+  } catch {
     throw new InvalidArgumentError('There is no such date or time.')
+  }
   const offsetMs = fixedOffsetMs(zone)
-  if (offsetMs !== undefined) return { wanted: atMs(wall.getTime() - offsetMs) }
+  if (offsetMs !== undefined) return { wanted: atMs(inZone(wall, 'UTC') - offsetMs) }
   // An abbreviation such as IST or CST stands for several zones.
   if (zone !== '' && !zone.includes('/'))
     throw new InvalidArgumentError(
       `Write the zone "${zone}" as an offset such as +01:00, or as a name such as Europe/Berlin.`,
     )
-  const ms = inZone(wall.getTime(), zone || localZone)
+  const ms = inZone(wall, zone || localZone)
   if (zone !== '') return { wanted: atMs(ms) }
   return {
     wanted: atMs(ms),
@@ -94,20 +87,15 @@ function fixedOffsetMs(zone: string): number | undefined {
   return (sign === '-' ? -1_000 : 1_000) * (3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds))
 }
 
-/** The moment at which the clocks of a zone show a time. @param wallMs  that time, as if it were UTC */
-function inZone(wallMs: number, timeZone: string): number {
-  let format: Intl.DateTimeFormat
+/** The moment at which the clocks of a zone show a time. */
+function inZone(wall: Temporal.PlainDateTime, zone: string): number {
+  let earlier: Temporal.ZonedDateTime
   try {
-    format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
+    earlier = wall.toZonedDateTime(zone, { disambiguation: 'earlier' })
   } catch {
-    throw new InvalidArgumentError(`The zone "${timeZone}" is unknown: give an offset such as +01:00.`)
+    throw new InvalidArgumentError(`The zone "${zone}" is unknown: give an offset such as +01:00.`)
   }
-  const offsetAt = (ms: number): number =>
-    fixedOffsetMs(format.formatToParts(ms).find(({ type }) => type === 'timeZoneName')!.value)!
-  const offsets = new Set([wallMs - dayMs, wallMs + dayMs].map(offsetAt))
-  const moments = [...offsets].filter(offset => offsetAt(wallMs - offset) === offset).map(offset => wallMs - offset)
-  if (moments.length === 1) return moments[0]!
-  throw new InvalidArgumentError(
-    `The clocks of ${timeZone} ${moments.length === 0 ? 'skip that time' : 'show that time twice'}: add an offset such as +01:00.`,
-  )
+  if (earlier.equals(wall.toZonedDateTime(zone, { disambiguation: 'later' }))) return earlier.epochMilliseconds
+  const problem = earlier.toPlainDateTime().equals(wall) ? 'show that time twice' : 'skip that time'
+  throw new InvalidArgumentError(`The clocks of ${zone} ${problem}: add an offset such as +01:00.`)
 }

@@ -4,6 +4,7 @@ import type { TextOptions } from '../../client/table/text-forms.js'
 import { describe } from '../../client/table/values.js'
 import type { ColumnType, Value } from '../../client/table/values.js'
 import { usageError } from '../../runtime/process/command-error.js'
+import { temporal } from '../temporal.js'
 
 export interface SpellingOptions {
   readonly allowRounding?: true
@@ -91,15 +92,16 @@ function withRemedy(parse: () => Value): Value {
 
 function localTimeIn(zone: string): (asUtcMs: number) => number {
   if (zone === 'UTC') return asUtcMs => asUtcMs
+  const { Instant, Now } = temporal()
   try {
-    Temporal.Now.zonedDateTimeISO(zone)
+    Now.zonedDateTimeISO(zone)
   } catch {
     throw usageError(
       `--time-zone ${zone} is unknown: pass UTC, an offset such as +01:00, or a name such as Europe/Berlin`,
     )
   }
   return asUtcMs => {
-    const local = Temporal.Instant.fromEpochMilliseconds(asUtcMs).toZonedDateTimeISO('UTC').toPlainDateTime()
+    const local = Instant.fromEpochMilliseconds(asUtcMs).toZonedDateTimeISO('UTC').toPlainDateTime()
     try {
       return local.toZonedDateTime(zone, { disambiguation: 'reject' }).epochMilliseconds
     } catch {
