@@ -1,4 +1,5 @@
 /** Finds the table that a request names, and converts its rows from and to JSON. */
+import QuickLRU from 'quick-lru'
 import type { KarstClient } from '../client/client.js'
 import { TableDroppedError } from '../client/table/errors.js'
 import { catalogKey } from '../client/table/keys.js'
@@ -65,7 +66,9 @@ export class JsonTable {
 
 /** The open tables of one keyspace. */
 export class Tables {
-  readonly #cached = new Map<string, { readonly record: string; readonly table: JsonTable }>()
+  readonly #cached = new QuickLRU<string, { readonly record: string; readonly table: JsonTable }>({
+    maxSize: cachedMax,
+  })
 
   constructor(readonly client: KarstClient) {}
 
@@ -88,7 +91,6 @@ export class Tables {
     // `openTable` finds the present table, which may have replaced that of the snapshot.
     const present = await this.client.snapshot().get(key)
     if (present === undefined || decodeTable(name, present).id !== id) throw new TableDroppedError(name, 'was dropped')
-    if (this.#cached.size >= cachedMax) this.#cached.delete(this.#cached.keys().next().value!)
     this.#cached.set(name, { record, table })
     return table
   }

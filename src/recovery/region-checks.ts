@@ -1,3 +1,4 @@
+import QuickLRU from 'quick-lru'
 import { reportException } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import { isUnreadable, StorageError } from '../common/errors.js'
@@ -43,8 +44,8 @@ export const outcomeOf = (replicas: readonly ReplicaVerdict[]): CheckOutcome => 
  */
 export class RegionChecks {
   readonly #place: ChecksPlace
-  /** The most recent digests, oldest first. */
-  readonly #digests = new Map<string, Digest>()
+  /** The most recent digests. */
+  readonly #digests = new QuickLRU<string, Digest>({ maxSize: keptMax })
   readonly #reading = new Set<Pin>()
   readonly #verdicts = new Map(['equal', 'differs', 'unreadable', 'skipped'].map(verdict => [verdict, 0]))
   #comparing = 0
@@ -95,7 +96,6 @@ export class RegionChecks {
   #onPoint(point: CheckPoint): void {
     const keep = (digest: Digest): void => {
       this.#digests.set(keyOf({ regionId: point.region.regionId, index: point.index }), digest)
-      if (this.#digests.size > keptMax) this.#digests.delete(this.#digests.keys().next().value!)
     }
     if (!point.pin.ok) return keep(without('skipped', `its data could not be pinned: ${point.pin.error.kind}`))
     const pin = point.pin.value

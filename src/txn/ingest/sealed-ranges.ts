@@ -1,3 +1,4 @@
+import QuickLRU from 'quick-lru'
 import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
@@ -61,8 +62,8 @@ export class SealedRanges implements RegionObserver {
   readonly #ports: SealPorts
   /** The led regions that may have a seal. */
   readonly #watched = new Set<RegionId>()
-  /** A late copy of a request must not seal these ranges again. Oldest first. */
-  readonly #lifted = new Set<string>()
+  /** A late copy of a request must not seal these ranges again. */
+  readonly #lifted = new QuickLRU<string, true>({ maxSize: liftedMax })
   /** When this store last received a request of each call that has a seal in a watched region, or first found that seal. */
   #aliveAtMs = new Map<Ts, number>()
   #isWaiting = false
@@ -126,8 +127,7 @@ export class SealedRanges implements RegionObserver {
   }
 
   #noteLifted(regionId: RegionId, sealTs: Ts): void {
-    if (this.#lifted.add(nameOf(regionId, sealTs)).size > liftedMax)
-      this.#lifted.delete(this.#lifted.values().next().value!)
+    this.#lifted.set(nameOf(regionId, sealTs), true)
   }
 
   onLeading({ regionId }: Region): void {

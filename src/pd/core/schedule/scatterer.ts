@@ -1,3 +1,4 @@
+import QuickLRU from 'quick-lru'
 import type { RegionId } from '../../../common/ids.js'
 import { shareOf } from '../../../common/flow/quota.js'
 import { scatterName } from '../../../wire/schedule-messages.js'
@@ -40,8 +41,8 @@ export class Scatterer {
   readonly decisions = new Decisions(scatterName)
   readonly #history: OperatorHistory
   readonly #jobs = new Map<RegionId, Job>()
-  /** The scatter groups, in order of last use, oldest first. */
-  readonly #groups = new Map<string, { readonly tally: Tally; readonly atMs: number }>()
+  /** The scatter groups that were used last. */
+  readonly #groups = new QuickLRU<string, { readonly tally: Tally; readonly atMs: number }>({ maxSize: groupsMax })
 
   constructor(history: OperatorHistory) {
     this.#history = history
@@ -70,9 +71,7 @@ export class Scatterer {
     const known = this.#groups.get(group)
     const tally: Tally =
       known !== undefined && nowMs - known.atMs < groupMs ? known.tally : { voters: new Map(), leaders: new Map() }
-    this.#groups.delete(group)
     this.#groups.set(group, { tally, atMs: nowMs })
-    if (this.#groups.size > groupsMax) this.#groups.delete(this.#groups.keys().next().value!)
     this.#jobs.set(regionId, {
       tally,
       holder,
