@@ -12,8 +12,8 @@ import { packageRoot } from './package-root.mjs'
 
 const folder = 'dist/src/cli/bundle'
 const outdir = join(packageRoot, folder)
-/** A script cannot require these, which are ES modules. */
-const bundledPackages = ['toml-eslint-parser']
+/** A script cannot require the first three, which are ES modules. Loading valibot would slow the start. */
+const bundledPackages = ['p-map', 'quick-lru', 'toml-eslint-parser', 'valibot']
 
 /**
  * Replaces what only an ES module has with the parameters that the loader passes. Worker threads are started from paths relative to a
