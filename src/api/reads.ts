@@ -1,5 +1,6 @@
 /** Runs reads and gives each result its version. A check is the same read, inside the transaction of a write. */
 import { hash } from 'node:crypto'
+import pMap from 'p-map'
 import { Query } from '../client/table/query.js'
 import type { Source } from '../client/table/versions.js'
 import { DestroyedReadError } from '../client/txn/errors.js'
@@ -8,7 +9,6 @@ import { Transaction } from '../client/txn/transaction.js'
 import { historyText } from '../client/txn/watch-position.js'
 import { compareBytes, emptyBytes, prefixEnd } from '../common/encoding/bytes.js'
 import type { KeyRange } from '../common/keys/key-range.js'
-import { mapLimited } from '../runtime/network/map-limited.js'
 import type { Ticket } from './admission.js'
 import { Budget } from './budget.js'
 import { ApiError, inPart, invalid } from './errors.js'
@@ -67,7 +67,9 @@ export class Reader {
   /** @param list  the name of the list in the request, for errors */
   all(list: string, reads: readonly Shape<'Read'>[]): Promise<Result[]> {
     const one = (at: number): Promise<Result> => inPart(list, at, () => this.#read(reads[at]!))
-    return reads.length === 1 ? one(0).then(result => [result]) : mapLimited([...reads.keys()], concurrentReads, one)
+    return reads.length === 1
+      ? one(0).then(result => [result])
+      : pMap(reads.keys(), one, { concurrency: concurrentReads })
   }
 
   async #read(read: Shape<'Read'>): Promise<Result> {

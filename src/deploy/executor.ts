@@ -1,5 +1,6 @@
 /** Carries out a plan. It records in the state what a later command must finish if this one is interrupted. */
 import { X509Certificate } from 'node:crypto'
+import { pMapSettled } from 'p-map'
 import { problemsAgainstStop } from '../health/stop-problems.js'
 import { CommandError } from '../runtime/process/command-error.js'
 import { reportedEventsMax } from '../wire/event-messages.js'
@@ -48,16 +49,9 @@ const parallelMax = 16
 
 /** Runs `work` for every item, a limited number at a time. @throws CommandError with the failures of all items */
 export async function forAll<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
-  const [results, errors, queue] = [[] as R[], [] as unknown[], items.entries()]
-  const worker = async (): Promise<void> => {
-    for (const [at, item] of queue)
-      await work(item).then(
-        result => (results[at] = result),
-        (error: unknown) => errors.push(error),
-      )
-  }
-  await Promise.all(Array.from({ length: parallelMax }, worker))
-  if (errors.length === 0) return results
+  const outcomes = await pMapSettled(items, item => work(item), { concurrency: parallelMax })
+  if (outcomes.every(one => one.status === 'fulfilled')) return outcomes.map(({ value }) => value)
+  const errors = outcomes.filter(one => one.status === 'rejected').map(({ reason }): unknown => reason)
   if (!errors.every(error => error instanceof CommandError))
     throw errors.find(error => !(error instanceof CommandError))
   throw new CommandError(

@@ -6,13 +6,13 @@
  * has what its leader had committed at the first comparison, so a busy region passes although it always has entries in flight.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import pMap from 'p-map'
 import type { Connection } from '../client/connect/connection.js'
 import { haveMajority, votes } from '../common/cluster/region.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import { listText } from '../common/error-text.js'
 import type { Problem } from '../meta/problems.js'
 import type { PdClient } from '../pd/api.js'
-import { mapLimited } from '../runtime/network/map-limited.js'
 import type { PeerInfo, StoreMeta } from '../wire/messages.js'
 import { leadersOf, regionsMax, Sampler } from './lagging-replicas.js'
 import type { Sample } from './lagging-replicas.js'
@@ -95,7 +95,7 @@ const faultOf = (faults: readonly Problem[], { regionId }: Region, { storeId }: 
 async function withoutStale(pd: PdClient, doubts: readonly Doubt[], stopping: readonly number[]): Promise<Doubt[]> {
   const current = new Map<Doubt, Doubt[]>()
   const leaderless = doubts.filter(({ needs }) => needs === undefined).slice(0, lookupsMax)
-  await mapLimited(leaderless, lookupsAtOnce, async doubt => {
+  const lookUp = async (doubt: Doubt): Promise<void> => {
     const { regionId, epoch, startKey } = doubt.region
     const region = ((await pd.getRegionById(regionId)) ?? (await pd.getRegion(startKey)))?.region
     if (region === undefined) return
@@ -104,7 +104,8 @@ async function withoutStale(pd: PdClient, doubts: readonly Doubt[], stopping: re
     } else if (region.epoch.confVer > epoch.confVer) {
       current.set(doubt, hasVoterOn(region, stopping) ? [{ ...doubt, region }] : [])
     }
-  })
+  }
+  await pMap(leaderless, lookUp, { concurrency: lookupsAtOnce })
   return doubts.flatMap(doubt => current.get(doubt) ?? doubt)
 }
 

@@ -6,8 +6,8 @@
  * after that only the stores of the regions that lag.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import pMap from 'p-map'
 import { errorText, listText } from '../common/error-text.js'
-import { mapLimited } from '../runtime/network/map-limited.js'
 import type { RegionId } from '../common/ids.js'
 import type { Connection } from '../client/connect/connection.js'
 import type { KnownProblem } from '../meta/problems.js'
@@ -77,7 +77,7 @@ export class Sampler {
   async sample(stores: readonly StoreMeta[], filters: Filter | ((storeId: number) => Filter)): Promise<Sample> {
     const sample = new Map<number, ReadonlyMap<number, PeerInfo>>()
     const left = stores.filter(({ storeId }) => !this.failures.has(storeId))
-    await mapLimited(left, requestsAtOnce, async ({ storeId, address }) => {
+    const listPeers = async ({ storeId, address }: StoreMeta): Promise<void> => {
       const filter = typeof filters === 'function' ? filters(storeId) : filters
       const request = { regionId: 0 as RegionId, ...filter }
       const call = await this.#connection
@@ -86,7 +86,8 @@ export class Sampler {
       if (!call.answered) this.failures.set(storeId, call.failure.reason)
       else if (!call.result.ok) this.failures.set(storeId, errorText(call.result.error))
       else sample.set(storeId, new Map(call.result.value.peers.map(peer => [peer.region.regionId, peer])))
-    })
+    }
+    await pMap(left, listPeers, { concurrency: requestsAtOnce })
     return sample
   }
 }

@@ -1,5 +1,5 @@
+import pMap from 'p-map'
 import type { Env } from '../common/env.js'
-import { mapLimited } from '../runtime/network/map-limited.js'
 import { rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import { logIndex, peerId, physicalOf, term, ts } from '../common/ids.js'
 import { laterTs } from '../common/keys/ts-codec.js'
@@ -48,7 +48,9 @@ export async function surveyStores(
   const pool = new RegionPool()
   for (let left = [...addresses]; left.length > 0;) {
     for (const address of left) surveyed.add(address)
-    const responses = await mapLimited(left, surveysAtOnce, address => surveyOne(open(address), generation, pool))
+    const responses = await pMap(left, address => surveyOne(open(address), generation, pool), {
+      concurrency: surveysAtOnce,
+    })
     responses.forEach((response, at) => {
       if (typeof response === 'string') silent.set(left[at]!, response)
       else surveys.push(response)

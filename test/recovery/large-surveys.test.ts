@@ -1,4 +1,5 @@
 /** What `recover-pd` and unsafe recovery hold and do when they survey many stores. */
+import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import { planRecovery } from '../../src/pd/core/recovery-plan.js'
 import type { RecoverySurvey } from '../../src/pd/core/recovery-plan.js'
@@ -14,7 +15,7 @@ t.test('recover-pd surveys a few stores at a time, and keeps one copy of equal r
   const channel = (address: string): unknown => ({
     async call() {
       calls.most = Math.max(calls.most, ++calls.open)
-      await Promise.resolve()
+      await setImmediate()
       calls.open--
       const peers = [{ peerId: address === '99' ? 3 : 2, storeId: 1, role: 'voter' }]
       const regions = [{ regionId: 1, startKey: keyOf(0), endKey: keyOf(1), epoch: { confVer: 1, version: 1 }, peers }]
