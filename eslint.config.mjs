@@ -1,5 +1,7 @@
+import { importX } from 'eslint-plugin-import-x'
 import tseslint from 'typescript-eslint'
 import { exempt } from './scripts/lint/exempt.mjs'
+import { splitDeclarations } from './scripts/lint/split-declarations.mjs'
 
 /** The rules that need no type information. */
 const plainRules = {
@@ -148,6 +150,19 @@ export default tseslint.config(
     rules: { 'max-len': ['error', 140], 'max-lines': ['error', 750], 'max-lines-per-function': ['error', { max: 105, IIFEs: true }] },
   },
   { files: ['{test,bench}/**/*.ts'], ignores: [generatedFiles], rules: { 'max-len': ['error', 160] } },
+  {
+    files: ['src/**/*.{ts,tsx}', '{test,bench}/**/*.ts'],
+    ignores: [generatedFiles],
+    plugins: { 'import-x': importX, karst: { rules: { 'split-declarations': splitDeclarations } } },
+    // Without a resolver, imports are compared by their text, which is faster.
+    settings: { 'import-x/resolver-next': [] },
+    rules: {
+      'import-x/no-duplicates': ['error', { 'prefer-inline': true }],
+      // With `verbatimModuleSyntax`, `import { type A }` still loads the file, and `import type { A }` does not.
+      '@typescript-eslint/no-import-type-side-effects': 'error',
+      'karst/split-declarations': 'error',
+    },
+  },
   {
     // The page runs in a browser, and has its types.
     files: ['src/dashboard/page/*.tsx'],
