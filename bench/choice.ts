@@ -33,8 +33,9 @@ export function partsOf({ scenario: { parts = [], isOrderKept }, names }: Choice
 export const takes = (scenario: Scenario, flag: string): boolean => scenario.takes.split(' ').includes(flag)
 
 /** A scenario that does not take one of these refuses it. It ignores the other options that it does not take. */
-const special =
-  'keep short open-loop deadlines profile cache-mib with-tls warm-up-ops svg stores nodes charges'.split(' ')
+const special = 'keep short open-loop deadlines profile cache-mib with-tls warm-up-ops svg stores nodes charges'.split(
+  ' ',
+)
 
 /** @returns why the command line is wrong */
 export function refusalOf(

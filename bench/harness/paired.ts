@@ -1,4 +1,4 @@
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 import { median } from './figures.js'
 import type { Measurement } from './report.js'
 import { fixed, tableOf, type Table } from './section.js'

@@ -8,7 +8,7 @@ import { noLog } from '../../src/runtime/process/logging.js'
 import { inParallel, pause } from '../harness/processes.js'
 import { valueMaker } from '../systems/client-target.js'
 import { keyOf } from '../workloads/workloads.js'
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 import type { Account, Command, LoadPlan, Phase } from './loader.js'
 
 const { address, row, records, valueBytes, timeoutMs, slotMs } = JSON.parse(process.argv[2]!) as LoadPlan

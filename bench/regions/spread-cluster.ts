@@ -5,7 +5,7 @@ import { clientTarget, valueMaker } from '../systems/client-target.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
 import { runLoad, type LoadTarget } from '../workloads/load.js'
 import { keyOf, type Operation } from '../workloads/workloads.js'
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 import { fewRegions } from './parts.js'
 
 export type KeyMode = 'raw' | 'txn'

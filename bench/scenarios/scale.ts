@@ -14,7 +14,7 @@ import { MovingCluster } from '../systems/moving-cluster.js'
 import { watchUsage } from '../systems/store-watch.js'
 import { shuffled } from '../workloads/random-writes.js'
 import { keyOf } from '../workloads/workloads.js'
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 
 const totalBytesDefault = 10 * 2 ** 30
 const openFilesMax = 1_024

@@ -17,7 +17,7 @@ import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { baseLevelBytesFor, nextBaseLevelBytes } from '../../src/engine/table-layout.js'
 import { defaultStoreConfig, storeLimits } from '../../src/store/config.js'
 import { CompactionBacklog } from '../../src/store/context/compaction-backlog.js'
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 
 const memtableBytes = 128 << 20
 /** A store samples its engine at least this often. */

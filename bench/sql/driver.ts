@@ -2,7 +2,7 @@ import { BenchError } from '../harness/figures.js'
 import type { Cell, Driver } from '../harness/subject.js'
 import { openSql } from '../systems/sql-query.js'
 import { runLoad } from '../workloads/load.js'
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 import { findStatement, type Case, type Session } from './statements.js'
 
 export const statementClient = 'mysql2'

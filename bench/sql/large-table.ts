@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { newFolder, type Bench } from '../harness/bench.js'
 import { querySql } from '../systems/sql-query.js'
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 
 /** About the keys and values of a row and of its index entry, as TiDB encodes them. */
 export const tableRowBytes = 250

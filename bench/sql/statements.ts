@@ -1,6 +1,6 @@
 /** The statements of `karst bench sql`, which `--vs tikv` runs too. Each isolates one cost of SQL on the stores. */
 import { BenchError } from '../harness/figures.js'
-import type { Rng } from '../workloads/zipf.js'
+import type { Rng } from '../workloads/rng.js'
 
 /** One connection to TiDB. */
 export interface Session {

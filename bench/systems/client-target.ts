@@ -2,7 +2,7 @@ import type { KarstClient } from '../../src/client/client.js'
 import { unreachable } from '../../src/common/assert.js'
 import type { LoadTarget } from '../workloads/load.js'
 import { stampBytes, type Operation, type TxnOperation } from '../workloads/workloads.js'
-import { Rng } from '../workloads/zipf.js'
+import { Rng } from '../workloads/rng.js'
 
 const poolBytes = 1 << 20
 

@@ -4,7 +4,7 @@ import type { KarstClient } from '../../src/client/client.js'
 import { BenchError } from '../harness/figures.js'
 import { inParallel } from '../harness/processes.js'
 import { keyOf } from './workloads.js'
-import { Rng } from './zipf.js'
+import { Rng } from './rng.js'
 
 export interface RandomWritesPlan {
   readonly records: number

@@ -1,5 +1,5 @@
 import type { TxnOptions } from '../../src/client/txn/transaction.js'
-import { Rng } from './zipf.js'
+import { Rng } from './rng.js'
 
 export type Operation =
   | { readonly kind: 'get' | 'put'; readonly key: string }

@@ -3,7 +3,7 @@ import type { Measurement } from '../../bench/harness/report.js'
 import { csvOf } from '../../bench/sql/large-table.js'
 import { findStatement, statements } from '../../bench/sql/statements.js'
 import { sqlOutcomesOf, sqlTableOf } from '../../bench/sql/table.js'
-import { Rng } from '../../bench/workloads/zipf.js'
+import { Rng } from '../../bench/workloads/rng.js'
 
 const measured = (system: string, client: string, round: number, serverCpuUs: number): Measurement => ({
   system,
